@@ -49,7 +49,7 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 		err := c.createLink(connection)
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(connection.GetLinkId(), err))
 	}
-	if len(command.GetRoutesToSet()) > manyRoutes && c.node.datapathHeld.open() {
+	if len(command.GetRoutesToSet()) > manyRoutes && c.node.datapathHeld.open() && c.peerRoundTrip() == 0 {
 		turn := c.node.datapath.network.turn
 		turn <- struct{}{}
 		defer func() { <-turn }()
@@ -164,13 +164,34 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 		for _, connection := range slices.Sorted(maps.Keys(stale[key])) {
 			name := stale[key][connection]
 			connections = append(connections, connection)
-			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.unsubscribe(wait, name, connection)))
+			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.removeTracked(wait, name, connection)))
 		}
 	}
 	if len(stale) > 0 {
 		c.awaitPeers()
 	}
 	return connections
+}
+
+// removeTracked is unsubscribe in a full state. That succeeds if the connection has ended, and goes on tracking a
+// route that it has failed to remove.
+func (c *controller) removeTracked(wait time.Time, name *dataplanepb.Name, connection uint64) error {
+	var tracked []subscription
+	c.mu.Lock()
+	if at := c.trackedAt(name, connection); at >= 0 {
+		tracked = append(tracked, c.tracked[keyOf(name)][at])
+	}
+	c.mu.Unlock()
+	err := c.unsubscribe(wait, name, connection)
+	if err == nil || !slices.ContainsFunc(c.datapath.Connections(), func(held Connection) bool { return held.ID == connection }) {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(tracked) > 0 {
+		c.tracked[keyOf(name)] = append(c.tracked[keyOf(name)], tracked...)
+	}
+	return err
 }
 
 // deleteLink ends a link. The accepting end says yes, forgets the link's routes

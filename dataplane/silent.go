@@ -78,7 +78,23 @@ func (n *Node) PowerOff() {
 func (c *controller) awaitPeers() {
 	if c.node.options.NoPeerKeepalive && c.node.datapath.network.hasDeadPod(c.node.Group()) {
 		sleep.For(c.ctx, peerAckTimeout)
+	} else if roundTrip := c.peerRoundTrip(); roundTrip > 0 {
+		sleep.For(c.ctx, roundTrip)
 	}
+}
+
+// peerRoundTrip is 0 for a node without peers.
+func (c *controller) peerRoundTrip() time.Duration {
+	late, d := c.node.lateness.Load(), c.node.datapath
+	if late == nil {
+		return 0
+	}
+	d.network.mu.RLock()
+	defer d.network.mu.RUnlock()
+	if len(d.peers) == 0 {
+		return 0
+	}
+	return late.EachName
 }
 
 func (w *Network) hasDeadPod(group string) bool {

@@ -61,7 +61,7 @@ func (d *memoryDatapath) withdrawSlowly(names []*dataplanepb.Name, missed int, d
 // Lateness says how late the withdrawals of a lost link are.
 type Lateness struct {
 	// EachName is the round trip to the node's peers. It tells them of one name after the other, and only
-	// then forgets and withdraws the names.
+	// then forgets and withdraws the names. It waits as long after each route of an increment.
 	EachName time.Duration
 	// EachReport is what the node takes to forget and withdraw one name. A real node searches all its routes
 	// for that, and carries out commands meanwhile.

@@ -55,7 +55,7 @@ func (a *applier) createLink(group, peer, prefer string) *Link {
 	if !way.exists() {
 		return nil
 	}
-	return a.newLink(a.choose(way.sources, prefer), a.choose(way.dialled, prefer))
+	return a.newLink(a.chooseSource(way, prefer), a.choose(way.dialled, prefer))
 }
 
 // way is a direction in which a pair can be linked: any of the sources may dial any of the others.

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -99,18 +100,63 @@ func (v *View) unmarkedServers(service Name) (groups []string) {
 }
 
 // Unconfirmed returns the neighbours of a node that may still send the messages of others to it. One
-// that reaches no replica keeps its old routes, so it is among them for as long as its link works.
+// that reaches no replica keeps its old routes, so it is among them for as long as its link works. So is
+// another gateway of a neighbour's group that has yet to set the routes which take their place.
 func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 	for _, link := range v.GatewayLinks(node) {
 		peer, ok := v.Node(link.PeerOf(node.ID))
 		if !ok || !link.works() || peer.GoesDown() {
 			continue
 		}
-		if !v.FollowsPaths(peer) || slices.Contains(peer.StaleLinks, link.ID) {
+		if !v.FollowsPaths(peer) || v.OwesConfirmation(peer) || slices.Contains(peer.StaleLinks, link.ID) {
 			neighbours = append(neighbours, peer)
+			continue
+		}
+		for other := range v.otherGateways(peer) {
+			if !v.FollowsPaths(other) {
+				neighbours = append(neighbours, other)
+				break
+			}
 		}
 	}
 	return neighbours
+}
+
+// otherGateways yields, for each link of a node's group that is up at another node, that node.
+func (v *View) otherGateways(node *Node) iter.Seq[*Node] {
+	return func(yield func(*Node) bool) {
+		if group, ok := v.Group(node.Group); !ok || group.Present < 2 {
+			return
+		}
+		for peer := range v.LinkedGroups(node.Group) {
+			link, _ := v.LinkBetween(node.Group, peer)
+			if other, ok := v.Node(link.End(node.Group)); ok && link.Status == LinkApplied && other.ID != node.ID && !yield(other) {
+				return
+			}
+		}
+	}
+}
+
+// OwesConfirmation reports whether a gateway has to confirm the present paths even if they give it no route. All
+// its names may have moved to another gateway, and nothing else says that it has deleted their routes.
+func (v *View) OwesConfirmation(node *Node) bool {
+	if v.meta.ActiveSchema < PlacementSchema || node.Acked >= v.meta.TreesRevision {
+		return false
+	}
+	for link := range v.LinksOf(node.ID) {
+		if link.Status == LinkApplied {
+			return v.HasOtherGateway(node)
+		}
+	}
+	return false
+}
+
+// HasOtherGateway reports whether a link of a node's group is up at another node.
+func (v *View) HasOtherGateway(node *Node) bool {
+	for range v.otherGateways(node) {
+		return true
+	}
+	return false
 }
 
 // FollowsPaths reports whether a node has confirmed its routes for the present paths and its present

@@ -18,6 +18,10 @@ const GuardSchema = 9
 // HoldDownSchema is the first in which a hub can be held down, and in which the state knows when a node has started.
 const HoldDownSchema = 9
 
+// PlacementSchema is the first in which it is not left to chance which of a site's nodes dials its second hub,
+// and in which each of a group's gateways confirms new paths.
+const PlacementSchema = 9
+
 // BypassSchema is the first in which paths lead around drained groups, and in which a node can step aside.
 const BypassSchema = 8
 

@@ -21,6 +21,15 @@ import (
 // increments that follow (protocol C5).
 const maxFullState = 3_500_000
 
+// keptLinkBytes bounds what a link that is only kept takes in a full state, beside its id.
+const keptLinkBytes = 16
+
+// fullState is an encoded command. It names so many routes, and cut counts those that did not fit.
+type fullState struct {
+	encoded     []byte
+	routes, cut int
+}
+
 // sendFullState dials a link in the only form in which the node uses its own credentials
 // (protocol C5). That dial has no bound.
 // The meaning of a failure is as in dialError.
@@ -36,12 +45,12 @@ func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialf
 		enforced = push.AfterSlowTest(enforced)
 	}
 	dial := push.Connection(link, push.ServerConfig(link, enforced))
-	command, cut := d.routes.fullState(kept, nil, sets, dial)
-	if cut > 0 {
-		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", cut)
+	state := d.routes.fullState(kept, nil, sets, dial)
+	if state.cut > 0 {
+		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", state.cut)
 	}
 	return d.ask(slot.Request{
-		Calls: []southbound.Call{{Encoded: command, Brief: true}}, UnboundedDial: link.ID, Room: true,
+		Calls: []southbound.Call{{Encoded: state.encoded, Brief: true}}, UnboundedDial: link.ID, Room: true,
 		Handle: func(answers []southbound.Answer) slot.Next {
 			d.reads.Request(resync.FullState) // The lists tell which links and routes the node has kept.
 			return d.report(d.dialled([]*fsm.Link{link}, connectionAcks(answers[0].Ack), meaning), nil)
@@ -70,10 +79,8 @@ func (d *routeDriver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mir
 
 // fullState is what the node holds over the links that are kept, less some routes and with others,
 // and the links to dial. It names links that are only kept without a configuration, so that a dead
-// one is refused at once instead of dialled (protocol C6). cut counts the routes that do not fit.
-func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) (
-	encoded []byte, cut int,
-) {
+// one is refused at once instead of dialled (protocol C6).
+func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) fullState {
 	command := &controllerpb.ConfigurationCommand{Reconcile: true}
 	deleted := make(map[mirror.Key]bool, len(deletes))
 	for _, route := range deletes {
@@ -95,13 +102,13 @@ func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, de
 	}
 	command.ConnectionsToCreate = append(command.ConnectionsToCreate, dials...)
 	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.Repeat(route.LinkID, route.Name) })
-	encoded, _ = proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
+	encoded, _ := proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
 	for i, route := range routes {
 		if len(encoded)+push.RouteSize(route.Name, route.LinkID) > maxFullState {
-			return encoded, len(routes) - i
+			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
 		}
 		encoded = push.AppendRoute(encoded, push.RoutesToSet, route.Name, route.LinkID)
 	}
-	return encoded, 0
+	return fullState{encoded: encoded, routes: len(routes)}
 }

@@ -52,7 +52,7 @@ func TestWithdrawalsThatReachTheLeaderLateCostNoRoute(t *testing.T) {
 
 func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
-		f.add("x", "second", world.WithSidecar, world.NoExternal)
+		f.setDrained(f.addPod("second"), true) // Both links stay with x/n.
 		f.announceMany("y/n", 600)
 		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{EachName: 4 * time.Millisecond})
 		f.crashAndReturn()
@@ -92,10 +92,10 @@ func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
 }
 
 // Late withdrawals make the leader doubt that the node can delete its routes over the spare. It must not leave
-// a name without a route while it finds that out for all the others.
+// a name without a route while it finds that out for all the others. The node has no sidecar, so it gets increments.
 func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
 	const roundTrip = 50 * time.Millisecond
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withHubsAnd(t, world.Options{}, func(*dataplane.NodeOptions) {}, func(t *testing.T, f *hubFleet) {
 		f.setDrained(f.add("x", "second", world.WithSidecar, world.NoExternal), true) // Both links stay with x/n.
 		f.announceMany("y/n", 800)
 		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{OnTheWay: 6 * time.Second})

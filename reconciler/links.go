@@ -57,8 +57,8 @@ func (d *linkDriver) reconcile(view *fsm.View) slot.Next {
 	d.pace.planned(plan, plan.due)
 	d.redialBy = plan.redialBy
 	d.applyEffects(view, plan.linkEffects)
-	if routes := d.routesToWithdraw(view, plan.deletes); len(routes) > 0 {
-		return d.routes.deleteRoutes(slot.Links, routes)
+	if withdrawn := d.routesToWithdraw(view, plan.deletes); len(withdrawn.deletes) > 0 {
+		return d.routes.deleteRoutes(slot.Links, withdrawn)
 	}
 	if plan.keepsForFarEnd {
 		return slot.Idle()

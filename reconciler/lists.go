@@ -228,7 +228,9 @@ func (d *listDriver) load(view *fsm.View, fresh map[string]*mirror.Link, asExpec
 	d.watchDuplicates(view, fresh)
 	d.noteEndedLinks(view, fresh)
 	first := !d.mirror.Listed
-	drifted = d.mirror.Load(fresh)
+	if drifted = d.mirror.Load(fresh); len(drifted) > 0 {
+		d.driftedAt = time.Now()
+	}
 	if first {
 		d.noteInheritedRefusals()
 	}

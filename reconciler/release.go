@@ -97,18 +97,23 @@ func (d *listDriver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Lin
 
 // routesToWithdraw returns routes over connections that the node is about to end. A sibling may
 // offer their names already, so a node with siblings deletes them first.
-func (d *linkDriver) routesToWithdraw(view *fsm.View, linkIDs []string) (routes []mirror.Key) {
+func (d *linkDriver) routesToWithdraw(view *fsm.View, linkIDs []string) (c changes) {
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 {
-		return nil
+		return changes{}
 	}
-	size := 0
 	for _, id := range linkIDs {
 		for name := range d.mirror.Add(id).Names(false) {
-			if size += push.RouteSize(name, id); size > push.MaxBytes || len(routes) == push.MaxRoutes {
-				return routes
-			}
-			routes = append(routes, mirror.Key{LinkID: id, Name: name})
+			c.deletes = append(c.deletes, mirror.Key{LinkID: id, Name: name})
 		}
 	}
-	return routes
+	if c.bulk = d.routes.isBulk(view, c); c.bulk {
+		return c
+	}
+	size := 0
+	for i, route := range c.deletes {
+		if size += push.RouteSize(route.Name, route.LinkID); size > push.MaxBytes || i == push.MaxRoutes {
+			return changes{deletes: slices.Clone(c.deletes[:i])}
+		}
+	}
+	return c
 }

@@ -91,8 +91,8 @@ func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHoldsThemAll(t *testing.T) {
 			deletes, sets []mirror.Key
 			want          bool
 		}{"a few": {nil, routes[1:3], true}, "too many": {nil, routes[1:], false}, "one set again": {routes[:1], routes[:2], false}} {
-			_, cut := d.routes.fullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets)
-			if got := d.routes.needsFullState(c.deletes, c.sets) && cut == 0; got != c.want {
+			cut := d.routes.fullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets).cut
+			if got := d.routes.mayMeetDeadPeer(changes{deletes: c.deletes, sets: c.sets}) && cut == 0; got != c.want {
 				t.Errorf("%s: a full state is sent: %t", name, got)
 			}
 		}
@@ -104,7 +104,7 @@ func TestRoutesAreWithdrawnInCommandsOfBoundedSize(t *testing.T) {
 		for i := range push.MaxRoutes + 1 {
 			d.mirror.Add(link.ID).Routes[fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i)}.Key()] = mirror.Route{}
 		}
-		if count := len(d.links.routesToWithdraw(view, []string{link.ID})); count != push.MaxRoutes {
+		if count := len(d.links.routesToWithdraw(view, []string{link.ID}).deletes); count != push.MaxRoutes {
 			t.Errorf("%d routes in one command", count)
 		}
 	})

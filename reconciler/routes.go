@@ -71,6 +71,7 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 		if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
 			pass.Names = slices.Compact(slices.SortedFunc(slices.Values(append(pass.Names, recalled...)), desired.Compare))
 		}
+		pass.Relevant = pass.Relevant || view.OwesConfirmation(node)
 		d.comparedAt = 0
 		if len(pass.Names) == 0 && !pass.Relevant {
 			d.comparedAt = view.Index()
@@ -95,7 +96,7 @@ func (d *routeDriver) takeStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 // mayFindLinkEnded reports whether a step takes routes from a failed link of a node with peers, which reports
 // the end of a link late (protocol C16).
 func (d *routeDriver) mayFindLinkEnded(view *fsm.View, next step) bool {
-	if group, ok := view.Group(d.group); !ok || group.Present < 2 || len(next.sets) == 0 || d.needsFullState(next.deletes, next.sets) {
+	if group, ok := view.Group(d.group); !ok || group.Present < 2 || len(next.sets) == 0 {
 		return false
 	}
 	return slices.ContainsFunc(next.deletes, func(route mirror.Key) bool {
@@ -108,7 +109,7 @@ func (d *routeDriver) mayFindLinkEnded(view *fsm.View, next step) bool {
 // Otherwise the names are compared again, and wait for the node's report.
 func (d *routeDriver) deleteFirst(view *fsm.View, node *fsm.Node, next step) slot.Next {
 	endedAt := d.endedAt
-	return d.sendRoutes(slot.Routes, next.deletes, nil, func(ackOf) slot.Next {
+	return d.sendRoutes(slot.Routes, changes{deletes: next.deletes, bulk: next.bulk}, func(ackOf) slot.Next {
 		refused := slices.ContainsFunc(next.deletes, func(route mirror.Key) bool { return d.mirror.Holds(route.LinkID, route.Name) })
 		if refused || !d.endedAt.Equal(endedAt) || d.l.releases.Plan(d.group).Waits() {
 			return slot.Done(slot.Routes)
@@ -247,7 +248,7 @@ func (d *routeDriver) lacks(link *fsm.Link, name fsm.NameKey) bool {
 // them, and then deletes the routes that the new ones have replaced (protocol C4).
 func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.Next {
 	d.repairs()
-	return d.sendRoutes(slot.Routes, next.deletes, next.sets, func(of ackOf) slot.Next {
+	return d.sendRoutes(slot.Routes, next.changes, func(of ackOf) slot.Next {
 		missing := map[string]struct{}{}
 		unset := map[fsm.NameKey]bool{}
 		for _, key := range next.sets {
@@ -268,15 +269,15 @@ func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.N
 		d.batch.Advance(next.names, next.again)
 		replaced := slices.DeleteFunc(next.replaced, func(key mirror.Key) bool { return unset[key.Name] })
 		if len(replaced) > 0 {
-			return d.deleteRoutes(slot.Routes, replaced)
+			return d.deleteRoutes(slot.Routes, changes{deletes: replaced})
 		}
 		return slot.Done(slot.Routes)
 	})
 }
 
 // deleteRoutes sends one command that deletes routes, for some work that then goes on.
-func (d *routeDriver) deleteRoutes(work slot.Work, routes []mirror.Key) slot.Next {
-	return d.sendRoutes(work, routes, nil, func(ackOf) slot.Next { return slot.Done(slot.Nothing) }).Then(work)
+func (d *routeDriver) deleteRoutes(work slot.Work, c changes) slot.Next {
+	return d.sendRoutes(work, c, func(ackOf) slot.Next { return slot.Done(slot.Nothing) }).Then(work)
 }
 
 // notMentioned stands in for the error of a route without an acknowledgement.
@@ -285,27 +286,19 @@ const notMentioned = "the node's answer does not mention the route"
 // ackOf returns what a node answered about a route; nil if it did not mention the route.
 type ackOf func(mirror.Key) *controllerpb.RouteAck
 
-// sendRoutes sends a command for each list that is not empty, and takes the answers to the
-// deletions. The handler gets the answers to the sets.
-func (d *routeDriver) sendRoutes(work slot.Work, deletes, sets []mirror.Key, handle func(ackOf) slot.Next) slot.Next {
-	var calls []southbound.Call
-	if len(deletes) > 0 {
-		calls = append(calls, routeCall(push.RoutesToDelete, deletes))
-	}
-	if len(sets) > 0 {
-		calls = append(calls, routeCall(push.RoutesToSet, sets))
-	}
-	return d.callRoutes(work, calls, deletes, sets, func(answers []southbound.Answer) slot.Next {
+// sendRoutes sends changes, and takes the answers to the deletions. The handler gets the answers to the sets.
+func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) slot.Next) slot.Next {
+	return d.callRoutes(work, c, func(answers []southbound.Answer) slot.Next {
 		d.unanswered = nil
 		var of ackOf
-		if len(deletes) > 0 {
-			of = d.readAcks(push.RoutesToDelete, deletes, answers[0])
-			for _, key := range deletes {
+		if len(c.deletes) > 0 {
+			of = d.readAcks(push.RoutesToDelete, c.deletes, answers[0])
+			for _, key := range c.deletes {
 				d.deleted(key, of(key))
 			}
 		}
-		if len(sets) > 0 {
-			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
+		if len(c.sets) > 0 {
+			of = d.readAcks(push.RoutesToSet, c.sets, answers[len(answers)-1])
 		}
 		return handle(of)
 	})

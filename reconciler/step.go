@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"math"
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -10,14 +11,13 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// maxSwaps bounds the working routes that one step deletes before it sets their successors.
+// maxSwaps bounds the working routes that one increment deletes before their successors are set.
 // Each of them is missing for as long as the node takes for all deletions.
 const maxSwaps = 100
 
 // step is what is sent next about the names up to a place in the batch (protocol C4).
 type step struct {
-	deletes  []mirror.Key
-	sets     []mirror.Key
+	changes
 	replaced []mirror.Key // deleted once the set of their name is acknowledged
 	swaps    int          // how many of the deletes still carry messages
 	names    int          // how many names of the batch are done once the sets are answered
@@ -51,17 +51,32 @@ func (d *routeDriver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm
 	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.Turns()}
 	with.waits = d.releasing().Waits(view, forwarding, d.l.releases.Plan(d.group), with.turns)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
-		with.hasPeers, with.otherGateways = true, with.turns.Planned && otherGateways(view, node)
+		with.hasPeers, with.otherGateways = true, with.turns.Planned && view.HasOtherGateway(node)
 	}
 	return with
 }
 
-// nextStep compares names of the batch until a command is full. It changes neither the batch nor the mirror,
-// and arms no timer.
+// nextStep compares names of the batch until a command is full, or all of them for a bulk step. It changes
+// neither the batch nor the mirror, and arms no timer.
 func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
 	with := d.compareWith(view, node, forwarding)
-	most := routesPerCommand(view)
-	next := step{sets: make([]mirror.Key, 0, min(len(d.batch.Rest()), most+1))}
+	var all step
+	if names := len(d.batch.Rest()); with.hasPeers && names <= maxBulkNames && d.mayTakeBulk(view, 2*names) {
+		all = d.fillStep(&with, bounds{routes: math.MaxInt, swaps: math.MaxInt, bytes: math.MaxInt})
+		if all.bulk = d.isBulk(view, all.changes); all.bulk || len(all.deletes)+len(all.sets) == 0 {
+			return all
+		}
+	}
+	next := d.fillStep(&with, bounds{routes: routesPerCommand(view), swaps: maxSwaps, bytes: push.MaxBytes})
+	next.reviews.others = append(next.reviews.others, all.reviews.others...) // The registry of channels names them only once.
+	return next
+}
+
+// bounds say when a step is full.
+type bounds struct{ routes, swaps, bytes int }
+
+func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
+	next.sets = make([]mirror.Key, 0, min(len(d.batch.Rest()), most.routes)+1)
 	next.found.Relevant = d.batch.Relevant()
 	size := 0
 	for i, name := range d.batch.Rest() {
@@ -69,9 +84,9 @@ func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 			break // These routes are missing, and the deletions of further names would go ahead of them.
 		}
 		before := next
-		d.compare(&with, d.batch.Current(view, name), &next)
+		d.compare(with, d.batch.Current(with.view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
-		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > most || next.swaps > maxSwaps
+		full := size > most.bytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > most.routes || next.swaps > most.swaps
 		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
 			before.reviews = next.reviews // The registry of channels names the other nodes only once.
 			return before
@@ -95,16 +110,6 @@ func commandSize(routes []mirror.Key) (bytes int) {
 		bytes += push.RouteSize(route.Name, route.LinkID)
 	}
 	return bytes
-}
-
-// otherGateways reports whether another node of a node's group holds a link that stands.
-func otherGateways(view *fsm.View, node *fsm.Node) bool {
-	for peer := range view.LinkedGroups(node.Group) {
-		if link, ok := view.LinkBetween(node.Group, peer); ok && link.Status == fsm.LinkApplied && link.End(node.Group) != node.ID {
-			return true
-		}
-	}
-	return false
 }
 
 // compare adds to a step what of a name the node must delete and set.

@@ -42,6 +42,8 @@ type target struct {
 	reads      resync.Schedule
 	// endedAt is when a connection of the node last ended.
 	endedAt time.Time
+	// driftedAt is when a list last lacked routes that the node had acknowledged.
+	driftedAt time.Time
 
 	// sweeping says that the node was at rest at the last sweep, and that no event has concerned it since. So
 	// the sweep has found whatever is repaired now.

@@ -81,13 +81,13 @@ func (s *sidecar) askForSums(call Call, request *controllerpb.RouteListRequest) 
 	return true
 }
 
-// askForShortAck notes beside a brief command that the sidecar is to shorten the acknowledgement, if it can
+// askForShortAck notes beside a command that the sidecar is to shorten the acknowledgement, if it can
 // (protocol H7). It reports whether it has done so.
 func (s *sidecar) askForShortAck(call Call, message *controllerpb.ControlMessage) bool {
-	if s == nil || !s.shortensAcks || !call.Brief || call.Encoded == nil {
+	if s == nil || !s.shortensAcks || call.Encoded == nil || !call.Brief && call.RouteAcks == 0 {
 		return false
 	}
-	note.Attach(message, &slimcppb.SidecarNote{ShortAck: true})
+	note.Attach(message, &slimcppb.SidecarNote{ShortAck: call.Brief, RouteAcks: call.RouteAcks})
 	return true
 }
 

@@ -64,6 +64,9 @@ type Call struct {
 	PeerSeed uint64
 	// Recall, in a call for connections, asks the node's sidecar for Answer.Recall (protocol H10).
 	Recall *slimcppb.RecallRequest
+	// RouteAcks, unless it is 0, is how many routes an Encoded full state names or removes. If the node
+	// acknowledges so many as done, its sidecar may answer with Answer.AllRoutesDone. Such a call is not Brief.
+	RouteAcks uint32
 }
 
 // Answer is what a node answered. Unless Err is nil the other fields are empty:

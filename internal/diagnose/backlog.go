@@ -260,6 +260,9 @@ func waitText(wait fsm.RouteWait) string {
 	node, link := shown(wait.NodeID), shown(wait.LinkID)
 	switch wait.Reason {
 	case slimcppb.WaitReason_WAIT_REASON_TURN:
+		if wait.NodeID != "" {
+			return "until node " + node + " has its routes over the other hub"
+		}
 		return "for their turn: groups that are nearer to the name move first"
 	case slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION:
 		return fmt.Sprintf("for link %s: the node says that it has no such connection", link)

@@ -21,19 +21,24 @@ type shortAcks struct {
 }
 
 type openCommand struct {
-	id        string
+	id string
+	// routes is how many the answer has if all are done. It is 0 for a full state whose routes nobody asks about.
 	routes    int
 	fullState bool
 }
 
-// expect must be called before the node gets the command.
-func (s *shortAcks) expect(id string, command *controllerpb.ConfigurationCommand) {
+// expect must be called before the node gets the command. Only the replica can count the routes of a full state's
+// answer, since that also has those that the node removes.
+func (s *shortAcks) expect(id string, command *controllerpb.ConfigurationCommand, routesOfFullState int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.open) == maxShortAcks {
 		s.open = slices.Delete(s.open, 0, 1)
 	}
 	routes := len(command.GetRoutesToSet()) + len(command.GetRoutesToDelete())
+	if command.GetReconcile() {
+		routes = routesOfFullState
+	}
 	s.open = append(s.open, openCommand{id: id, routes: routes, fullState: command.GetReconcile()})
 }
 
@@ -51,12 +56,13 @@ func (s *shortAcks) take(id string) (command openCommand, found bool) {
 
 // shorten leaves the routes out of an acknowledgement, unless they tell the replica something.
 func (s *shortAcks) shorten(ack *controllerpb.ConfigurationCommandAck) {
+	command, found := s.take(ack.GetOriginalMessageId())
 	isNews := func(route *controllerpb.RouteAck) bool {
-		return !route.GetSuccess() || route.GetRoute().GetLinkId() == ""
+		return !route.GetSuccess() || !command.fullState && route.GetRoute().GetLinkId() == ""
 	}
-	switch command, found := s.take(ack.GetOriginalMessageId()); {
+	switch {
 	case !found:
-	case command.fullState: // The leader reads the node's lists next.
+	case command.fullState && command.routes == 0: // The leader reads the node's lists next.
 		ack.RoutesStatus = nil
 	case len(ack.GetRoutesStatus()) == command.routes && !slices.ContainsFunc(ack.GetRoutesStatus(), isNews):
 		ack.RoutesStatus = nil

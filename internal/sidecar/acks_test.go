@@ -13,7 +13,7 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 	for name, c := range map[string]struct {
 		answers           []*controllerpb.RouteAck
 		unasked, full, ok bool
-		kept              int
+		counted, kept     int
 	}{
 		"all done":            {answers: []*controllerpb.RouteAck{done, done}, ok: true},
 		"an older replica":    {answers: []*controllerpb.RouteAck{done, done}, unasked: true, kept: 2},
@@ -21,10 +21,14 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 		"one not mentioned":   {answers: []*controllerpb.RouteAck{done}, kept: 1},
 		"another one dropped": {answers: []*controllerpb.RouteAck{done, dropped}, kept: 2},
 		"a full state":        {answers: []*controllerpb.RouteAck{done, refused}, full: true},
+
+		"a counted full state":   {answers: []*controllerpb.RouteAck{done, done, dropped}, full: true, counted: 3, ok: true},
+		"it has removed too few": {answers: []*controllerpb.RouteAck{done, done}, full: true, counted: 3, kept: 2},
+		"it has refused a route": {answers: []*controllerpb.RouteAck{done, refused, dropped}, full: true, counted: 3, kept: 3},
 	} {
 		var acks shortAcks
 		if !c.unasked {
-			acks.expect("id", &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{route, route}, Reconcile: c.full})
+			acks.expect("id", &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{route, route}, Reconcile: c.full}, c.counted)
 		}
 		ack := &controllerpb.ConfigurationCommandAck{OriginalMessageId: "id", RoutesStatus: c.answers}
 		if acks.shorten(ack); len(ack.GetRoutesStatus()) != c.kept || note.Of(ack).GetShortAck() != c.ok {
@@ -35,9 +39,9 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 
 func TestOldestUnansweredCommandIsForgotten(t *testing.T) {
 	var acks shortAcks
-	acks.expect("oldest", nil)
+	acks.expect("oldest", nil, 0)
 	for range maxShortAcks {
-		acks.expect("later", nil)
+		acks.expect("later", nil, 0)
 	}
 	if _, found := acks.take("oldest"); found || len(acks.open) != maxShortAcks {
 		t.Errorf("the oldest is kept: %t, with %d others", found, len(acks.open))

@@ -262,8 +262,8 @@ func (a *attempt) take(m *message) error {
 		a.up.summed.expect(m.GetMessageId(), asked)
 		m.GetRouteListRequest().ProtoReflect().SetUnknown(nil)
 	}
-	if note.Of(m).GetShortAck() {
-		a.up.acks.expect(m.GetMessageId(), m.GetConfigCommand())
+	if asked := note.Of(m); asked.GetShortAck() || asked.GetRouteAcks() > 0 {
+		a.up.acks.expect(m.GetMessageId(), m.GetConfigCommand(), int(asked.GetRouteAcks()))
 		m.ProtoReflect().SetUnknown(nil)
 	}
 	return a.send(m)

@@ -74,7 +74,7 @@ func callToProto(call southbound.Call) (message *slimcppb.RelayCall, err error) 
 	return &slimcppb.RelayCall{
 		Kind: kindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
 		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Encoded, TellSilence: call.Silent != nil,
-		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed, Recall: call.Recall,
+		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed, Recall: call.Recall, RouteAcks: call.RouteAcks,
 	}, err
 }
 
@@ -83,7 +83,7 @@ func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	call := southbound.Call{
 		NodeID: message.GetNodeId(), Session: sessionFromProto(message.GetSession()), Term: message.GetTerm(),
 		Timeout: time.Duration(message.GetTimeoutMs()) * time.Millisecond, Brief: message.GetBrief(), Digest: message.GetDigest(),
-		PeerSeed: message.GetPeerSeed(), Recall: message.GetRecall(),
+		PeerSeed: message.GetPeerSeed(), Recall: message.GetRecall(), RouteAcks: message.GetRouteAcks(),
 	}
 	switch message.GetKind() {
 	case slimcppb.CallKind_CALL_KIND_LIST_CONNECTIONS:

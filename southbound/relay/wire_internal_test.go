@@ -14,6 +14,7 @@ import (
 func TestBriefCallsAndAnswersPassUnchanged(t *testing.T) {
 	for _, call := range []southbound.Call{
 		{Encoded: []byte("not decoded"), Brief: true},
+		{Encoded: []byte("a full state"), RouteAcks: 3},
 		{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{Seed: 1}, PeerSeed: 2},
 	} {
 		if message, err := callToProto(call); err != nil || !reflect.DeepEqual(callFromProto(message), call) {

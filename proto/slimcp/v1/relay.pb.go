@@ -1050,7 +1050,9 @@ type RelayCall struct {
 	// Of a brief route list: the seed of the answer's PeerSums; 0: none are wanted.
 	PeerSeed uint64 `protobuf:"fixed64,11,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"`
 	// Of a list of connections. A replica that does not know it sends no recall.
-	Recall        *RecallRequest `protobuf:"bytes,12,opt,name=recall,proto3" json:"recall,omitempty"`
+	Recall *RecallRequest `protobuf:"bytes,12,opt,name=recall,proto3" json:"recall,omitempty"`
+	// Of a full state: see Call.RouteAcks. A replica that does not know it sends the whole acknowledgement.
+	RouteAcks     uint32 `protobuf:"varint,13,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1167,6 +1169,13 @@ func (x *RelayCall) GetRecall() *RecallRequest {
 		return x.Recall
 	}
 	return nil
+}
+
+func (x *RelayCall) GetRouteAcks() uint32 {
+	if x != nil {
+		return x.RouteAcks
+	}
+	return 0
 }
 
 // DigestRequest asks for sums in place of the routes over links (protocol C15).
@@ -1542,7 +1551,7 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"MissedBeat\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"\x9f\x03\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"\xbe\x03\n" +
 	"\tRelayCall\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.slimcp.v1.CallKindR\x04kind\x12\x12\n" +
@@ -1557,7 +1566,9 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x06digest\x18\n" +
 	" \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
 	"\tpeer_seed\x18\v \x01(\x06R\bpeerSeed\x120\n" +
-	"\x06recall\x18\f \x01(\v2\x18.slimcp.v1.RecallRequestR\x06recall\"9\n" +
+	"\x06recall\x18\f \x01(\v2\x18.slimcp.v1.RecallRequestR\x06recall\x12\x1d\n" +
+	"\n" +
+	"route_acks\x18\r \x01(\rR\trouteAcks\"9\n" +
 	"\rDigestRequest\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\fR\x05names\">\n" +

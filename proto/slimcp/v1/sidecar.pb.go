@@ -252,7 +252,10 @@ type SidecarNote struct {
 	Traffic *TrafficReport `protobuf:"bytes,26,opt,name=traffic,proto3" json:"traffic,omitempty"`
 	// To a sidecar that shortens acknowledgements, in the message around a command. Back to the replica, in
 	// an acknowledgement from which the routes were left out because all are done. From 0.6.0 on.
-	ShortAck      bool `protobuf:"varint,27,opt,name=short_ack,json=shortAck,proto3" json:"short_ack,omitempty"`
+	ShortAck bool `protobuf:"varint,27,opt,name=short_ack,json=shortAck,proto3" json:"short_ack,omitempty"`
+	// To the same sidecar in place of short_ack, around a full state: how many routes the acknowledgement has if
+	// all are done, with those that the node removes. From 0.6.0 on.
+	RouteAcks     uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -453,6 +456,13 @@ func (x *SidecarNote) GetShortAck() bool {
 		return x.ShortAck
 	}
 	return false
+}
+
+func (x *SidecarNote) GetRouteAcks() uint32 {
+	if x != nil {
+		return x.RouteAcks
+	}
+	return 0
 }
 
 // StopRequest says that the node is about to stop (protocol B2).
@@ -1313,7 +1323,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x85\t\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xa4\t\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -1347,7 +1357,9 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x11link_probe_result\x18\x18 \x01(\v2\x1a.slimcp.v1.LinkProbeResultR\x0flinkProbeResult\x12\x18\n" +
 	"\agoodbye\x18\x19 \x01(\bR\agoodbye\x122\n" +
 	"\atraffic\x18\x1a \x01(\v2\x18.slimcp.v1.TrafficReportR\atraffic\x12\x1b\n" +
-	"\tshort_ack\x18\x1b \x01(\bR\bshortAck\"+\n" +
+	"\tshort_ack\x18\x1b \x01(\bR\bshortAck\x12\x1d\n" +
+	"\n" +
+	"route_acks\x18\x1c \x01(\rR\trouteAcks\"+\n" +
 	"\vStopRequest\x12\x1c\n" +
 	"\timpatient\x18\x01 \x01(\bR\timpatient\"c\n" +
 	"\n" +

@@ -134,7 +134,8 @@ type WaitReason int32
 
 const (
 	WaitReason_WAIT_REASON_UNSPECIFIED WaitReason = 0
-	// Groups that are nearer to the announcer move their routes first (protocol C4).
+	// Groups that are nearer to the announcer move their routes first (protocol C4). With a node's id, that
+	// other gateway of the site has yet to set its routes (protocol B6).
 	WaitReason_WAIT_REASON_TURN WaitReason = 1
 	// The node has said that it has no connection of the link (protocol C10).
 	WaitReason_WAIT_REASON_NO_CONNECTION WaitReason = 2

@@ -7,6 +7,7 @@
 //	REPORT           a node has lost a link, and is still telling its peers  node.go
 //	UNREAD           a sibling's routes are unknown, so a third is asked     query.go
 //	TURN             groups nearer to the announcer move first               turns.go
+//	                 or a site's other gateway has yet to set its routes     handover.go
 //	NO_CONNECTION    the node has answered that it lacks the link            waits.go
 //	TWO_CONNECTIONS  the node lists an old and a new connection of the link  waits.go
 //	RESTORE          a restored state may not know the name yet              restore.go

@@ -43,6 +43,8 @@ type Waits struct {
 	connections map[string]Wait
 	// moves remembers the turns, since finding one costs a path. It is nil unless turns are being taken.
 	moves map[move]time.Duration
+	// handover is the same for all names. It is nil until one has needed it.
+	handover *Wait
 }
 
 type move struct {
@@ -74,6 +76,17 @@ func (w *Waits) ToSet(linkID string, name desired.Name) Wait {
 // ToMove returns the wait before the node may change the way of a name whose old way still works.
 // If the node sets no new route itself, a sibling does.
 func (w *Waits) ToMove(name desired.Name, sets bool) Wait {
+	turn := w.forTurn(name, sets)
+	if sets || turn.Left > 0 {
+		return turn
+	}
+	if w.handover == nil {
+		w.handover = new(w.node.handover(w.view, w.turns))
+	}
+	return *w.handover
+}
+
+func (w *Waits) forTurn(name desired.Name, sets bool) Wait {
 	if !w.turns.Planned {
 		return Wait{}
 	}

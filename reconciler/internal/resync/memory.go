@@ -13,6 +13,8 @@ const (
 	ConnectionListBytes = 64 << 10
 	// EncodedRouteBytes is what a route takes in a full state, with the copies on the way to the node.
 	EncodedRouteBytes = 400
+	// AckedRouteBytes is what a route takes in a whole acknowledgement, once that is decoded and indexed.
+	AckedRouteBytes = 1000
 	// BriefRouteBytes is what a route takes once it is decoded from a brief list.
 	BriefRouteBytes = 700
 	// wholeRouteBytes includes the settings of the route's connection, which a whole list repeats each time.

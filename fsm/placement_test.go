@@ -1,0 +1,91 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// registerPod gives the site a node with a sidecar, which nobody can dial.
+func (h *history) registerPod(node string) {
+	command := registerCommand(h.sessionName(), "site", node, "")
+	command.GetRegisterNode().Held = true
+	h.must(command)
+}
+
+// twoPods leaves both links of the site at its first node. Each node has an application.
+func (h *history) twoPods() {
+	h.must(topologyCommand(linksSegment(DefaultSegment, chainPairs("site", "hub-a", "hub-b", "site")...)))
+	h.register("hub-a", "n")
+	h.register("hub-b", "n")
+	for _, node := range []string{"1", "2"} {
+		h.registerPod(node)
+		h.announce(h.commandSession("site/"+node), appName(node, 1))
+	}
+	h.stand()
+}
+
+// sourcesAfterReboots returns the nodes of the site that get a hub's new link in some tries.
+func (h *history) sourcesAfterReboots(hub string) string {
+	sources := map[string]bool{}
+	for range 12 {
+		session := h.commandSession(hub + "/n")
+		h.lose(session)
+		h.depart(hub+"/n", session)
+		h.register(hub, "n")
+		sources[h.node(h.between("site", hub).SourceNode).LocalID] = true
+	}
+	return strings.Join(slices.Sorted(maps.Keys(sources)), " or ")
+}
+
+func TestWhichNodeDialsAHubThatReturns(t *testing.T) {
+	withFaults := func(faults *slimcppb.SiblingFaults) func(*history) {
+		return func(h *history) {
+			command := siblingFaultsCommand("site/2", 1)
+			command.GetSetSiblingFaults().Faults = faults
+			h.must(command)
+		}
+	}
+	one := &slimcppb.FaultyRoutes{Count: 1}
+	for name, c := range map[string]struct {
+		change func(*history)
+		want   string
+	}{
+		"two nodes":                     {func(*history) {}, "2"},
+		"the second has the other link": {func(h *history) { h.sourcesAfterReboots("hub-b") }, "1"},
+		"three nodes":                   {func(h *history) { h.registerPod("3") }, "1"},
+		"a third is drained":            {func(h *history) { h.registerPod("3"); h.must(drainCommand("site/3", true)) }, "1"},
+		"the first is drained":          {func(h *history) { h.must(drainCommand("site/1", true)) }, "2"},
+		"the second is drained":         {func(h *history) { h.must(drainCommand("site/2", true)) }, "1"},
+		"the first has no application":  {func(h *history) { h.withdraw(h.commandSession("site/1"), appName("1", 1)) }, "1"},
+		"the second has none":           {func(h *history) { h.withdraw(h.commandSession("site/2"), appName("2", 1)) }, "1"},
+		"the second has no sidecar":     {func(h *history) { h.offer("site", "2", "") }, "1"},
+		"a route is missing":            {withFaults(&slimcppb.SiblingFaults{Missing: one}), "1"},
+		"a route is stale":              {withFaults(&slimcppb.SiblingFaults{Stale: one}), "2"},
+		"there is a third hub":          {func(h *history) { h.must(mesh()); h.register("hub-c", "n") }, "1 or 2"},
+		"the site lies between the hubs": {func(h *history) {
+			h.must(topologyCommand(linksSegment(DefaultSegment, chainPairs("hub-a", "site", "hub-b")...)))
+		}, "1 or 2"},
+	} {
+		h := newHistoryOf(t, PlacementSchema)
+		h.twoPods()
+		c.change(h)
+		equal(t, name, h.sourcesAfterReboots("hub-a"), c.want)
+	}
+}
+
+func TestAnOlderSchemaLeavesTheSourceToChance(t *testing.T) {
+	h := newHistoryOf(t, PlacementSchema-1)
+	h.twoPods()
+	equal(t, "the source", h.sourcesAfterReboots("hub-a"), "1 or 2")
+}
+
+func TestAReplacedLinkStaysWithItsNode(t *testing.T) {
+	h := newHistoryOf(t, PlacementSchema)
+	h.twoPods()
+	h.must(replaceCommand(h.between("site", "hub-a")))
+	equal(t, "the source", h.between("site", "hub-a").SourceNode, "site/1")
+}

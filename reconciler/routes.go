@@ -260,7 +260,7 @@ func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.N
 				missing[key.LinkID] = struct{}{}
 				continue
 			}
-			d.set(view, node, key, ack)
+			d.set(view, node, key, ack, next.sets)
 		}
 		for linkID := range missing {
 			d.connectionMissing(view, linkID)
@@ -405,17 +405,29 @@ func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	log("node cannot delete a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }
 
-// set takes the answer to a route that was set; nil if the node did not mention
-// it.
-func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck) {
+// expectedRoutes estimates how many routes a site's link gets in this batch, by its share of one step's sets.
+// So the mirror's table need not grow again and again.
+func (d *routeDriver) expectedRoutes(linkID string, sets []mirror.Key) int {
+	if d.mirror.LinkCount() > fewLinks {
+		return 0
+	}
+	share := 0
+	for _, route := range sets {
+		if route.LinkID == linkID {
+			share++
+		}
+	}
+	return len(d.batch.Rest()) * share / len(sets)
+}
+
+// set takes the answer to one of a step's sets; nil if the node did not mention it.
+func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck, sets []mirror.Key) {
 	switch text := ack.GetErrorMsg(); {
 	case ack.GetSuccess():
 		held := d.mirror.Add(key.LinkID)
 		if len(held.Routes) == 0 {
 			held.Revision = d.knowledge(view).Revision(key.LinkID)
-			if d.mirror.LinkCount() == 1 { // The whole batch goes over this link.
-				held.Routes = make(map[fsm.NameKey]mirror.Route, len(d.batch.Rest()))
-			}
+			held.Routes = make(map[fsm.NameKey]mirror.Route, d.expectedRoutes(key.LinkID, sets))
 		}
 		withdrawn := slices.Contains(d.withdrawn, key)
 		held.Routes[key.Name] = mirror.Route{SetUnread: d.mirror.Assumed, Doubtful: withdrawn, Withdrawn: withdrawn}

@@ -38,6 +38,8 @@ type comparison struct {
 	otherGateways bool
 	// lastLink was looked up last. The routes of a move nearly all leave the same link.
 	lastLink *fsm.Link
+	// working saves each name of a move an allocation for its old route.
+	working [1]mirror.Key
 }
 
 func (c *comparison) link(id string) (_ *fsm.Link, known bool) {
@@ -120,11 +122,15 @@ func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 	}
 	next.found.Relevant = next.found.Relevant || changedSince(with.view, name, with.node.Acked)
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
-	working := d.compareHeld(with, name, next)
+	var wanted []*fsm.Link
+	if name.Record != nil {
+		wanted = with.forwarding.Links(name.Record)
+	}
+	working := d.compareHeld(with, name, wanted, next)
 	if name.Record == nil {
 		return
 	}
-	heldBack := d.compareWanted(with, name, next)
+	heldBack := d.compareWanted(with, name, wanted, next)
 	setting := len(next.sets) > firstSet
 	fromSibling := setting && with.otherGateways && name.Record.Revision < with.turns.Index
 	if len(working) > 0 || fromSibling {
@@ -158,8 +164,8 @@ func changedSince(view *fsm.View, name desired.Name, index uint64) bool {
 
 // compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
 // and reports whether one of them is held back.
-func (d *routeDriver) compareWanted(with *comparison, name desired.Name, next *step) (heldBack bool) {
-	for _, link := range with.forwarding.Links(name.Record) {
+func (d *routeDriver) compareWanted(with *comparison, name desired.Name, wanted []*fsm.Link, next *step) (heldBack bool) {
+	for _, link := range wanted {
 		key := mirror.Key{LinkID: link.ID, Name: name.Key}
 		route, held := d.mirror.RoutesOver(link.ID)[name.Key]
 		recalled := held && !route.Undeletable && with.waits.Recalled(name)
@@ -181,13 +187,14 @@ func (d *routeDriver) compareWanted(with *comparison, name desired.Name, next *s
 
 // compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
 // that are no longer wanted but still carry the name's messages.
-func (d *routeDriver) compareHeld(with *comparison, name desired.Name, next *step) (working []mirror.Key) {
+func (d *routeDriver) compareHeld(with *comparison, name desired.Name, wanted []*fsm.Link, next *step) (working []mirror.Key) {
 	if !d.batch.MayHaveSurplus(name.Key) {
 		return nil
 	}
+	working = with.working[:0]
 	for id, held := range d.mirror.Links() {
 		route, ok := held.Routes[name.Key]
-		if !ok || desired.Over(with.forwarding, id, name) {
+		if !ok || slices.ContainsFunc(wanted, func(link *fsm.Link) bool { return link.ID == id }) {
 			continue
 		}
 		link, known := with.link(id)

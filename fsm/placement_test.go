@@ -89,3 +89,50 @@ func TestAReplacedLinkStaysWithItsNode(t *testing.T) {
 	h.must(replaceCommand(h.between("site", "hub-a")))
 	equal(t, "the source", h.between("site", "hub-a").SourceNode, "site/1")
 }
+
+func TestAGroupThatCanBeDialledIsNoSite(t *testing.T) {
+	h := newHistoryOf(t, PlacementSchema)
+	h.twoPods()
+	_, found := h.view().HubLinks("site")
+	equal(t, "a site without an endpoint", found, true)
+	h.register("site", "3")
+	_, found = h.view().HubLinks("site")
+	equal(t, "a site with an endpoint", found, false)
+}
+
+// twoGateways leaves the link with hub-a at the site's first node, and that with hub-b at its second. The site
+// routes a name of another site over hub-a.
+func (h *history) twoGateways() {
+	h.twoPods()
+	h.must(drainCommand("site/1", true))
+	h.sourcesAfterReboots("hub-b")
+	h.must(drainCommand("site/1", false))
+	h.must(topologyCommand(linksSegment(DefaultSegment, chainPairs("hub-a", "site", "hub-b", "far", "hub-a", "hub-b")...)))
+	h.register("far", "n")
+	h.announce(h.commandSession("far/n"), appName("far", 1))
+	h.stand()
+}
+
+func TestADrainedHubWaitsForBothGatewaysOfASite(t *testing.T) {
+	for name, c := range map[string]struct {
+		schema    uint32
+		confirmed []string
+		want      string
+	}{
+		"only the old gateway has confirmed":    {PlacementSchema, []string{"site/1"}, "site/2"},
+		"only the new one has":                  {PlacementSchema, []string{"site/2"}, "site/1"},
+		"both have":                             {PlacementSchema, []string{"site/1", "site/2"}, ""},
+		"an older schema asks only the new one": {PlacementSchema - 1, []string{"site/2"}, ""},
+	} {
+		h := newHistoryOf(t, c.schema)
+		h.twoGateways()
+		h.must(drainCommand("hub-a/n", true))
+		h.confirm("hub-b/n", "far/n")
+		h.confirm(c.confirmed...)
+		var awaited []string
+		for _, node := range h.view().Unconfirmed(h.node("hub-a/n")) {
+			awaited = append(awaited, node.ID)
+		}
+		equal(t, name, strings.Join(awaited, " and "), c.want)
+	}
+}

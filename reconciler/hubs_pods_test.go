@@ -1,6 +1,8 @@
 package reconciler_test
 
 import (
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -222,5 +224,88 @@ func TestASiteThatHasJustLostAPodKeepsItsHealthyLink(t *testing.T) {
 		pass(15 * time.Second)
 		f.Network.Node("x/n").WithdrawLate(busyPeer)
 		f.crashAndReturn()
+	})
+}
+
+// journalOf returns what the journal says of some steps.
+func (f *hubFleet) journalOf(steps func()) string {
+	f.t.Helper()
+	const mark = "the steps begin"
+	f.Note(mark)
+	steps()
+	path, err := f.SaveJournal()
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	defer func() { _ = os.Remove(path) }()
+	whole, err := os.ReadFile(path)
+	if err != nil {
+		f.t.Fatal(err)
+	}
+	_, rest, _ := strings.Cut(string(whole), mark)
+	return rest
+}
+
+func TestTheAnswerToABulkStepListsNoRoute(t *testing.T) {
+	withHubs(t, world.Options{Journal: true}, func(t *testing.T, f *hubFleet) {
+		f.announceMany("y/n", 20)
+		f.addPod("second")
+		f.Settle()
+		f.Taps.Set(nil) // A tap would get whole answers.
+		f.Taps.Record()
+		journal := f.journalOf(func() { f.stepAside(f.a, "has stepped aside", 3*time.Second) })
+		f.expectCarrier("b")
+		answers := ""
+		for line := range strings.Lines(journal) {
+			if strings.Contains(line, "FROM x/n:") {
+				answers += line
+			}
+		}
+		if f.fullStates("x/n") != 1 || !strings.Contains(answers, "connections_status") {
+			t.Fatalf("the node has not answered one full state:\n%s", answers)
+		}
+		if routes := strings.Count(answers, "routes_status"); routes > 0 {
+			t.Errorf("the answer lists %d routes", routes)
+		}
+	})
+}
+
+func TestAShortAnswerShowsThatNoPodIsDead(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.addPod("second").Kill()
+		pass(time.Minute)
+		f.Taps.Set(nil) // A tap would get whole answers.
+		f.Taps.Record()
+		for round := 1; round <= 3; round++ {
+			f.announceMany("y/n", 10*round)
+		}
+		if count := f.fullStates("x/n"); count != 1 {
+			t.Errorf("the node got %d full states after its sibling had stopped", count)
+		}
+	})
+}
+
+// The link with such a hub may have ended, so the deletions go out ahead of the sets.
+func TestABusyPodLeavesAHubWithoutAStreamAtOnce(t *testing.T) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+		f.addBusyPods()
+		f.Isolate(f.a, true)
+		pass(time.Second)
+		f.setDrained(f.a, true)
+		pass(3 * time.Second)
+		f.expectCarrier("b")
+	})
+}
+
+func TestExplainNamesThePodForWhichAGatewayWaits(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.a.Announce(world.Name("at-the-hub"))
+		second := f.addPod("second")
+		f.splitLinks()
+		second.Stall(true)
+		defer second.Stall(false)
+		f.setDrained(f.a, true)
+		pass(4 * time.Second)
+		expectExplained(t, f.World, world.Name("at-the-hub"), "x", "until node x/second has its routes over the other hub")
 	})
 }

@@ -108,7 +108,9 @@ func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 		if !ok || !link.works() || peer.GoesDown() {
 			continue
 		}
-		if !v.FollowsPaths(peer) || v.OwesConfirmation(peer) || slices.Contains(peer.StaleLinks, link.ID) {
+		// Under an older schema the leader may be of a version that makes no such confirmation.
+		owes := v.meta.ActiveSchema >= PlacementSchema && v.OwesConfirmation(peer)
+		if !v.FollowsPaths(peer) || owes || slices.Contains(peer.StaleLinks, link.ID) {
 			neighbours = append(neighbours, peer)
 			continue
 		}
@@ -140,7 +142,7 @@ func (v *View) otherGateways(node *Node) iter.Seq[*Node] {
 // OwesConfirmation reports whether a gateway has to confirm the present paths even if they give it no route. All
 // its names may have moved to another gateway, and nothing else says that it has deleted their routes.
 func (v *View) OwesConfirmation(node *Node) bool {
-	if v.meta.ActiveSchema < PlacementSchema || node.Acked >= v.meta.TreesRevision {
+	if node.Acked >= v.meta.TreesRevision {
 		return false
 	}
 	for link := range v.LinksOf(node.ID) {

@@ -102,6 +102,9 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 			marked[id] = struct{}{}
 		}
 	}
+	for _, id := range owingConfirmation(changes.Links, view) {
+		marked[id] = struct{}{}
+	}
 	for id := range marked {
 		if d, ok := l.driver(id); ok {
 			d.markAll(view.Index())
@@ -109,6 +112,25 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 	}
 	l.followNames(changes, view, former, marked)
 	return marked
+}
+
+// owingConfirmation returns the gateways that have to confirm their routes since a link has come up at a sibling
+// (protocol B6). Neither their own links nor the paths need have changed with it.
+func owingConfirmation(changes []fsm.LinkChange, view *fsm.View) (ids []string) {
+	groups := map[string]struct{}{}
+	for _, change := range changes {
+		if link, ok := view.Link(change.LinkID); ok && link.Status == fsm.LinkApplied {
+			groups[link.SourceGroup], groups[link.DestGroup] = struct{}{}, struct{}{}
+		}
+	}
+	for group := range groups {
+		for id := range view.ConnectedMembers(group) {
+			if node, _ := view.Node(id); view.OwesConfirmation(node) {
+				ids = append(ids, id)
+			}
+		}
+	}
+	return ids
 }
 
 // followAcceptingEnd has the connections of a link's accepting end read when the source has let go

@@ -80,11 +80,9 @@ func TestABusyPodWithBothLinksMovesItsNamesAtOnce(t *testing.T) {
 }
 
 func TestABusyPodIsDrainedAtOnce(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addBusyPods()
-		if drain := f.drainWithin(f.Network.Node("x/n"), 3*time.Second); drain.GetMoving() > 0 {
-			t.Errorf("the drain is %v", drain)
-		}
+		f.expectDrained(f.Network.Node("x/n"))
 	})
 }
 
@@ -307,5 +305,57 @@ func TestExplainNamesThePodForWhichAGatewayWaits(t *testing.T) {
 		f.setDrained(f.a, true)
 		pass(4 * time.Second)
 		expectExplained(t, f.World, world.Name("at-the-hub"), "x", "until node x/second has its routes over the other hub")
+	})
+}
+
+// The second pod is the site's only gateway when the drain begins, and one of two when the broken link is back.
+func TestADrainEndsIfASiteGetsASecondGatewayMeanwhile(t *testing.T) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+		f.addPod("second")
+		f.splitLinks()
+		f.Network.Break(f.Link("x", "a").ID)
+		pass(200 * time.Millisecond)
+		f.setDrained(f.b, true)
+		pass(15 * time.Second)
+		f.expectGateways("x/n", "x/second")
+		f.expectDrained(f.b)
+	})
+}
+
+func TestAHubStaysDrainedBesideTwoGatewaysWhenAnUpgradeIsFinalized(t *testing.T) {
+	withHubs(t, world.Options{Schema: fsm.PlacementSchema - 1}, func(_ *testing.T, f *hubFleet) {
+		f.addPod("second")
+		for tries := 0; tries < 30 && f.Link("x", "b").SourceNode != "x/second"; tries++ {
+			f.reboot(f.b) // That schema draws the node that dials.
+		}
+		f.expectGateways("x/n", "x/second")
+		f.expectDrained(f.b)
+		f.FinalizeUpgrade()
+		f.expectDrained(f.b)
+	})
+}
+
+func (f *hubFleet) expectDrained(node *dataplane.Node) {
+	f.t.Helper()
+	if drain := f.drainWithin(node, 3*time.Second); drain.GetMoving() > 0 {
+		f.t.Errorf("the drain is %v", drain)
+	}
+}
+
+func TestAPodWaitsForItsPeerUnderANewLeaderToo(t *testing.T) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+		second := f.addPod("second")
+		f.splitLinks()
+		f.losesNothing(func() {
+			second.HoldSubscriptions(true)
+			f.setDrained(f.a, true)
+			pass(400 * time.Millisecond)
+			f.Resign()
+			f.Lead()
+			pass(4 * time.Second)
+			second.HoldSubscriptions(false)
+			pass(3 * time.Second)
+			f.expectCarrier("")
+		})
 	})
 }

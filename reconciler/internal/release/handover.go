@@ -14,8 +14,9 @@ const handoverPause = 50 * time.Millisecond
 // the other (protocol B6). A turn alone is too short for that on a slow line, or with thousands of names. And there
 // are no turns for some seconds after a link has ended, as when a hub returns at once.
 func (n Node) handover(view *fsm.View, turns Turns) Wait {
+	elapsed := min(turns.elapsed, turns.led) // The leader before may have begun the handover.
 	links, isSite := view.HubLinks(n.Group)
-	if !isSite || links[0].SourceNode == links[1].SourceNode || turns.elapsed >= KeepaliveLimit {
+	if !isSite || links[0].SourceNode == links[1].SourceNode || elapsed >= KeepaliveLimit {
 		return Wait{}
 	}
 	own, other := links[0], links[1]
@@ -30,7 +31,7 @@ func (n Node) handover(view *fsm.View, turns Turns) Wait {
 	if !ok || !sibling.Connected() || sibling.Wait.NodeID == n.ID || view.FollowsPaths(sibling) {
 		return Wait{}
 	}
-	pause := max(handoverPause, turns.elapsed/4) // Each look compares all names.
+	pause := max(handoverPause, elapsed/4) // Each look compares all names.
 	cause := fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_TURN, NodeID: sibling.ID}
-	return Wait{cause, min(pause, KeepaliveLimit-turns.elapsed)}
+	return Wait{cause, min(pause, KeepaliveLimit-elapsed)}
 }

@@ -33,16 +33,21 @@ type MoveClock struct {
 	index       uint64 // of the view after the last change
 	// failed is when paths last changed because a link or a hub on them was lost.
 	failed time.Time
+	// began is when this leader first saw the state.
+	began time.Time
 }
 
 // Follow takes a batch of changes into account.
 func (c *MoveClock) Follow(changes fsm.Changes, view *fsm.View) {
-	if !changes.Trees {
-		return
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
+	if c.began.IsZero() {
+		c.began = now
+	}
+	if !changes.Trees {
+		return
+	}
 	if now.Sub(c.last) > maxTurns*turnLength {
 		c.first = now
 	}
@@ -66,6 +71,7 @@ func isOnPaths(link *fsm.Link) bool { return link != nil && link.Live() && !link
 type Turns struct {
 	elapsed time.Duration // It counts from the last change of paths.
 	Index   uint64        // It is that of the same change.
+	led     time.Duration // It counts from the start of this leadership.
 	// Planned says that turns are being taken, and no messages are lost meanwhile.
 	Planned bool
 }
@@ -75,7 +81,8 @@ func (c *MoveClock) Turns() Turns {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	elapsed := max(time.Since(c.last), time.Since(c.first.Add(2*maxTurns*turnLength)))
-	return Turns{elapsed: elapsed, Index: c.index, Planned: elapsed < maxTurns*turnLength && time.Since(c.failed) > maxTurns*turnLength}
+	planned := elapsed < maxTurns*turnLength && time.Since(c.failed) > maxTurns*turnLength
+	return Turns{elapsed: elapsed, Index: c.index, led: time.Since(c.began), Planned: planned}
 }
 
 // ofMove returns the wait until a node of a group may move the names of a class. A node that sets no route

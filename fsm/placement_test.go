@@ -136,3 +136,12 @@ func TestADrainedHubWaitsForBothGatewaysOfASite(t *testing.T) {
 		equal(t, name, strings.Join(awaited, " and "), c.want)
 	}
 }
+
+// Each look at a gateway costs its links, so a hub of several nodes would cost the square of its sites.
+func TestAGatewayWithSeveralLinksIsLookedAtOnce(t *testing.T) {
+	h := newHistoryOf(t, PlacementSchema)
+	h.twoPods()
+	h.stand()
+	equal(t, "the links of the first node", len(h.view().GatewayLinks(h.node("site/1"))), 2)
+	equal(t, "the gateways beside the second", len(slices.Collect(h.view().otherGateways(h.node("site/2")))), 1)
+}

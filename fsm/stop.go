@@ -124,15 +124,21 @@ func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 	return neighbours
 }
 
-// otherGateways yields, for each link of a node's group that is up at another node, that node.
+// otherGateways yields, once each, the siblings of a node at which a link is up.
 func (v *View) otherGateways(node *Node) iter.Seq[*Node] {
 	return func(yield func(*Node) bool) {
 		if group, ok := v.Group(node.Group); !ok || group.Present < 2 {
 			return
 		}
+		seen := map[string]bool{node.ID: true}
 		for peer := range v.LinkedGroups(node.Group) {
 			link, _ := v.LinkBetween(node.Group, peer)
-			if other, ok := v.Node(link.End(node.Group)); ok && link.Status == LinkApplied && other.ID != node.ID && !yield(other) {
+			id := link.End(node.Group)
+			if link.Status != LinkApplied || seen[id] {
+				continue
+			}
+			seen[id] = true
+			if other, ok := v.Node(id); ok && !yield(other) {
 				return
 			}
 		}

@@ -92,7 +92,8 @@ class Fleet:
         self.environment["SLIM_CP_SERVER"] = ",".join(replica["server"] for replica in cluster["replicas"])
         return cluster
 
-    def start_group(self, group: str, address: str, ca_file: str) -> None:
+    def start_group(self, group: str, address: str, ca_file: str) -> int:
+        """Returns the process id of the group's node."""
         invitation = Path(f"{group}.invitation")
         invitation.write_text(self.operate("group", "invite", group, "--address", address, "--ca-file", ca_file))
         flags = [f"--{flag}={host_of(group, flag)}:{port}" for flag, port in GROUPS[group].items()]
@@ -101,7 +102,7 @@ class Fleet:
         settings = Path(group, "sidecar.yaml")
         settings.write_text(settings.read_text().replace('listen: ":', 'listen: "127.0.0.1:'))
         self.start(f"{group}-sidecar", self.program, "sidecar", "--config", f"{group}/sidecar.yaml")
-        self.start(group, sys.executable, str(EXAMPLES / "node.py"), f"{group}/node.yaml")
+        return self.start(group, sys.executable, str(EXAMPLES / "node.py"), f"{group}/node.yaml").pid
 
 
 def host_of(group: str, flag: str) -> str:
@@ -134,11 +135,12 @@ def main() -> None:
         os.chdir(folder)
         fleet = Fleet(program, cleanup)
         cluster = fleet.start_replicas()
-        for group in GROUPS:
-            fleet.start_group(group, cluster["nodes_endpoint"], cluster["ca_file"])
+        pids = {group: fleet.start_group(group, cluster["nodes_endpoint"], cluster["ca_file"]) for group in GROUPS}
         print(fleet.operate("status", "--wait", "--expect-groups", ",".join(GROUPS)))
         print(f"  Berlin    http://127.0.0.1:{GROUPS['berlin']['listen']}")
         print(f"  Paris     http://127.0.0.1:{GROUPS['paris']['listen']}")
+        print(f"  hub-a     process {pids['hub-a']}")
+        print(f"  hub-b     process {pids['hub-b']}")
         print(f"  Console   {cluster['console']}")
         print(f"  Commands  {program} status --server {fleet.environment['SLIM_CP_SERVER']}")
         print(f"  Logs      {folder}")

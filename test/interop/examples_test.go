@@ -22,6 +22,9 @@ func TestExamples(t *testing.T) {
 	for _, heading := range []string{"Talk in a session", "Call a SlimRPC server", "Open a channel with MLS"} {
 		blocks = append(blocks, page.Section(t, "applications.md", heading)...)
 	}
+	// The reader copies the process id by hand.
+	blocks = append(blocks, page.Block{Language: "bash", Text: "hub_a=$(sed -n 's/^ *hub-a *process //p' fleet.log)\n"})
+	blocks = append(blocks, page.Section(t, "../README.md", "Kill a hub")...)
 	pasteBesideTwoSites(t, "test/interop/venv", blocks)
 }
 

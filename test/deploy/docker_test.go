@@ -130,7 +130,7 @@ func (e engine) testCompose(t *testing.T) {
 		path := "PATH=" + string(binaries) + ":" + os.Getenv("PATH")
 		return run(t, e.onHost("env", "--chdir", folder, path, "bash", "-ec", script)...)
 	}
-	shell(page.Section(t, "variations.md", "Containers")[0].Text)
+	shell(page.Section(t, "variations.md", "Docker and Compose")[0].Text)
 	shell("slim-cp group join - < private/hub-a.invitation")
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
 	waitOutput(t, "+\n+\n+\n", "docker", "ps", "--filter", "health=healthy", "--format", "+")

@@ -27,7 +27,7 @@ func TestPatchDay(t *testing.T) {
 	g.expectCommands("the cluster", 3)
 	hubA, hubB := g.addHubs()
 	day := &patchDay{guideLab: g, sites: []*computer{g.addSite("berlin"), g.addSite("paris"), g.addSite("rome")}}
-	day.check = strings.Replace(page.Section(t, "operate.md", "Patch day")[0].Text, "--expect-nodes 3", "--expect-nodes 5", 1)
+	day.check = strings.Replace(page.Section(t, "operate.md", "Maintenance and reboots")[0].Text, "--expect-nodes 3", "--expect-nodes 5", 1)
 
 	talk := day.startConversation()
 	g.shell(g.desk, day.check)

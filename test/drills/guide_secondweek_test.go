@@ -12,7 +12,7 @@ import (
 // secondWeek does the chores that follow the first day, and restoreOntoNewMachines ends it. Neither edits a
 // replica's file.
 func (g *guideLab) secondWeek() {
-	g.follow("change.md", "Add a colleague", "Hand out new files", "Check the role")
+	g.follow("change.md", "Add a user", "Hand out new files", "Check the role")
 	g.expectRole("alice", "admin")
 	g.expectReader("bob")
 
@@ -23,7 +23,7 @@ func (g *guideLab) secondWeek() {
 	g.expectRole("alice", "admin")
 	g.expectReader("bob")
 
-	g.follow("change.md", "Remove a colleague", "Hand out new files")
+	g.follow("change.md", "Remove a user and revoke access", "Hand out new files")
 	g.expectLockedOut("alice")
 
 	g.renewCertificates()

@@ -50,6 +50,9 @@ func newWriter(out io.Writer, limit int) *Writer {
 
 // Write takes one line. It always succeeds.
 func (w *Writer) Write(line []byte) (int, error) {
+	if len(line) == 0 {
+		return 0, nil // In the queue, an empty line would pass for the notice of dropped ones.
+	}
 	w.mu.Lock()
 	if w.closed || w.bytes+size(line) > w.limit {
 		w.dropped++

@@ -122,3 +122,16 @@ func TestCloseWaitsForNoReaderThatStandsStill(t *testing.T) {
 		close(r.still)
 	})
 }
+
+func TestAnEmptyWriteIsNoDroppedLine(t *testing.T) {
+	var out bytes.Buffer
+	w := NewWriter(&out)
+	fmt.Fprint(w, "")
+	write(t, w, "a line")
+	if err := w.Close(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got := out.String(); got != "a line\n" {
+		t.Errorf("the log is %q", got)
+	}
+}

@@ -192,3 +192,32 @@ func TestGenerateAccountsForANewListenerOnLoopback(t *testing.T) {
 	got := generateWith(t, onMachines, `northbound: [{endpoint: "127.0.0.1:7000", tls: {insecure: true}}]`)
 	wantParts(t, got.stdout, "every user of a replica's machine has the role admin")
 }
+
+func TestGenerateTakesAReferenceAtTheStartOfAPath(t *testing.T) {
+	if got := generateWith(t, onMachines, `southbound: {tls: {source: {key: "${env:KEYS}/server.key"}}}`); got.stderr != "" {
+		t.Errorf("a right reference gets a warning: %s", got.stderr)
+	}
+	for settings, want := range map[string]string{
+		`audit: {changes_file: $HOME/audit}`:     "only a shell",
+		`audit: {changes_file: "~/${env:FILE}"}`: "only a shell",
+		`cluster: {colour: "${env:COLOUR}"}`:     "unknown key",
+	} {
+		wantParts(t, generateWith(t, onMachines, settings).stderr, want)
+	}
+}
+
+func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {
+	for settings, key := range map[string]string{
+		"cluster: {site_address: null}":          "cluster.site_address",
+		"cluster: {site_address: }":              "cluster.site_address",
+		"admin: ~":                               "admin",
+		"northbound: [{tls: {client_ca: null}}]": "northbound.tls.client_ca",
+	} {
+		wantParts(t, generateWith(t, onMachines, settings).stderr, "all-replicas.yaml: "+key+": ", "{$patch: delete}")
+	}
+	for _, settings := range []string{"cluster:\n  # snapshots: {retain: 72}", "cluster: {snapshots: null}"} {
+		if got := generateWith(t, onMachines, settings); got.stderr != "" {
+			t.Errorf("%s: %s", settings, got.stderr)
+		}
+	}
+}

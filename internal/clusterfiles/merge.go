@@ -22,8 +22,7 @@ const maxListeners = 1000
 func merge(base, patch *yaml.Node) *yaml.Node {
 	switch {
 	case patch.Kind == yaml.MappingNode:
-		otherType := lookUp(patch, "type") != nil && lookUp(base, "type") != nil && textAt(patch, "type") != textAt(base, "type")
-		if base == nil || base.Kind != yaml.MappingNode || otherType {
+		if base == nil || base.Kind != yaml.MappingNode || changesType(base, patch) {
 			base = &yaml.Node{Kind: yaml.MappingNode, Style: patch.Style}
 		}
 		base.Content = mergeKeys(base.Content, patch.Content)
@@ -78,6 +77,10 @@ func mergeKeys(base, patch []*yaml.Node) []*yaml.Node {
 	return merged
 }
 
+func changesType(base, patch *yaml.Node) bool {
+	return lookUp(patch, "type") != nil && lookUp(base, "type") != nil && textAt(patch, "type") != textAt(base, "type")
+}
+
 func deletes(value *yaml.Node) bool { return textAt(value, patchKey) == "delete" }
 
 func isListeners(key string) bool { return key == "northbound" || key == "southbound" }
@@ -87,13 +90,18 @@ func isListeners(key string) bool { return key == "northbound" || key == "southb
 func mergeListeners(generated, patch *yaml.Node) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{generated}}
 	for _, item := range patch.Content {
-		if endpoint := textAt(item, "endpoint"); endpoint == "" || endpoint == textAt(generated, "endpoint") {
+		if changesListener(generated, item) {
 			list.Content[0] = merge(list.Content[0], item)
 		} else {
 			list.Content = append(list.Content, merge(nil, item))
 		}
 	}
 	return list
+}
+
+func changesListener(generated, item *yaml.Node) bool {
+	endpoint := textAt(item, "endpoint")
+	return endpoint == "" || endpoint == textAt(generated, "endpoint")
 }
 
 // nest returns the patch that sets a value at a path.

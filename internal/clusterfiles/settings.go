@@ -163,6 +163,9 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 		problems = slices.Concat(settings.Unserved(), preflight.Check("", settings))
 		for _, warning := range settings.Warnings {
 			_, text, _ := strings.Cut(warning, ": ") // It begins with a line of the merged file.
+			if key, _, found := strings.Cut(text, `: value "$${`); found && unresolved[key] {
+				continue
+			}
 			problems = append(problems, config.Problem{Text: text, Warning: true})
 		}
 	}
@@ -232,7 +235,30 @@ func (d *directory) checkSettings(wanted replicaFile, from sources) error {
 		return problems
 	}
 	d.warnings = append(d.warnings, problems.Warnings()...)
+	d.warnOfNulls(wanted.plain, from.shared, "")
 	return nil
+}
+
+// warnOfNulls names the generated keys that a patch sets to null. Helm would remove them, and merge keeps them.
+func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
+	switch {
+	case generated == nil:
+	case isEmpty(patch):
+		// A section without any text is one whose keys were commented out.
+		if patch.Value != "" || generated.Kind == yaml.ScalarNode {
+			d.warnOfKey(path, "null or an empty value changes nothing: write {%s: delete} to take the generated key out", patchKey)
+		}
+	case patch.Kind == yaml.MappingNode && !changesType(generated, patch):
+		for pair := range slices.Chunk(patch.Content, 2) {
+			d.warnOfNulls(lookUp(generated, pair[0].Value), pair[1], input.KeyPath(path, pair[0].Value))
+		}
+	case patch.Kind == yaml.SequenceNode && isListeners(path):
+		for _, item := range patch.Content {
+			if changesListener(generated, item) {
+				d.warnOfNulls(generated, item, path)
+			}
+		}
+	}
 }
 
 // warnOfKey is for a warning of "config generate" alone. "config check --strict" would fail on a problem.

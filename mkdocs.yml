@@ -4,6 +4,7 @@ site_dir: bin/site
 strict: true
 use_directory_urls: false
 hooks: [scripts/site/hooks.py]
+extra_css: [site.css]
 exclude_docs: |
   *.go
   __pycache__/

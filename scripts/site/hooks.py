@@ -17,7 +17,9 @@ ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 PICTURES = {".png", ".svg"}
 # The search lists the guides before these pages.
-BACKGROUND = ("cli/", "internals/", "repository/")
+BACKGROUND = ("cli/", "versions.md", "repository/CONTRIBUTING.md", "repository/test/")
+# The search leaves these pages out, since a new user needs none of them.
+UNSEARCHED = ("internals/", "older-versions.md", "repository/CHANGELOG.md")
 # A relative link has no colon. The match is its path, without the anchor.
 LINK = re.compile(r"(?<=\]\()[^):#\s]+(?=[#)])")
 # These are the further lines of a step in a numbered list.
@@ -48,9 +50,7 @@ def has_links(path: Path) -> bool:
 def markdown_of(path: Path) -> str:
     if path.suffix == ".md":
         return path.read_text()
-    # The search finds the examples, and no other source.
-    head = "" if path.is_relative_to(DOCS) else "---\nsearch: {exclude: true}\n---\n"
-    head += f"# {path.relative_to(ROOT)}\n\n"
+    head = f"# {path.relative_to(ROOT)}\n\n"
     if path.is_dir():
         return head + "".join(f"- [`{entry.name}`]({entry.name})\n" for entry in sorted(path.iterdir()))
     return f"{head}``````{path.suffix.lstrip('.')}\n{path.read_text()}\n``````\n"
@@ -82,7 +82,9 @@ def deepened(step: re.Match[str]) -> str:
 
 def on_page_markdown(markdown: str, page: Page, **_: object) -> str:
     origin = origins[page.file.src_uri]
-    if page.file.src_uri.startswith(BACKGROUND):
+    if origin.suffix != ".md" or page.file.src_uri.startswith(UNSEARCHED):
+        page.meta["search"] = {"exclude": True}
+    elif page.file.src_uri.startswith(BACKGROUND):
         page.meta.setdefault("search", {"boost": 0.3})
 
     def moved(link: re.Match[str]) -> str:

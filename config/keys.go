@@ -95,7 +95,7 @@ func Keys() []Key {
 		{"enforce_node_connection.keepalive", "a ping after `3s`, answered within `5s`", "of the dialling end of each link: `tcp_keepalive`, `http2_keepalive`, `timeout`, `keep_alive_while_idle`. `off` leaves it to the node"},
 		{"enforce_node_connection.test_dials", "`true`", "a node retries a TLS link for ever and does nothing else meanwhile, so first check that the endpoint answers; `false` for nodes whose own file names a proxy"},
 		{"enforce_node_connection.groups", "none", "`{GROUP: {…}}` with the four keys above, for [the links of one group](#settings-of-links)"},
-		{"limits.max_message_size", "`64`", "MiB in one message of a node, from 4 to 2047"},
+		{"limits.max_message_size", "`64`", "MiB in one message on a node's control stream to a replica, from 4 to 2047. Applications have [another limit](applications.md#maximum-message-size)"},
 		{"limits.sessions_per_replica", "`20000`", "streams of nodes on this replica. [What happens at each limit](security.md#limits)"},
 		{"limits.sessions_per_host", "`10000`", "streams of nodes from one host on this replica"},
 		{"limits.registrations_per_second", "`500`", "of one host on this replica; four times as many may come at once"},

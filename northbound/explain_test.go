@@ -409,11 +409,11 @@ func TestExplainDetour(t *testing.T) {
 	f.register("c/1", gateway("c-ext:1"))
 	f.claim("c/1", f.link("a", "c"))
 	f.claim("c/1", f.link("b", "c"))
-	around := "names are led around groups a and b: neither of them has a node with an external endpoint, so there is no link"
+	around := "routes avoid the link between groups a and b: neither of them has a node with an external endpoint, so there is no link"
 	f.wantLink(t, false, allowed, around, "neither group a nor group b has a connected node with an external endpoint")
 	announced := app + " is announced in group a, which is in segment default, by a/1"
 	f.wantRoute(t, app, "b", false, announced,
-		"the path is led around groups b and a: neither of them has a node with an external endpoint, so there is no link",
+		"the path avoids the link between groups b and a: neither of them has a node with an external endpoint, so there is no link",
 		"messages for "+app+" go b → c → a",
 		"b → c: node b/1 over link LINK is PENDING: the node has confirmed index 0, the route is of index 9",
 		"c → a: node c/1 over link LINK is PENDING: the node has confirmed index 0, the route is of index 9",
@@ -430,7 +430,7 @@ func TestExplainDetourAroundADeadLink(t *testing.T) {
 		LinkId: link.ID, Revision: link.SourceRevision, Exhausted: true,
 	}}})
 	vain := "every way to make link LINK was tried in vain, and it goes on being tried"
-	f.wantLink(t, false, allowed, "names are led around groups a and b: "+vain,
+	f.wantLink(t, false, allowed, "routes avoid the link between groups a and b: "+vain,
 		"link LINK: node b/1 dials http://a-ext:1, which node a/1 offers",
 		"it was dialled at TIME and failed, 1 in a row: connection refused", "the next try is due at TIME",
 		"every way to dial it has failed, and it has been down since")
@@ -439,7 +439,7 @@ func TestExplainDetourAroundADeadLink(t *testing.T) {
 		t.Fatal(err)
 	}
 	lines := plain(answer.GetLines())
-	if want := "the path is led around groups b and a: " + vain; !slices.Contains(lines, want) {
+	if want := "the path avoids the link between groups b and a: " + vain; !slices.Contains(lines, want) {
 		t.Errorf("no line %q in\n  %s", want, strings.Join(lines, "\n  "))
 	}
 	if want := "messages for " + app + " go b → c → a"; !slices.Contains(lines, want) {

@@ -33,7 +33,7 @@ func (t *tree) generateCommand() *cobra.Command {
 			"Run it again to add a replica, an administrator or a reader, to remove one, or to renew the certificates. " +
 			"It never overwrites a CA, an encryption key or a file that you have edited.\n\n" +
 			"Put your own settings into " + clusterfiles.SettingsFile + " in the directory. Each run merges them into the file of every replica. " +
-			"It warns of a port that they open, and of settings that belong into " + clusterfiles.TopologyFile + ".",
+			"It warns of a port that they open, and of settings that belong in " + clusterfiles.TopologyFile + ".",
 		Args: cobra.ArbitraryArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(command *cobra.Command, hosts []string) error {
 			if err := refuseFlagsAsHosts(command, hosts); err != nil {
@@ -56,7 +56,8 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringVar(&dir, "dir", defaultClusterDir, "the `directory` of the files; not needed inside a generated one")
 	flags.StringSliceVar(&request.Hubs, "hubs", nil, "link every group with these `groups`, such as hub-a,hub-b; a later run names all hubs again")
 	flags.StringSliceVar(&request.Addresses, "address", nil, "add a `HOST` by which sites reach the replicas, such as a load balancer")
-	flags.StringSliceVar(&request.Operators, "operator", nil, "add an administrator of this `name` (the first is admin by default)")
+	flags.StringSliceVar(&request.Operators, "admin", nil, "add an administrator of this `name` (the first is admin by default)")
+	flags.Var(flags.Lookup("admin").Value, "operator", "the same as --admin: this `name` gets the role admin, not the role operator")
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or end the access of that operator")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
@@ -64,7 +65,7 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringVar(&request.Place.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
 	flags.StringVar(&request.Place.Namespace, "namespace", "", "in Kubernetes: the `namespace` of the replicas (default slim)")
 	flags.IntVar(&request.Pods, "replicas", 0, "in Kubernetes: the `number` of replicas (3 at first)")
-	for _, flag := range []string{"hubs", "address", "operator", "reader", "remove", "image", "namespace", "replicas"} {
+	for _, flag := range []string{"hubs", "address", "admin", "operator", "reader", "remove", "image", "namespace", "replicas"} {
 		completeFlag(command, flag, cobra.NoFileCompletions)
 	}
 	return command
@@ -74,7 +75,8 @@ func (t *tree) generateCommand() *cobra.Command {
 func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	for _, host := range hosts {
 		// A machine may be called like a flag for pods, since a cluster of pods refuses every host.
-		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil && !slices.Contains(podFlags, flag.Name) {
+		// It may also be called admin, which released versions accept.
+		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil && flag.Name != "admin" && !slices.Contains(podFlags, flag.Name) {
 			return usageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
 		}
 	}

@@ -227,3 +227,11 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	writeFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
 	wantOutcome(t, invite(""), ExitFailed, "invitations.yaml has no addresses")
 }
+
+func TestGenerateAddsAdministratorsByEitherFlag(t *testing.T) {
+	isolate(t)
+	// A host could be called admin before there was such a flag.
+	got := generateLine(t, "admin --admin alice --operator carol --reader bob")
+	wantOutcome(t, got, ExitDone)
+	wantParts(t, got.stdout, "- admin: alice, carol", "- reader: bob")
+}

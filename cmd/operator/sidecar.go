@@ -44,10 +44,11 @@ func newStepAsideCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "step-aside",
 		Short: "Wait until the messages of other groups no longer pass a hub that is about to stop",
-		Long: "Wait until the messages of other groups no longer pass a hub that is about to stop. Run it on the hub's machine, before its node is stopped; " +
-			"the node's systemd unit does. It waits for up to 80 s while routes or queued messages move, and otherwise for 30 s at most. " +
+		Long: "Wait until the messages of other groups no longer pass a hub that is about to stop. " +
+			"This is the hub's graceful shutdown. Run the command on the hub's machine, before its node is stopped; " +
+			"the node's systemd unit does. The command waits for up to 80 s while routes or queued messages move, and otherwise for 30 s at most. " +
 			"It returns at once if no messages pass the node, or if they have no other way. " +
-			"The hub steps back by itself after its restart, or after two minutes without one.\n\n" +
+			"The hub steps back (failback) by itself after its restart, or after two minutes without a restart.\n\n" +
 			"Exit codes: 0 there is nothing more to wait for, 1 no sidecar answers, 2 wrong command line, 4 the wait has run out.",
 		Example: "  slim-cp sidecar step-aside\n  slim-cp sidecar step-aside --dir ./sidecar",
 		Args:    cobra.NoArgs,

@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/operator"
 )
 
-// newRecover makes the command for a cluster that has lost its quorum. It works on
+// newRecover makes the command for a cluster that has lost its quorum. The command works on
 // the data directory of a replica that does not run.
 func newRecover() *cobra.Command {
 	var file string
@@ -22,10 +22,10 @@ func newRecover() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "recover",
 		Short: "Make a stopped replica the only member of its cluster, when a quorum is lost for good",
-		Long: "Make a stopped replica the only member of its cluster, when a quorum is lost for good. " +
-			"It works on the data directory that the replica's configuration file names. " +
+		Long: "Make a stopped replica the only member of its cluster, when a quorum is lost for good. This is for disaster recovery. " +
+			"The command works on the data directory that the replica's configuration file names. " +
 			"Without --yes it only says what it would do. What only the other members had is lost; " +
-			"their ids never join again: set their data directories aside and let them join anew. " +
+			"their ids never join again: set their data directories aside and let them join as new members. " +
 			"The data directory is copied first.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {

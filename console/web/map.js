@@ -100,7 +100,7 @@ export function map(query, signal) {
   select(query.group);
 
   const legend = html("p", { class: "legend" },
-    badge("good", "working"), badge("waiting", "degraded or unverified"), badge("bad", "losing messages"), badge("absent", "no link or node yet"),
+    badge("good", "working"), badge("waiting", "degraded or unverified"), badge("bad", "down or losing messages"), badge("absent", "no link or node yet"),
     hint);
   return [totals, html("div", { class: "map" },
     html("div", { class: "card" }, html("div", { class: "tools" }, forms, zoom.buttons), canvas, legend, cut),

@@ -90,7 +90,7 @@ func (d *directory) checkEverybodyHasARole(settings *yaml.Node) error {
 		}
 	}
 	if len(without) > 0 {
-		return fmt.Errorf("no role is given to %s: name each with --operator, --reader or --remove, or under northbound.roles in %s",
+		return fmt.Errorf("no role is given to %s: name each with --admin, --reader or --remove, or under northbound.roles in %s",
 			strings.Join(without, ", "), shared)
 	}
 	for _, listener := range listeners[1:] {
@@ -100,7 +100,7 @@ func (d *directory) checkEverybodyHasARole(settings *yaml.Node) error {
 		}
 	}
 	if len(listeners) == 1 && lookUp(listeners[0], "roles", roleAdmin) == nil {
-		return errors.New("no administrator would be left: add one with --operator")
+		return errors.New("no administrator would be left: add one with --admin")
 	}
 	return nil
 }

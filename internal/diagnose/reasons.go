@@ -89,7 +89,7 @@ var reasons = map[slimcppb.Reason]row{
 	},
 	slimcppb.Reason_REASON_NODE_HELD_BACK: {
 		section: helpLimit,
-		remedy:  "raise the limit, or mend the replica's means to verify nodes",
+		remedy:  "raise the limit, or fix the replica's means to verify nodes",
 	},
 	slimcppb.Reason_REASON_CREDENTIALS_OUTDATED: {
 		section: helpRefused,

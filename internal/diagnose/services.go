@@ -114,7 +114,7 @@ func (c *checker) deadEnd(w *serviceWalk, service fsm.Name, group string) *Findi
 		}
 		if back := c.view.Forest([]string{group}).Path(server, group); back != nil {
 			f.Cause += "a link between them cannot be used"
-			return f.dueTo(c.blockedOn(back)...).withRemedy("mend that link")
+			return f.dueTo(c.blockedOn(back)...).withRemedy("fix that link")
 		}
 		f.Cause += "no segment joins them"
 		return f.withRemedy("if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments")

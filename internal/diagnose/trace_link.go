@@ -45,7 +45,7 @@ func (t *tracer) explainPair(a, b string) {
 	topology := t.topologyText(a, b)
 	t.detail("%s", topology)
 	if t.hasDetour(a, b) {
-		t.say("names are led around groups %s and %s: %s", a, b, t.blockedBy(a, b))
+		t.say("routes avoid the link between groups %s and %s: %s", a, b, t.blockedBy(a, b))
 	}
 	firstConnected, secondConnected := t.passGroup(a), t.passGroup(b)
 	if link, linked := t.view.LinkBetween(a, b); linked {

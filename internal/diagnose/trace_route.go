@@ -190,7 +190,7 @@ func (t *tracer) sayDetour(path, configured []string) {
 	}
 	for i := range max(len(configured)-1, 0) {
 		if a, b := configured[i], configured[i+1]; t.view.Blocked(a, b) {
-			t.say("the path is led around groups %s and %s: %s", a, b, t.blockedBy(a, b))
+			t.say("the path avoids the link between groups %s and %s: %s", a, b, t.blockedBy(a, b))
 		}
 	}
 }

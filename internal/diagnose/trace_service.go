@@ -69,7 +69,7 @@ func (t *tracer) withheld(record *fsm.NameRecord, group string) *Finding {
 		f.Cause += fmt.Sprintf(": rule %s does not export it there", rule.Match)
 	case connected && t.cutOff(group, groups):
 		f.Cause += fmt.Sprintf(" in %s: the way leads over a link that cannot be used", groupsText(groups))
-		f.dueTo(t.blockedOn(forest.Path(group, groups[0]))...).withRemedy("mend that link")
+		f.dueTo(t.blockedOn(forest.Path(group, groups[0]))...).withRemedy("fix that link")
 	case lost != nil:
 		f = lost
 	case connected && rule.Enforced && rule.Nearest:

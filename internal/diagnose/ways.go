@@ -83,7 +83,7 @@ func (c *checker) singlePoint(group string) *Finding {
 		return f.withRemedy("bring back the hub that is down before you stop this node")
 	}
 	if _, always := c.layout.planned().SeparatedBy(group, peersTake); !always {
-		return f.withRemedy("the topology has a second way, but a link of it is not up: wait for that link, or mend it, before you stop this node")
+		return f.withRemedy("the topology has a second way, but a link of it is not up: wait for that link, or fix it, before you stop this node")
 	}
 	return f
 }

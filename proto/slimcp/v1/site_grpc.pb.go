@@ -36,7 +36,7 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// The changes work whoever manages the topology. Where a file does, they need the role admin.
+// These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceClient interface {
 	// SetSecret gives a group its registration secret. It hides one of the fleet configuration.
 	SetSecret(ctx context.Context, in *SetSecretRequest, opts ...grpc.CallOption) (*SiteChange, error)
@@ -170,7 +170,7 @@ func (c *siteServiceClient) Redeem(ctx context.Context, in *RedeemRequest, opts 
 // All implementations must embed UnimplementedSiteServiceServer
 // for forward compatibility.
 //
-// The changes work whoever manages the topology. Where a file does, they need the role admin.
+// These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceServer interface {
 	// SetSecret gives a group its registration secret. It hides one of the fleet configuration.
 	SetSecret(context.Context, *SetSecretRequest) (*SiteChange, error)

@@ -1,20 +1,31 @@
-"""A member in Paris that accepts one invitation, and prints what it hears until it is removed."""
+"""A member in Paris that prints what it hears in a channel and its successors, until it is removed."""
 
 import argparse
-import contextlib
+import asyncio
 
 import slim_bindings as slim
-from common import PARIS, connect, run
+from common import PARIS, connect, messages, run
+
+
+async def listen(member: str, channel: slim.Session) -> None:
+    async for message in messages(channel):
+        # The line goes out in one write, since several members may share a terminal.
+        print(f"{member} hears: {message.decode()}\n", end="", flush=True)
 
 
 async def main(member: str) -> None:
     app, _ = await connect(f"demo/members/{member}", PARIS)
     channel = await app.listen_for_session_async(None)
-    with contextlib.suppress(slim.SlimError):  # The moderator has removed this member.
-        while True:
-            message = await channel.get_message_async(None)
-            # The line goes out in one write, since several members may share a terminal.
-            print(f"{member} hears: {message.payload.decode()}\n", end="", flush=True)
+    while True:
+        # The moderator invites its members to a new channel before it removes them from the old one.
+        listening = asyncio.create_task(listen(member, channel))
+        invitation = asyncio.create_task(app.listen_for_session_async(None))
+        await asyncio.wait([listening, invitation], return_when=asyncio.FIRST_COMPLETED)
+        if not invitation.done():
+            invitation.cancel()
+            return await listening
+        listening.cancel()
+        channel = invitation.result()
 
 
 parser = argparse.ArgumentParser(description=__doc__)

@@ -1,14 +1,16 @@
 """A moderator in Berlin that opens a channel with MLS, invites members and speaks to them."""
 
 import argparse
+import uuid
 from datetime import timedelta
 from functools import partial
 
 import slim_bindings as slim
-from common import BERLIN, connect, first_call, name_of, run
+from common import BERLIN, connect, first_call, name_of, run, texts
+from renewal import Renewing
 
 
-async def main(members: list[slim.Name]) -> None:
+async def main(members: list[slim.Name], speech: list[str]) -> None:
     app, connection = await connect("demo/members/moderator", BERLIN)
     config = slim.SessionConfig(
         session_type=slim.SessionType.GROUP,
@@ -19,21 +21,32 @@ async def main(members: list[slim.Name]) -> None:
         # With MLS, a site that has left cannot read the messages that still reach it.
         mls_settings=slim.MlsSettings(header_integrity_validation_percent=100, max_seen_control_message_ids_size=None),
     )
-    channel = await app.create_session_and_wait_async(config, name_of("demo/channels/news"))
-    for member in members:
-        await app.set_route_async(member, connection)
-        await first_call(partial(channel.invite_and_wait_async, member))
 
-    # A new member's routes may still be on their way, so wait for each acknowledgement.
-    for text in ("welcome", "goodbye"):
+    async def open_channel() -> slim.Session:
+        # A channel and its successor are open together for a moment, so each has a name of its own.
+        channel = await app.create_session_and_wait_async(config, name_of(f"demo/channels/news-{uuid.uuid4()}"))
+        for member in members:
+            await app.set_route_async(member, connection)
+            await first_call(partial(channel.invite_and_wait_async, member))
+        return channel
+
+    async def close_channel(channel: slim.Session) -> None:
+        try:
+            for member in members:
+                await channel.remove_and_wait_async(member)
+        finally:  # The moderator leaves last.
+            await app.delete_session_async(channel)
+
+    news = Renewing(open_channel, close_channel)
+    async for text in texts(speech):
+        channel = await news.current()
+        # A new member's routes may still be on their way, so wait for each acknowledgement.
         await channel.publish_and_wait_async(text.encode(), None, None)
-
-    # The moderator leaves last.
-    for member in members:
-        await channel.remove_and_wait_async(member)
-    await app.delete_session_and_wait_async(channel)
+    await news.close()
 
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("members", nargs="+", help="the last part of each member's name")
-run(main([name_of(f"demo/members/{member}") for member in parser.parse_args().members]))
+parser.add_argument("--say", nargs="+", default=["welcome", "goodbye"], help='the messages; "-" reads them from the input')
+options = parser.parse_args()
+run(main([name_of(f"demo/members/{member}") for member in options.members], options.say))

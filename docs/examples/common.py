@@ -1,16 +1,19 @@
-"""What the examples share: the nodes' addresses, a connection, and a patient first call."""
+"""What the examples share: the nodes' addresses, a connection, a patient first call, and their input."""
 
 import asyncio
 import contextlib
+import io
 import os
 import sys
-from collections.abc import Awaitable, Callable, Coroutine
+import threading
+from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from typing import TypeVar
 
 import slim_bindings as slim
 
-BERLIN = "http://127.0.0.1:14001"
-PARIS = "http://127.0.0.1:14002"
+# These are the nodes of two_sites.py. At a site of your own, set SLIM_NODE.
+BERLIN = os.environ.get("SLIM_NODE", "http://127.0.0.1:14001")
+PARIS = os.environ.get("SLIM_NODE", "http://127.0.0.1:14002")
 # Applications that talk with each other need the same secret, of at least 32 bytes.
 SECRET = os.environ.get("SLIM_SECRET", "a secret that only these examples should use")
 
@@ -49,6 +52,36 @@ async def first_call(call: Callable[[], Awaitable[Result]]) -> Result:
         except (slim.SlimError, slim.RpcError) as error:
             print(f"No answer yet, trying again: {error}", file=sys.stderr)
             await asyncio.sleep(1)
+
+
+async def messages(session: slim.Session) -> AsyncIterator[bytes]:
+    """Yields what arrives until the session is closed. Other errors, such as a lost message, do not end a session."""
+    while True:
+        try:
+            yield (await session.get_message_async(None)).payload
+        except slim.SlimError as error:
+            if "closed" in str(error):  # The library has no type for this error.
+                return
+            print(f"The session goes on after an error: {error}", file=sys.stderr)
+
+
+async def texts(arguments: list[str]) -> AsyncIterator[str]:
+    """Yields the arguments, and in place of "-" each line of the input."""
+    for argument in arguments:
+        if argument != "-":
+            yield argument
+            continue
+        while line := await read_line():
+            yield line.decode().rstrip("\r\n")
+
+
+async def read_line() -> bytes:
+    """Waits in a daemon thread, since Ctrl-C would have to wait for a thread of asyncio.to_thread."""
+    loop = asyncio.get_running_loop()
+    line: asyncio.Future[bytes] = loop.create_future()
+    unbuffered = io.FileIO(sys.stdin.fileno(), closefd=False)
+    threading.Thread(target=lambda: loop.call_soon_threadsafe(line.set_result, unbuffered.readline()), daemon=True).start()
+    return await line
 
 
 def run(main: Coroutine[None, None, None]) -> None:

@@ -5,7 +5,7 @@ import contextlib
 import traceback
 
 import slim_bindings as slim
-from common import PARIS, connect, run
+from common import PARIS, connect, messages, run
 
 
 def answer(question: str) -> str:
@@ -23,11 +23,10 @@ def answer_or_error(question: bytes) -> str:
 
 
 async def serve(session: slim.Session) -> None:
-    with contextlib.suppress(slim.SlimError):  # The caller has closed the session, or is gone.
-        while True:
-            message = await session.get_message_async(None)
-            # A thread keeps a slow answer from blocking the event loop.
-            reply = await asyncio.to_thread(answer_or_error, message.payload)
+    async for question in messages(session):
+        # A thread keeps a slow answer from blocking the event loop.
+        reply = await asyncio.to_thread(answer_or_error, question)
+        with contextlib.suppress(slim.SlimError):  # The caller may be gone, or may ask again.
             await session.publish_and_wait_async(reply.encode(), None, None)
 
 

@@ -162,7 +162,7 @@ func (g *Gate) serve(conn net.Conn) {
 	defer node.Close()
 	g.options.Logger.Debug("accepted a connection", "group", group, "remote", conn.RemoteAddr())
 	pacing.LimitUnsent(conn)
-	line, end := g.meter.Follow(secured, group)
+	line, end := g.meter.Follow(secured, conn, group)
 	defer end()
 	guarded := g.guard.Protect(node, group, conn)
 	defer guarded.Close()

@@ -10,6 +10,7 @@ import (
 // conn is a neighbour's connection, above TLS. One goroutine reads it, and one at a time writes.
 type conn struct {
 	net.Conn
+	socket net.Conn
 	// writing says that a write has not returned.
 	writing atomic.Bool
 
@@ -40,10 +41,17 @@ func (c *conn) follow(way direction, p []byte) {
 	}
 }
 
-func (c *conn) silentFor() time.Duration {
+// wasHeardWithin also counts the acknowledgements of TCP. A node pings only while it reads nothing, so a site
+// that only listens sends nothing else.
+func (c *conn) wasHeardWithin(limit time.Duration) bool {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Since(c.heardAt)
+	heardAt := c.heardAt
+	c.mu.Unlock()
+	if time.Since(heardAt) < limit {
+		return true
+	}
+	age, known := sinceLastAck(c.socket)
+	return known && age < limit
 }
 
 // addTo adds the present state of the connection to a look at its neighbour.

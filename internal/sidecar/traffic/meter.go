@@ -38,9 +38,9 @@ type neighbour struct {
 // NewMeter returns a meter without connections.
 func NewMeter(log hclog.Logger) *Meter { return &Meter{log: log, neighbours: map[string]*neighbour{}} }
 
-// Follow returns the connection of a neighbour as one that is counted. The caller calls end once,
-// when it has ended.
-func (m *Meter) Follow(line net.Conn, group string) (counted net.Conn, end func()) {
+// Follow returns the connection of a neighbour as one that is counted. The socket is the one below the
+// line's TLS. The caller calls end once, when the connection has ended.
+func (m *Meter) Follow(line, socket net.Conn, group string) (counted net.Conn, end func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.neighbours[group]
@@ -51,7 +51,7 @@ func (m *Meter) Follow(line net.Conn, group string) (counted net.Conn, end func(
 	if len(n.conns) == 0 {
 		n.history.add(n.look())
 	}
-	c := &conn{Conn: line, exchange: newExchange(), heardAt: time.Now()}
+	c := &conn{Conn: line, socket: socket, exchange: newExchange(), heardAt: time.Now()}
 	n.conns = append(n.conns, c)
 	if m.open++; m.open == 1 {
 		m.idle = make(chan struct{})
@@ -144,13 +144,13 @@ func (m *Meter) Report() *slimcppb.TrafficReport {
 	return report
 }
 
-// IsMostlySilent reports whether more than half of the connected neighbours have sent nothing for a time.
+// IsMostlySilent reports whether more than half of the connected neighbours have not been heard for a time.
 func (m *Meter) IsMostlySilent(limit time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	heard, silent := 0, 0
 	for _, n := range m.neighbours {
-		if slices.ContainsFunc(n.conns, func(c *conn) bool { return c.silentFor() < limit }) {
+		if slices.ContainsFunc(n.conns, func(c *conn) bool { return c.wasHeardWithin(limit) }) {
 			heard++
 		} else if len(n.conns) > 0 {
 			silent++

@@ -187,7 +187,7 @@ func withLink(t *testing.T, play func(*testing.T, *link)) {
 
 func (l *link) connect() {
 	l.line, l.credit = &tape{}, [2]int{received: hubWindow, sent: siteWindow}
-	l.counted, l.end = l.Follow(l.line, "rome")
+	l.counted, l.end = l.Follow(l.line, nil, "rome")
 	l.pass(received, slices.Concat([]byte(http2.ClientPreface), settings(siteWindow), opening(1)))
 	l.pass(sent, settings(hubWindow))
 }
@@ -308,7 +308,7 @@ func TestCreditThatAHealthyLinkLeavesOpenIsNoStall(t *testing.T) {
 
 func TestIdleConnectionOfTheSameGroupHidesNoStall(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
-		_, endIdle := l.Follow(&tape{}, "rome")
+		_, endIdle := l.Follow(&tape{}, nil, "rome")
 		defer endIdle()
 		l.run(load{sent, 8000, 400_000, 0}, 15*time.Second)
 		if got := l.flow(sent).GetCongestion(); got != notTaken {
@@ -362,7 +362,7 @@ func TestRatesAreOfTheLastTenSecondsAndTotalsOutlastAConnection(t *testing.T) {
 		if got := l.flow(received); got.GetMessages() != 600 || got.GetBytes() != 600_000 || got.GetMessagesPerSecond() != 0 {
 			t.Errorf("afterwards: %v", got)
 		}
-		_, endOther := l.Follow(&tape{}, "sofia")
+		_, endOther := l.Follow(&tape{}, nil, "sofia")
 		defer endOther()
 		for away, want := range []uint64{600, 0} {
 			l.end()

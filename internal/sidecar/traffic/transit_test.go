@@ -32,7 +32,7 @@ func publication(from, to uint64) []byte {
 func connect(t *testing.T, m *Meter, group string) (net.Conn, func([]byte)) {
 	t.Helper()
 	line := &tape{}
-	counted, end := m.Follow(line, group)
+	counted, end := m.Follow(line, nil, group)
 	t.Cleanup(end)
 	send := func(p []byte) {
 		line.in.Write(p)

@@ -26,14 +26,35 @@ type Aside struct {
 	State slimcppb.AsideState
 	// Index is the one at which the node came into that state.
 	Index uint64
-	// HeldUntil is zero unless the node is returning, and has failed again and again (protocol B5).
+	// HeldUntil is zero unless the node has failed again and again (protocol B5). An unreachable node keeps it for
+	// its return, which another leader may see.
 	HeldUntil time.Time
 }
 
 func (t *tables) holdsDown() bool { return t.meta.ActiveSchema >= HoldDownSchema }
 
 // IsHeldDown reports whether the node stays aside although it may be well.
-func (n *Node) IsHeldDown() bool { return !n.Aside.HeldUntil.IsZero() }
+func (n *Node) IsHeldDown() bool { return n.Aside.State == Returning && !n.Aside.HeldUntil.IsZero() }
+
+// HeldUntil returns the end of a hub's hold, which is zero if it has none. The node that started last counts, since
+// the records of earlier pods keep holds that an operator has ended since.
+func (t *tables) HeldUntil(group string) (until time.Time) {
+	var started time.Time
+	for id := range t.Members(group) {
+		if node, _ := t.Node(id); node.StartedAt.After(started) {
+			started, until = node.StartedAt, node.Aside.HeldUntil
+		}
+	}
+	return until
+}
+
+// runningHold returns the end of a hold that a new mark takes over, or zero if that is past.
+func (a *applier) runningHold(until time.Time) time.Time {
+	if a.meta.ActiveSchema < lastingHoldSchema || !until.After(a.now()) {
+		return time.Time{}
+	}
+	return until
+}
 
 // IsAside reports whether the node has stepped aside, and has yet to step back.
 func (n *Node) IsAside() bool { return n.Aside != Aside{} }
@@ -49,7 +70,7 @@ func (a *applier) stepAside(command *slimcppb.StepAside) Result {
 	if _, err := a.commandSession(node.ID, command.GetSession()); err != nil {
 		return Result{Err: err}
 	}
-	a.changeAside(node, Stopping, 0) // A new index also renews an earlier mark.
+	a.changeAside(node, Stopping, time.Time{}) // A new index also renews an earlier mark.
 	return Result{NodeID: node.ID}
 }
 
@@ -69,17 +90,27 @@ func (a *applier) setAside(command *slimcppb.SetAside) Result {
 	case latest != sessionNameFromProto(command.GetSession()), node.Aside.Index != command.GetReplaces():
 		return Result{Err: ErrStale}
 	}
-	a.changeAside(node, command.GetState(), time.Duration(command.GetHoldMs())*time.Millisecond)
+	a.changeAside(node, command.GetState(), a.holdAfter(command, node))
 	return Result{NodeID: node.ID}
 }
 
-func (a *applier) changeAside(old *Node, state slimcppb.AsideState, hold time.Duration) {
+// holdAfter returns the end of a node's hold after a leader's command, which may lengthen it but not shorten it.
+func (a *applier) holdAfter(command *slimcppb.SetAside, node *Node) time.Time {
+	state, hold := command.GetState(), time.Duration(command.GetHoldMs())*time.Millisecond
+	if state != Returning && state != Unreachable {
+		return time.Time{}
+	}
+	running := a.runningHold(node.Aside.HeldUntil)
+	if until := a.now().Add(hold); state == Returning && hold > 0 && a.holdsDown() && until.After(running) {
+		return until
+	}
+	return running
+}
+
+func (a *applier) changeAside(old *Node, state slimcppb.AsideState, heldUntil time.Time) {
 	node := *old
 	if node.Aside = (Aside{}); state != 0 {
-		node.Aside = Aside{State: state, Index: a.index()}
-	}
-	if state == Returning && hold > 0 && a.holdsDown() {
-		node.Aside.HeldUntil = a.now().Add(hold)
+		node.Aside = Aside{State: state, Index: a.index(), HeldUntil: heldUntil}
 	}
 	a.setNode(&node)
 	a.nodeChanged(node.ID)
@@ -92,7 +123,7 @@ func (a *applier) asideAfter(session Session, old *Node) Aside {
 	if !old.GoesDown() || old.Held() && (session.Continued || session.Resumed) {
 		return old.Aside
 	}
-	return Aside{State: Returning, Index: a.index()}
+	return Aside{State: Returning, Index: a.index(), HeldUntil: a.runningHold(old.Aside.HeldUntil)}
 }
 
 // asideOfNewcomer has the successor of a hub's only pod return in its place. Without a mark it would draw the
@@ -103,12 +134,14 @@ func (a *applier) asideOfNewcomer(group string) Aside {
 	if !a.holdsDown() || !a.goesDown(group) && !isLate {
 		return Aside{}
 	}
-	return Aside{State: Returning, Index: a.index()}
+	return Aside{State: Returning, Index: a.index(), HeldUntil: a.runningHold(a.HeldUntil(group))}
 }
 
 func (j *judge) judgeMarks(node *Node) {
 	j.since(HoldDownSchema, node.IsHeldDown() || !node.StartedAt.IsZero(), "node %q is held down, or has the time of its start", node.ID)
-	if node.IsHeldDown() && node.Aside.State != Returning {
+	keepsHold := !node.Aside.HeldUntil.IsZero() && node.Aside.State != Returning
+	j.since(lastingHoldSchema, keepsHold, "node %q keeps a hold for its return", node.ID)
+	if keepsHold && node.Aside.State != Unreachable {
 		j.say("node %q is held down, and is not returning", node.ID)
 	}
 	j.since(BypassSchema, node.DrainedIndex > 0 || node.IsAside(), "node %q has the index of a drain, or has stepped aside", node.ID)

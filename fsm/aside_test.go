@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -132,4 +133,33 @@ func TestRestoreKeepsThePresentStepsAside(t *testing.T) {
 	h.restore(file)
 	equal(t, "the bypassed hubs", [2]bool{h.view().Bypassed("a"), h.view().Bypassed("b")}, [2]bool{false, true})
 	h.check()
+}
+
+// holdAndLose holds a group's node down for a minute, and then finds it unreachable. It returns the end of the hold.
+func (h *history) holdAndLose(group string) time.Time {
+	id, session := group+"/n", h.registerHeld(group, "n", false)
+	hold := setAsideCommand(id, session, Returning, 0)
+	hold.GetSetAside().HoldMs = 60_000
+	h.must(hold)
+	held, _ := h.view().Node(id)
+	h.must(setAsideCommand(id, session, Unreachable, held.Aside.Index))
+	return held.Aside.HeldUntil
+}
+
+func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
+	for schema, lasts := range map[uint32]bool{lastingHoldSchema - 1: false, lastingHoldSchema: true} {
+		for _, successor := range []string{"n", "next"} {
+			h := newHistoryOf(t, schema)
+			until := h.holdAndLose("a")
+			lost, _ := h.view().Node("a/n")
+			equal(t, "an unreachable node counts as held down", lost.IsHeldDown(), false)
+			session := h.registerHeld("a", successor, false)
+			back, _ := h.view().Node("a/" + successor)
+			shorter := setAsideCommand(back.ID, session, Returning, back.Aside.Index)
+			shorter.GetSetAside().HoldMs = 1000
+			h.must(shorter)
+			back, _ = h.view().Node(back.ID)
+			equal(t, "the hold goes on", back.Aside.HeldUntil.Equal(until), lasts)
+		}
+	}
 }

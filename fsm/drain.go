@@ -174,7 +174,7 @@ func (a *applier) drainNode(command *slimcppb.DrainNode) Result {
 		return Result{Err: ErrUnknownNode}
 	case !command.GetDrained():
 		if undrained := a.setDrained(node, time.Time{}); undrained.IsHeldDown() {
-			a.changeAside(undrained, Returning, 0)
+			a.changeAside(undrained, Returning, time.Time{})
 		}
 	case !node.Drained():
 		a.setDrained(node, a.now())

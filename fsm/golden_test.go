@@ -383,6 +383,7 @@ func (h *history) goldenAside() {
 	hold := setAsideCommand("held-down/n", h.registerHeld("held-down", "n", false), Returning, 0)
 	hold.GetSetAside().HoldMs = 30_000
 	h.must(hold)
+	h.holdAndLose("held-and-lost")
 	h.register("bypassed", "n")
 	h.must(drainCommand("bypassed/n", true))
 }

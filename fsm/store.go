@@ -10,7 +10,10 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 9
+const SchemaVersion = 10
+
+// lastingHoldSchema is the first in which the hold of a hub outlasts the time in which that hub is unreachable.
+const lastingHoldSchema = 10
 
 // GuardSchema is the first with a guard against tenants, and in which a detour stays in its name's own segment.
 const GuardSchema = 9

@@ -31,7 +31,7 @@ func (f *hubFleet) expectHold(want time.Duration) {
 
 func withHeldHub(t *testing.T, play func(*testing.T, *hubFleet)) {
 	t.Helper()
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{Journal: true}, func(t *testing.T, f *hubFleet) {
 		for _, hold := range []time.Duration{0, 30 * time.Second, 2 * time.Minute} {
 			f.crash(f.a)
 			f.expectHold(hold)
@@ -111,7 +111,7 @@ func TestOnlyFailuresHoldAHubDown(t *testing.T) {
 		"restarts without a spare": func(f *hubFleet) { f.ShutDown(f.b); pass(time.Second); f.ShutDown(f.a); f.Start(f.a) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				for range 3 {
 					event(f)
 					pass(10 * time.Second)
@@ -123,7 +123,7 @@ func TestOnlyFailuresHoldAHubDown(t *testing.T) {
 }
 
 func TestHungHubIsBypassedAndHeldDownTheSecondTime(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for _, hold := range []time.Duration{0, 30 * time.Second} {
 			f.Hang(f.a, true)
 			pass(3 * time.Second)
@@ -141,7 +141,7 @@ func TestHungHubIsBypassedAndHeldDownTheSecondTime(t *testing.T) {
 }
 
 func TestHubIsSuspectedWithoutItsReplica(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Isolate(f.a, true) // No stream is left on which a beat could be missed.
 		f.PowerOff(f.a)
 		f.expectGap(4200*time.Millisecond, siteIDs...)
@@ -149,7 +149,7 @@ func TestHubIsSuspectedWithoutItsReplica(t *testing.T) {
 }
 
 func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		second := f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)
 		f.Settle()
 		f.PowerOff(f.a)
@@ -163,7 +163,7 @@ func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
 }
 
 func TestNodesThatAreMarkedInTurnAreOneFailure(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		nodes := []*dataplane.Node{f.a, f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)}
 		f.Settle()
 		for _, node := range nodes {
@@ -192,7 +192,7 @@ func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
 }
 
 func TestHubThatRecoversBeforeTheWitnessesAnswerIsNotSetAside(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
 			return func(*southbound.Answer) { pass(4 * time.Second) }
 		})
@@ -207,7 +207,7 @@ func TestHubThatRecoversBeforeTheWitnessesAnswerIsNotSetAside(t *testing.T) {
 }
 
 func TestWitnessesAreNotAskedForEverAboutAHubThatIsCutOff(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Isolate(f.a, true)
 		for _, want := range []bool{true, false} {
 			f.Taps.Record()
@@ -221,7 +221,7 @@ func TestWitnessesAreNotAskedForEverAboutAHubThatIsCutOff(t *testing.T) {
 
 func TestOnlyPodOfAHubIsReplacedWithoutALoss(t *testing.T) {
 	for _, pause := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 20 * time.Second} {
-		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			f.losesNothing(func() {
 				f.stepAside(f.a, "has stepped aside", 5*time.Second)
 				f.EndPod(f.a)
@@ -234,7 +234,7 @@ func TestOnlyPodOfAHubIsReplacedWithoutALoss(t *testing.T) {
 }
 
 func TestSuccessorOfAnEvictedPodWaitsForItsEnd(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			f.stepAside(f.a, "has stepped aside", 5*time.Second)
 			f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
@@ -248,7 +248,7 @@ func TestSuccessorOfAnEvictedPodWaitsForItsEnd(t *testing.T) {
 }
 
 func TestLateSuccessorOfAPodReturnsInItsPlace(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 5*time.Second)
 		f.EndPod(f.a)
 		pass(3 * time.Minute)
@@ -262,6 +262,7 @@ func TestLateSuccessorOfAPodReturnsInItsPlace(t *testing.T) {
 	})
 }
 
+// The times are those of a node without peers, which needs two commands for a move.
 func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
 	for delay, finishes := range map[time.Duration]bool{20 * time.Second: true, 50 * time.Second: false} {
 		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
@@ -284,7 +285,7 @@ func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
 
 func TestSiteWhoseConnectionsAreAllResetHasAnUnstableLink(t *testing.T) {
 	for _, restarts := range []bool{false, true} {
-		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			site := f.Network.Node("x/n")
 			for range 4 {
 				f.Network.Break(f.Link("a", "x").ID)
@@ -306,7 +307,7 @@ func TestSiteWhoseConnectionsAreAllResetHasAnUnstableLink(t *testing.T) {
 
 // The hub notices the reset before the site's sidecar is back.
 func TestLossesCountThatComeBetweenTwoStreamsOfASite(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		site := f.Network.Node("x/n")
 		for range 4 {
 			f.Isolate(site, true)

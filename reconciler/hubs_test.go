@@ -2,6 +2,7 @@ package reconciler_test
 
 import (
 	"errors"
+	"maps"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,6 +20,8 @@ import (
 type hubFleet struct {
 	*sites
 	a, b *dataplane.Node
+	// shape is empty if the test builds its sites by itself.
+	shape siteShape
 }
 
 var siteIDs = []string{"x/n", "y/n", "z/n"}
@@ -34,7 +37,7 @@ func withHubsAnd(t *testing.T, options world.Options, site func(*dataplane.NodeO
 	withSites(t, options, []string{"a~*", "b~*"}, func(t *testing.T, s *sites) {
 		f := &hubFleet{sites: s}
 		f.a, f.b = s.Join("a", "n", world.WithSidecar, withTLS, withServerKeepalive), s.Join("b", "n", world.WithSidecar, withTLS, withServerKeepalive)
-		for _, group := range []string{"x", "y", "z"} {
+		for _, group := range siteGroups {
 			s.add(group, "n", site, world.NoExternal)
 		}
 		s.Settle()
@@ -46,6 +49,9 @@ func withHubsAnd(t *testing.T, options world.Options, site func(*dataplane.NodeO
 // carrier returns the hub over which x has its route to y.
 func (f *hubFleet) carrier() (hubs string) {
 	held := world.Routes(f.Network.Node("x/n"))
+	if f.shape == linksApart {
+		maps.Copy(held, world.Routes(f.Network.Node("x/second")))
+	}
 	for _, hub := range []string{"a", "b"} {
 		if link, ok := f.View().LinkBetween("x", hub); ok && held[world.Key(world.Name("y/n")).String()+" over "+link.ID] {
 			hubs += hub
@@ -103,11 +109,15 @@ func (f *hubFleet) drainWithin(node *dataplane.Node, timeout time.Duration) *sli
 	}
 }
 
-// awaitStatus is "status --wait --expect-nodes 5".
+// awaitStatus is "status --wait --expect-nodes".
 func (f *hubFleet) awaitStatus() {
 	f.t.Helper()
+	nodes := uint64(5)
+	if f.shape == linksTogether || f.shape == linksApart {
+		nodes += uint64(len(siteGroups))
+	}
 	f.Eventually("status passes", time.Minute, func() error {
-		if report := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}); !report.Converged() || report.ConnectedNodes < 5 {
+		if report := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}); !report.Converged() || report.ConnectedNodes < nodes {
 			return errors.New(strings.Join(report.Findings.Texts(), "; "))
 		}
 		return nil
@@ -130,7 +140,7 @@ func (f *hubFleet) restartSidecar(node *dataplane.Node) {
 }
 
 func TestDrainedHubCanLosePowerAtOnce(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		link := f.Link("a", "x")
 		f.losesNothing(func() {
 			if drain := f.drainWithin(f.a, 5*time.Second); !drain.GetBypassed() || drain.GetMoving()+drain.GetStaying() > 0 {
@@ -165,7 +175,7 @@ func TestDrainOfAHubSaysWhatAStopWouldCost(t *testing.T) {
 		"one of two instances":     {func(f *hubFleet) { instance(1)(f.a); instance(2)(f.b) }, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				c.before(f)
 				pass(time.Minute)
 				f.losesNothing(func() {
@@ -180,7 +190,7 @@ func TestDrainOfAHubSaysWhatAStopWouldCost(t *testing.T) {
 }
 
 func TestDrainOfASitesOnlyNodeDoesNotSucceed(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		site := f.Join("nameless", "n", world.WithSidecar, world.NoExternal)
 		f.Settle()
 		if drain := f.drainWithin(site, 10*time.Second); drain.GetBypassed() || drain.GetStaying() != 2 {
@@ -190,14 +200,19 @@ func TestDrainOfASitesOnlyNodeDoesNotSucceed(t *testing.T) {
 }
 
 func TestDrainOfAHubWaitsForASiteThatIsCutOff(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
-		f.Isolate(f.Network.Node("x/n"), true)
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.isolateSite("x", true)
 		pass(5 * time.Second)
 		f.losesNothing(func() {
 			if drain := f.drainWithin(f.a, 20*time.Second); drain.GetMoving() != 1 || !strings.Contains(drain.GetWaitsFor(), "x/n reaches no replica") {
 				t.Errorf("the drain is %v", drain)
 			}
-			f.Isolate(f.Network.Node("x/n"), false)
+			if f.shape == linksApart {
+				// After 12 s a pod no longer keeps its routes until its peer has them (protocol B6), so the peer returns first.
+				f.Isolate(f.gateway("x", "b"), false)
+				pass(10 * time.Second)
+			}
+			f.isolateSite("x", false)
 			if drain := f.drainWithin(f.a, 20*time.Second); drain.GetMoving() > 0 {
 				t.Errorf("with the site back, the drain is %v", drain)
 			}
@@ -256,7 +271,7 @@ func TestHubsStopAndStartWithoutALoss(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				f.losesNothing(func() { steps(f) })
 				f.awaitStatus()
 				f.Settle()
@@ -280,7 +295,7 @@ func TestHubDoesNotWaitInVain(t *testing.T) {
 		"an old cluster":            {fsm.BypassSchema - 1, func(*hubFleet) {}, "upgrade is finalized"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{Schema: c.schema}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{Schema: c.schema}, func(t *testing.T, f *hubFleet) {
 				c.before(f)
 				pass(5 * time.Second)
 				f.stepAside(f.a, c.why, 200*time.Millisecond)
@@ -301,7 +316,7 @@ func (f *hubFleet) failLink(a, b string) {
 }
 
 func TestHubSaysWhichSiteStillNeedsIt(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.failLink("b", "z")
 		f.stepAside(f.a, "and z have no other way", 5*time.Second)
 		f.expectCarrier("b")
@@ -309,7 +324,7 @@ func TestHubSaysWhichSiteStillNeedsIt(t *testing.T) {
 }
 
 func TestInstanceThatATenantCannotReachDoesNotReplaceThatOfAHub(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.SetTopology(world.Segment("tenant-$group", "$group~a", "$group~b", "a~b"))
 		for i, node := range []*dataplane.Node{f.a, f.Network.Node("x/n")} {
 			node.Announce(dataplane.NewName("org", "ns", "service", 0, uint64(i+1)))
@@ -330,8 +345,8 @@ func TestInstanceThatATenantCannotReachDoesNotReplaceThatOfAHub(t *testing.T) {
 }
 
 func TestHubIsNoSpareWhileASiteKeepsItsOldRoutes(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
-		f.Isolate(f.Network.Node("x/n"), true)
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.isolateSite("x", true)
 		f.PowerOff(f.a)
 		pass(3 * time.Minute)
 		down := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).DownHubs()
@@ -357,12 +372,12 @@ func TestWaitOfAHubIsBounded(t *testing.T) {
 		waitsFor string
 		limit    time.Duration
 	}{
-		"a site is cut off":     {func(f *hubFleet) { f.Isolate(f.Network.Node("x/n"), true) }, "the routes of node x/n", 30 * time.Second},
+		"a site is cut off":     {func(f *hubFleet) { f.isolateSite("x", true) }, "the routes of node x/n", 30 * time.Second},
 		"no replica answers":    {func(f *hubFleet) { f.IsolateSilently(f.a) }, "an answer", 4 * time.Second},
 		"the log takes nothing": {func(f *hubFleet) { f.Replica().Stall(true) }, "the leader", 30 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				c.fault(f)
 				defer f.Replica().Stall(false)
 				began := time.Now()
@@ -376,7 +391,7 @@ func TestWaitOfAHubIsBounded(t *testing.T) {
 }
 
 func TestHubThatDoesNotStopStepsBack(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 3*time.Second)
 		f.CloseStream(f.a)
 		pass(100 * time.Second)
@@ -395,7 +410,7 @@ func TestReturningHubWaitsForItsLinksAndRoutes(t *testing.T) {
 		"its answers are slow":  {func(f *hubFleet) { f.Taps.Set(slowNode("a/n", 3*time.Second)) }, 6 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				f.ShutDown(f.a)
 				pass(time.Minute)
 				c.fault(f)
@@ -419,7 +434,7 @@ func TestHubWithoutPowerIsBypassedWithinFiveSeconds(t *testing.T) {
 		"a new leader":             func(f *hubFleet) { f.Resign(); f.Lead() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				before(f)
 				f.PowerOff(f.a)
 				f.expectGap(4200*time.Millisecond, siteIDs...)
@@ -432,9 +447,9 @@ func TestHubWithoutPowerIsBypassedWithinFiveSeconds(t *testing.T) {
 }
 
 func TestNeighbourThatLosesPowerTooDelaysNothing(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
-		f.PowerOff(f.Network.Node("z/n"))
+		f.atSite("z", f.PowerOff)
 		f.expectGap(4500*time.Millisecond, "x/n", "y/n")
 	})
 }
@@ -446,12 +461,12 @@ func TestMissingBeatsAloneMoveNoRoute(t *testing.T) {
 		"those that fail reach no hub": func(f *hubFleet) {
 			f.Network.Block("a", "z", true)
 			f.Network.Block("b", "z", true)
-			f.IsolateSilently(f.Network.Node("x/n"))
-			f.IsolateSilently(f.Network.Node("y/n"))
+			f.atSite("x", f.IsolateSilently)
+			f.atSite("y", f.IsolateSilently)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 				f.IsolateSilently(f.a)
 				more(f)
 				for range 70 {
@@ -474,11 +489,11 @@ func TestHubIsNotSuspectedWithoutWitnessesOrBeforeTheUpgrade(t *testing.T) {
 		}
 	}
 	t.Run("sites without sidecars", func(t *testing.T) { withHubsAnd(t, world.Options{}, func(*dataplane.NodeOptions) {}, check) })
-	t.Run("an old cluster", func(t *testing.T) { withHubs(t, world.Options{Schema: fsm.BypassSchema - 1}, check) })
+	t.Run("an old cluster", func(t *testing.T) { withEachShape(t, world.Options{Schema: fsm.BypassSchema - 1}, check) })
 }
 
 func TestHubWaitsForOneThatWasUnreachableAMomentAgo(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		session, _ := f.Record("a/n").CommandSession()
 		set := &slimcppb.SetAside{NodeId: "a/n", Session: session.Name.Proto(), State: fsm.Unreachable}
 		f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_SetAside{SetAside: set}})
@@ -493,7 +508,7 @@ func TestHubWaitsForOneThatWasUnreachableAMomentAgo(t *testing.T) {
 }
 
 func TestHubThatAnswersAgainStepsBackWithItsLinks(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		link := f.Link("a", "x")
 		f.a.RefuseConnections(true)
 		f.IsolateSilently(f.a)

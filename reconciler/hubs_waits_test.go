@@ -11,7 +11,7 @@ import (
 )
 
 func TestWaitForAReturningHubEndsInTimeToStepAside(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Replica().Refuse(func(command *slimcppb.Command) error {
 			if set := command.GetSetAside(); set != nil && set.GetState() == 0 {
 				return fsm.ErrStale
@@ -32,7 +32,7 @@ func TestWaitForAReturningHubEndsInTimeToStepAside(t *testing.T) {
 }
 
 func TestHubOutlastsTheMessagesThatAreUnderWay(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		stopped := make(chan time.Time, 1)
 		go func() {
 			_, _ = f.StepAside(f.a) // The carrier shows the outcome.
@@ -52,7 +52,7 @@ func TestHubOutlastsTheMessagesThatAreUnderWay(t *testing.T) {
 }
 
 func TestNewLeaderEndsTheMarkOfAHubThatDoesNotStop(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 3*time.Second)
 		f.Resign()
 		f.Lead()
@@ -62,7 +62,7 @@ func TestNewLeaderEndsTheMarkOfAHubThatDoesNotStop(t *testing.T) {
 }
 
 func TestDrainOfAHubAsksForTheUpgradeToBeFinalized(t *testing.T) {
-	withHubs(t, world.Options{Schema: fsm.BypassSchema - 1}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{Schema: fsm.BypassSchema - 1}, func(t *testing.T, f *hubFleet) {
 		if drain := f.drainWithin(f.a, 10*time.Second); drain.GetBypassed() || !strings.Contains(drain.GetHarm(), "finalize-upgrade") {
 			t.Errorf("the drain is %v", drain)
 		}

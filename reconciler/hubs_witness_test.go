@@ -37,7 +37,7 @@ func (f *hubFleet) expectNoMark() {
 }
 
 func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
 			if witness == "z/n" {
 				return &slimcppb.LinkProbeResult{Failed: true}
@@ -51,7 +51,7 @@ func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
 }
 
 func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for i := range 4 {
 			f.add(fmt.Sprint("site", i), "n", world.WithSidecar, world.NoExternal)
 		}
@@ -73,7 +73,7 @@ func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
 
 // The links of such a hub move to its other node.
 func TestHubWithAPeerIsNotSuspected(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)
 		f.Settle()
 		f.PowerOff(f.a)

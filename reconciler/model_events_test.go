@@ -97,7 +97,7 @@ func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
 			m.shared, m.topologies = false, [][]*slimcppb.Segment{twoHubs(), twoHubs()[1:], {world.Segment("spoke-$group", "$group~g1")}}
 		}
 		if r.hasTwoHubs() {
-			m.useTwoHubs()
+			m.useTwoHubs(r)
 			m.topologies = hubTopologies(m.shared)
 		}
 		defer m.printStory()
@@ -252,9 +252,12 @@ func (m *model) block() bool {
 
 // cutSiblings takes the network from two nodes of a group. No node reports that.
 func (m *model) cutSiblings() bool {
-	group := m.members[len(m.members)%modelMembers:] // Two hubs have no siblings, and come first.
-	group = group[m.random.IntN(len(group)/modelMembers)*modelMembers:]
-	a, b := group[m.random.IntN(modelMembers)].node.ID(), group[m.random.IntN(modelMembers)].node.ID()
+	group, size := m.members, m.groupSize()
+	if m.twoHubs {
+		group = group[2:] // The hubs have no siblings, and come first.
+	}
+	group = group[m.random.IntN(len(group)/size)*size:]
+	a, b := group[m.random.IntN(size)].node.ID(), group[m.random.IntN(size)].node.ID()
 	if a == b || len(m.mends) > 2 {
 		return m.mendOne()
 	}

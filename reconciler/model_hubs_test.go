@@ -6,12 +6,13 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // In every fourth round g1 and g2 are the hubs of the guides: each has one node with a sidecar, and the
-// other groups dial both.
+// other groups dial both. These rounds take turns between sites of three nodes and each siteShape.
 
 func (r round) hasTwoHubs() bool { return r.seed%4 == 2 }
 
@@ -27,8 +28,38 @@ var hubEvents = []event{
 func isHub(member *member) bool { return member.node.Group() == "g1" || member.node.Group() == "g2" }
 
 // useTwoHubs must be called before populate.
-func (m *model) useTwoHubs() {
+func (m *model) useTwoHubs(r round) {
 	m.twoHubs, m.events = true, slices.Concat(m.events, hubEvents)
+	if turn := int(r.seed/4) % (1 + len(siteShapes)); turn > 0 {
+		m.shape = siteShapes[turn-1]
+	}
+}
+
+// groupSize is the number of nodes in each group but a hub.
+func (m *model) groupSize() int {
+	return map[siteShape]int{"": modelMembers, singleNodes: 1, linksTogether: 2, linksApart: 2}[m.shape]
+}
+
+// takeShape starts all nodes, the first of each site ahead of the second, so that it gets both links. A reboot of
+// the spare then gives the second a link. Later steps may move the links.
+func (m *model) takeShape() {
+	m.note("the sites are %s", m.shape)
+	m.w.SetTopology(hubTopologies(true)[0]...)
+	for _, member := range m.members {
+		m.w.Start(member.node)
+		member.running = true
+		m.pass(time.Second)
+	}
+	if spare := m.members[1].node; m.shape == linksApart {
+		m.w.ShutDown(spare)
+		m.pass(15 * time.Second)
+		m.w.Start(spare)
+		m.pass(15 * time.Second)
+	}
+	isApart := m.w.Link("g3", "g1").SourceNode != m.w.Link("g3", "g2").SourceNode
+	if m.w.View().ActiveSchema() >= fsm.PlacementSchema && isApart != (m.shape == linksApart) {
+		m.t.Fatalf("the sites do not become %s", m.shape)
+	}
 }
 
 // hubTopologies have one segment if names may be shared.

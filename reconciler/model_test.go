@@ -119,7 +119,7 @@ func playRound(t *testing.T, r round) (steps []string) {
 	world.Run(t, options, func(t *testing.T, w *world.World) {
 		m := &model{t: t, w: w, random: random, counts: r.counts, events: slices.Concat(events, moveEvents, trafficEvents)}
 		if r.hasTwoHubs() {
-			m.useTwoHubs()
+			m.useTwoHubs(r)
 		}
 		defer m.printStory()
 		m.populate()
@@ -151,10 +151,11 @@ type model struct {
 	topology   []*slimcppb.Segment // The last one that was drawn; a remedy may have replaced it.
 	shared     bool
 	twoHubs    bool
-	meshed     bool // by a remedy
-	stalled    bool // the log
-	unswept    bool // no sweep finds what nodes do not report
-	keptSilent int  // nodes that stay stalled during the first judgement
+	shape      siteShape // It is empty for groups of modelMembers.
+	meshed     bool      // by a remedy
+	stalled    bool      // the log
+	unswept    bool      // no sweep finds what nodes do not report
+	keptSilent int       // nodes that stay stalled during the first judgement
 	steps      []string
 	story      []string // the steps and the remarks, with their times
 	judging    bool
@@ -198,13 +199,13 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 	m.siblings.cut = map[[2]string]bool{}
 	sidecars := m.random.IntN(3) // for no node, for half of them, or for all
 	for g := range modelGroups {
-		for i := range modelMembers {
+		for i := range m.groupSize() {
 			hub := m.twoHubs && g < 2
 			if hub && i > 0 {
 				continue
 			}
 			changes := slices.Clone(common)
-			if m.random.IntN(2) < sidecars || hub {
+			if m.random.IntN(2) < sidecars || hub || m.shape == linksApart {
 				changes = append(changes, world.WithSidecar)
 			}
 			if i == 2 && g == 1 || m.twoHubs && !hub {
@@ -232,6 +233,9 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 		}
 	}
 	m.tap(nil)
+	if m.shape != "" {
+		m.takeShape()
+	}
 }
 
 func (m *model) chooseTopologies() {

@@ -2,11 +2,12 @@
 # Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
 #
 #   test.sh plain          all of them, once
+#   test.sh pairs          those of hub failover, with sites of two pods
 #   test.sh race           all but the heavy ones, with the race detector
 #   test.sh race-sample    the concurrent packages with the race detector, the slow ones by a sample
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: test.sh plain|race|race-sample [FLAGS OF GO TEST]"
+usage="usage: test.sh plain|pairs|race|race-sample [FLAGS OF GO TEST]"
 mode=${1:?$usage}
 shift
 flags=("$@")
@@ -75,6 +76,10 @@ plain | race)
   read -ra packages <<<"$(with_tests ./fsm ./test/ensemble ./cluster ./reconciler ./...)"
   compile "${packages[@]}"
   run "${packages[@]}"
+  ;;
+pairs)
+  names=$(awk -F '[ (]' '/^func / { name = $2 } /withEachShape\(t,|withHeldHub\(t,/ && name ~ /^Test/ { print name }' reconciler/*_test.go | paste -sd '|' -)
+  run ./reconciler -run "^($names)\$" -pairs
   ;;
 race-sample)
   use_detector

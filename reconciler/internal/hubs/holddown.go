@@ -1,6 +1,7 @@
 package hubs
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -17,6 +18,8 @@ import (
 // thousands of names that takes longer than the turn that it has ahead of the sites (protocol C4).
 //
 // The count is in the leader's memory. The end of a hold is in the state, so that every replica can tell it.
+// A new leader goes on from there: if five minutes are left at the next failure, the last hold was at least that of
+// 8 minutes, and the next is that of 32.
 
 const (
 	firstHold, holdFactor, longestHold = 30 * time.Second, 4, 32 * time.Minute
@@ -34,10 +37,18 @@ type failures struct {
 	begun map[string]bool
 }
 
-func (f *failures) add(index uint64) {
+func nextHold(hold time.Duration) time.Duration {
+	return min(max(holdFactor*hold, firstHold), longestHold)
+}
+
+// add counts a failure that has come with so much of a hold left.
+func (f *failures) add(index uint64, left time.Duration) {
 	var hold time.Duration
 	if time.Since(f.last) < forgetAfter {
-		hold = min(max(holdFactor*f.hold, firstHold), longestHold)
+		hold = nextHold(f.hold)
+	}
+	for hold < longestHold && hold/holdFactor < left {
+		hold = nextHold(hold)
 	}
 	*f = failures{last: time.Now(), hold: hold, index: index, begun: map[string]bool{}}
 }
@@ -45,26 +56,60 @@ func (f *failures) add(index uint64) {
 // countFailure follows the change of a node between two views, and reports whether its hub has failed.
 // A step aside shows that somebody looks after the hub, and wipes its record.
 func (w *Watcher) countFailure(before, view *fsm.View, node *fsm.Node) (failed bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	h := w.hubs[node.Group]
-	if h == nil || before == nil || view.ActiveSchema() < fsm.HoldDownSchema {
+	group, ok := view.Group(node.Group)
+	if !ok || before == nil || view.ActiveSchema() < fsm.HoldDownSchema {
 		return false
 	}
-	old, known := before.Node(node.ID)
-	switch group, _ := view.Group(node.Group); {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	h, isEnrolled := w.hubs[node.Group]
+	switch old, known := before.Node(node.ID); {
 	case node.Aside.State == fsm.Stopping:
-		h.failures = failures{}
-	case !known || old.GoesDown() || h.failures.index == view.Index():
+		if isEnrolled {
+			h.failures = failures{}
+		}
+	case known && old.GoesDown(), isEnrolled && h.failures.index == view.Index():
 	case node.Aside.State == fsm.Unreachable: // The nodes of a hub are marked one by one, and the last one counts.
-		failed = len(inService(view, node.Group)) == 0
-	default:
-		failed = h.question != nil && group.Present == 1 && node.Held() && node.StartedAt.After(old.StartedAt)
+		failed = isEnrolled && len(inService(view, node.Group)) == 0
+	case hasStartedAnew(before, view, group, node):
+		// A hub that has been down since the election is not enrolled yet.
+		failed = isEnrolled && h.question != nil || returnsBesideSpare(view, node.Group)
 	}
 	if failed {
-		h.failures.add(view.Index())
+		w.hubOf(node.Group).failures.add(view.Index(), time.Until(before.HeldUntil(node.Group)))
 	}
 	return failed
+}
+
+// hasStartedAnew reports whether a node is its group's only one, and has restarted or has replaced a pod that was
+// killed. Apply itself marks the successor of a pod that has stepped aside or was unreachable.
+func hasStartedAnew(before, view *fsm.View, group *fsm.Group, node *fsm.Node) bool {
+	if !node.Held() || group.Dialable == 0 {
+		return false
+	}
+	if old, known := before.Node(node.ID); known {
+		return group.Present == 1 && node.StartedAt.After(old.StartedAt)
+	}
+	hasPredecessor := view.AnyMember(group.Name, func(other *fsm.Node) bool { return other.ID != node.ID })
+	return hasPredecessor && !node.IsAside() && len(inService(view, group.Name)) == 1
+}
+
+// returnsBesideSpare tells a hub whose links are not up yet, and which therefore relays nothing: two sites without
+// a link of their own are dialling it, and each has another hub.
+func returnsBesideSpare(view *fsm.View, group string) bool {
+	var sites []string
+	for _, link := range dialsTo(view, group) {
+		if !slices.ContainsFunc(controlsOf(view, link, 0), func(control *fsm.Link) bool { return view.Relays(control.DestGroup) }) {
+			continue
+		}
+		for _, other := range sites {
+			if _, linked := view.LinkBetween(link.SourceGroup, other); !linked {
+				return true
+			}
+		}
+		sites = append(sites, link.SourceGroup)
+	}
+	return false
 }
 
 // beginHold reports whether it has proposed the mark that a node has yet to get after a failure.

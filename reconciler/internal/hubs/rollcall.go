@@ -77,15 +77,20 @@ func (w *Watcher) enrol(view *fsm.View) {
 		}
 	}
 	for group, question := range questions {
-		if w.hubs[group] == nil {
-			w.hubs[group] = &hub{asked: map[fsm.SessionName]bool{}, unwell: map[fsm.SessionName]bool{}}
-		}
-		h := w.hubs[group]
+		h := w.hubOf(group)
 		if h.question == nil { // It gets only one pause for its answer, since it may have failed with the last leader.
 			h.wellAt = time.Now().Add(callPause/2 - suspectAfter)
 		}
 		h.question = question
 	}
+}
+
+// hubOf needs w.mu.
+func (w *Watcher) hubOf(group string) *hub {
+	if w.hubs[group] == nil {
+		w.hubs[group] = &hub{asked: map[fsm.SessionName]bool{}, unwell: map[fsm.SessionName]bool{}}
+	}
+	return w.hubs[group]
 }
 
 // dialsTo returns the links that others have dialled to a group.
@@ -98,7 +103,7 @@ func dialsTo(view *fsm.View, group string) (links []*fsm.Link) {
 	return links
 }
 
-// hasSpare reports whether a node that dials a group has a working link with another hub.
+// hasSpare reports whether a site that dials a group has a working link with another hub.
 func hasSpare(view *fsm.View, group string) bool {
 	return slices.ContainsFunc(dialsTo(view, group), func(link *fsm.Link) bool { return len(controlsOf(view, link, 0)) > 0 })
 }

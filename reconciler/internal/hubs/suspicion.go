@@ -18,7 +18,7 @@ const (
 	objectionTime = 1500 * time.Millisecond
 )
 
-// witness is a neighbour that dials a suspect, and another hub too.
+// witness is a neighbour that dials a suspect, and whose group dials another hub too.
 type witness struct {
 	node  *fsm.Node
 	probe *slimcppb.LinkProbe
@@ -58,12 +58,14 @@ func inTurn[T any](items []T, limit, round int) (taken []T) {
 	return taken
 }
 
-// controlsOf returns some other links that the source of a link has dialled, and that should work.
+// controlsOf returns some other links that the source's group has dialled, and that should work. In a pair of
+// pods the link with the other hub may be at the source's sibling (protocol B6).
 func controlsOf(view *fsm.View, link *fsm.Link, round int) []*fsm.Link {
 	var controls []*fsm.Link
-	for other := range view.LinksOf(link.SourceNode) {
+	for peer := range view.LinkedGroups(link.SourceGroup) {
+		other, _ := view.LinkBetween(link.SourceGroup, peer)
 		dialled, ok := view.Node(other.DestNode)
-		isAnotherDial := other.ID != link.ID && other.SourceNode == link.SourceNode
+		isAnotherDial := other.ID != link.ID && other.SourceGroup == link.SourceGroup
 		shouldWork := ok && other.Status == fsm.LinkApplied && !dialled.GoesDown()
 		if isAnotherDial && shouldWork {
 			controls = append(controls, other)

@@ -1,0 +1,111 @@
+package reconciler_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// These tests are of what a new leader knows about a hub's past.
+
+func (f *hubFleet) startNextPod() {
+	f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
+}
+
+func TestElectionNeverShortensAHold(t *testing.T) {
+	t.Parallel()
+	var (
+		elect    = (*hubFleet).elect
+		kill     = func(f *hubFleet) { f.a.Kill() }
+		powerOff = func(f *hubFleet) { f.PowerOff(f.a) }
+		start    = func(f *hubFleet) { f.Start(f.a) }
+		hang     = func(f *hubFleet) { f.Hang(f.a, true) }
+		wake     = func(f *hubFleet) { f.Hang(f.a, false) }
+		nextPod  = (*hubFleet).startNextPod
+	)
+	for name, steps := range map[string][]func(*hubFleet){
+		"before a crash":                      {elect, kill, start},
+		"after a crash":                       {kill, elect, start},
+		"before a power loss":                 {elect, powerOff, start},
+		"after a power loss":                  {powerOff, elect, start},
+		"while the node hangs":                {hang, elect, wake},
+		"before the successor of a crash":     {kill, elect, nextPod},
+		"before the successor of a dead host": {powerOff, elect, nextPod},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHeldHub(t, func(t *testing.T, f *hubFleet) {
+				until := f.Record("a/n").Aside.HeldUntil
+				for _, step := range steps {
+					step(f)
+					pass(15 * time.Second)
+				}
+				if !f.View().AnyMember("a", func(node *fsm.Node) bool {
+					return node.Connected() && node.IsHeldDown() && !node.Aside.HeldUntil.Before(until)
+				}) {
+					t.Errorf("the hub is no longer held down until %v", until)
+				}
+				f.expectCarrier("b")
+			})
+		})
+	}
+}
+
+// This needs no finalized upgrade.
+func TestNewLeaderGoesOnWithASeriesOfFailures(t *testing.T) {
+	withHubs(t, world.Options{Schema: fsm.HoldDownSchema}, func(_ *testing.T, f *hubFleet) {
+		f.crash(f.a)
+		f.crash(f.a)
+		for _, minutes := range []time.Duration{2, 8, 32, 32} {
+			f.elect()
+			pass(5 * time.Second)
+			f.crash(f.a)
+			f.expectHold(minutes * time.Minute)
+		}
+	})
+}
+
+func TestKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		down   time.Duration
+		elects bool
+		id     string
+	}{
+		"after an election":              {time.Minute, true, "a/n"},
+		"as a new pod":                   {time.Minute, false, "a/next"},
+		"as a new pod at once":           {3 * time.Second, false, "a/next"},
+		"as a new pod after an election": {time.Minute, true, "a/next"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEachShape(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+				f.a.Kill()
+				if pass(c.down); c.elects {
+					f.elect()
+					pass(time.Minute)
+				}
+				f.Taps.Set(slowNode(c.id, 2*time.Second))
+				f.losesNothing(func() {
+					if c.id == f.a.ID() {
+						f.Start(f.a)
+					} else {
+						f.startNextPod()
+					}
+				})
+				f.Taps.Set(nil)
+				f.Settle()
+				f.expectCarrier("a")
+			})
+		})
+	}
+}
+
+func TestNewNodesOfAHealthyHubAreNoFailures(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.startNextPod()
+		if pass(50 * time.Millisecond); f.Record("a/next").IsAside() {
+			t.Error("the second node of a hub is set aside")
+		}
+	})
+}

@@ -398,11 +398,9 @@ func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	held.Routes[key.Name] = mirror.Route{Undeletable: true}
 	d.releasing().OnDeletionRefused(key.LinkID)
 	d.mirrorChanged(true)
-	log := d.logger.Info
-	if d.l.channels.Knows(key.Name.Name()) {
-		log = d.logger.Debug // Nearly every channel ends so.
-	}
-	log("node cannot delete a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
+	// Channels leave thousands of such routes, and each new leader tries them all. One that does harm is logged
+	// when its link is replaced.
+	d.logger.Debug("node cannot delete a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }
 
 // expectedRoutes estimates how many routes a site's link gets in this batch, by its share of one step's sets.

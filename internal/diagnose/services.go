@@ -43,17 +43,17 @@ func (c *checker) spreadServiceFaults() (faults Findings) {
 	for service := range c.spreadServices() {
 		w := c.walkService(service)
 		if 2*w.mostGroups() > maxPathNodes { // A group takes two nodes at most.
-			faults.add(c.firstOfGroups(func(group string) *Finding { return c.longSession(w, w.follow("", group)) }))
+			faults.add(c.firstOfCallers(func(group string) *Finding { return c.longSession(w, w.follow("", group)) }))
 		}
 		if !c.view.HasSeveralSegments() && !c.isGuardEnforced() {
 			continue // Only a blocked pair on the path can be in the way, and its link has a finding.
 		}
-		faults.add(c.firstOfGroups(func(group string) *Finding { return c.deadEnd(w, service, group) }))
+		faults.add(c.firstOfCallers(func(group string) *Finding { return c.deadEnd(w, service, group) }))
 		for _, record := range w.classes {
 			if !c.mayLoseRoutes(c.view.ClassOf(record)) {
 				continue
 			}
-			if f := c.firstOfGroups(func(group string) *Finding { return c.lostRoute(record, group) }); f != nil {
+			if f := c.firstOfCallers(func(group string) *Finding { return c.lostRoute(record, group) }); f != nil {
 				faults.add(f)
 				break
 			}
@@ -62,13 +62,19 @@ func (c *checker) spreadServiceFaults() (faults Findings) {
 	return faults
 }
 
-func (c *checker) firstOfGroups(check func(group string) *Finding) *Finding {
+// firstOfCallers passes over what is wrong only because a group is stopped or is starting. That has its own finding.
+func (c *checker) firstOfCallers(check func(group string) *Finding) *Finding {
 	for group := range c.view.Groups() {
-		if f := check(group.Name); f != nil {
+		if f := check(group.Name); f != nil && c.view.AnyMember(group.Name, mayHaveCallers) {
 			return f
 		}
 	}
 	return nil
+}
+
+// mayHaveCallers is false for a node that has ended, and for a hub from its step aside until it has its links again.
+func mayHaveCallers(node *fsm.Node) bool {
+	return (node.Connected() || IsCutOff(node)) && (!node.IsAside() || node.IsHeldDown())
 }
 
 // spreadServices yields the services with instances in several groups, maxServices at most.

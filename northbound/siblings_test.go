@@ -127,7 +127,8 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 		t.Fatalf("with faults: %v", status)
 	}
 	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/",
-		"as far as can be told while a/9 is not connected", "restart the nodes of group a, lowest id first, and drain each for its restart"} {
+		"as far as can be told while a/9 is not connected", "restart the nodes of group a, lowest id first, and drain each for its restart",
+		"max_connection_age: 100y"} {
 		if !strings.Contains(status.GetLines()[0], words) {
 			t.Errorf("%q lacks %q", status.GetLines()[0], words)
 		}

@@ -5,13 +5,14 @@ services:
     node_id: node-1
     domain_name: berlin
     dataplane:
+      # Without max_connection_age, a listener cuts each connection after two hours.
       servers:
         - endpoint: "0.0.0.0:46357"
           tls: {insecure: true}
-          keepalive: {time: 1s, timeout: 2s}
+          keepalive: {max_connection_age: 100y, time: 1s, timeout: 2s}
         - endpoint: "0.0.0.0:46359"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
-          keepalive: {time: 1s, timeout: 2s}
+          keepalive: {max_connection_age: 100y, time: 1s, timeout: 2s}
           metadata: {external_endpoint: "node-1.berlin.example:46359"}
     peers:
       discovery:

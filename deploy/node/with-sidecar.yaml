@@ -4,16 +4,17 @@ services:
     node_id: node-1
     domain_name: berlin
     dataplane:
+      # Without max_connection_age, a listener cuts each connection after two hours.
       servers:
         # Applications and peers connect here.
         - endpoint: "0.0.0.0:46357"
           tls: {insecure: true}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
         # Other groups connect here. Without a keepalive, the node keeps a silent link
         # for minutes, and with it the routes that it cannot delete.
         - endpoint: "0.0.0.0:46359"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
           metadata: {external_endpoint: "node-1.berlin.example:46359"}
     peers:
       discovery:

@@ -167,6 +167,7 @@ const nodeConfig = `services:
       servers:
         - endpoint: "127.0.0.1:14001"
           tls: {insecure: true}
+          keepalive: {max_connection_age: 100y}
           metadata: {external_endpoint: "127.0.0.1:14001"}
     controller:
       clients:

@@ -144,7 +144,7 @@ func (c *checker) staleRoutes(node *fsm.Node) *Finding {
 		if link, ok := c.view.Link(id); !ok || !link.Live() || link.End(node.Group) != node.ID {
 			return aboutNode(slimcppb.Reason_REASON_ROUTE_STALE, node,
 				"node %s keeps routes over the former link %s, and loses messages until that connection ends", node.ID, shown(id)).
-				withRemedy("set a keepalive on its server, such as keepalive: {time: 3s, timeout: 5s}").
+				withRemedy("set a keepalive on its server, such as keepalive: {max_connection_age: 100y, time: 3s, timeout: 5s}").
 				withDetail("if the other end runs but is cut off, stop that or block it with a firewall")
 		}
 	}
@@ -164,6 +164,9 @@ func SiblingFaults(node *fsm.Node) *fsm.SiblingFaults {
 	}
 	return node.SiblingFaults
 }
+
+// checkConnectionAge ends the remedy for siblings. Without that key, a restart helps for only two hours.
+const checkConnectionAge = "; before that, check that each listener's keepalive has max_connection_age: 100y"
 
 // siblingRoutes finds a node that has lost track of its siblings (protocol N12).
 func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
@@ -185,6 +188,7 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 	if group, ok := c.view.Group(node.Group); ok && group.Nodes > 2 {
 		f.Remedy += ", and drain each for its restart"
 	}
+	f.Remedy += checkConnectionAge
 	// A node lists a dead sibling just as one that has only lost its stream, and may offer anything.
 	var away []string
 	for _, id := range faults.Stale.Siblings {

@@ -12,7 +12,7 @@ slim:
           servers:
             - endpoint: "0.0.0.0:46357"
               tls: {insecure: true}
-              keepalive: {time: 5s, timeout: 5s}
+              keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
         controller:
           servers: []
           clients:

@@ -8,22 +8,23 @@ services:
     auth: {type: shared_secret, secret: {{printf "${file:%s/secret}" .NodeDir | quote}}}
 {{- end}}
     dataplane:
+      # Without max_connection_age, a listener cuts each connection after two hours.
       servers:
         # Applications connect here.
         - endpoint: {{quote .Listen}}
           tls: {insecure: true}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
 {{- if .LinkListen}}
         # The sidecar checks the keys of other groups, and passes their links on to this listener.
         - endpoint: {{quote .LinkListen}}
           tls: {insecure: true}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
           metadata: {external_endpoint: {{quote .External}}, client_config: {tls: {insecure: false}}}
 {{- else if .External}}
         # Other groups connect here, and so can strangers. The node reads the certificate only at its start.
         - endpoint: "{{.AnyAddress}}:{{.LinkPort}}"
           tls: {source: {type: file, cert: {{quote .CertFile}}, key: {{quote .KeyFile}}}}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
           metadata: {external_endpoint: {{quote .External}}}
 {{- end}}
     controller:

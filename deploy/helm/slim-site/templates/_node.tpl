@@ -1,6 +1,15 @@
-{{/* The node's file, with the user's settings. */}}
+{{/*
+The node's file, with the user's settings. A user's list of listeners replaces the chart's, so each gets
+max_connection_age unless it has one. It would otherwise cut every connection after two hours.
+*/}}
 {{- define "slim-site.nodeFile" -}}
-{{ mergeOverwrite (include "slim-site.nodeDefaults" . | fromYaml) (deepCopy (.Values.node.config | default dict)) | toYaml }}
+{{- $file := mergeOverwrite (include "slim-site.nodeDefaults" . | fromYaml) (deepCopy (.Values.node.config | default dict)) }}
+{{- range $service := $file.services }}
+{{- range $listener := (($service).dataplane).servers }}
+{{- $_ := set $listener "keepalive" (merge ($listener.keepalive | default dict) (dict "max_connection_age" "100y")) }}
+{{- end }}
+{{- end -}}
+{{ toYaml $file }}
 {{- end }}
 
 {{/* It is the file that "group join" writes for a machine, with peers and threads. */}}
@@ -24,16 +33,16 @@ services:
       servers:
         - endpoint: {{ quote .Values.node.listen }}
           tls: {insecure: true}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
         {{- if and $links.externalEndpoint $links.certificateSecret }}
         - endpoint: "{{ ternary "[::]" "0.0.0.0" (hasPrefix "[" $links.externalEndpoint) }}:{{ int $links.port }}"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
           metadata: {external_endpoint: {{ quote $links.externalEndpoint }}}
         {{- else if $links.externalEndpoint }}
         - endpoint: {{ quote $links.nodeListen }}
           tls: {insecure: true}
-          keepalive: {time: 5s, timeout: 5s}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
           metadata: {external_endpoint: {{ quote $links.externalEndpoint }}, client_config: {tls: {insecure: false}}}
         {{- end }}
     controller:

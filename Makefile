@@ -47,13 +47,16 @@ clean: ## removes what the other targets have made in this checkout
 	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) scripts/lint/{node_modules,venv} scripts/site/venv
 
 ##@ Test with Go alone
-.PHONY: test test-short test-race test-race-ci models fuzz library-faults compat apidiff
+.PHONY: test test-short test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
 
 test: ## all tests but those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
 	@scripts/test.sh plain $(TEST)
 
 test-short: ## the quick ones among them
 	@scripts/test.sh plain -short $(TEST)
+
+test-pairs: ## the tests of hub failover again, in fleets whose sites all have two pods
+	@scripts/test.sh pairs $(TEST)
 
 test-race: ## the same as "test" with the race detector, which needs a C compiler
 	@scripts/test.sh race $(TEST)
@@ -122,7 +125,7 @@ alerts: ## the alert rules over time, and rules and dashboard in a real Promethe
 	go test -count=1 -tags e2e ./deploy/monitoring
 
 ##@ Test with real SLIM nodes
-.PHONY: interop interop-ci interop-followers a2a drills drills-ci nemesis nemesis-ci traffic spire venv venv2
+.PHONY: interop interop-ci interop-followers a2a drills drills-ci long-run nemesis nemesis-ci traffic spire venv venv2
 
 interop: interop-ci interop-followers ## real SLIM nodes and applications: both of the following
 
@@ -141,7 +144,10 @@ drills: venv venv2 ## what faults, patch day and an upgrade cost the messages be
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain,held-accepting-sidecar-killed/mtls
 drills-ci: not_drills = Nemesis|Traffic|PatchDay|UpgradeGuide|Guard
-drills-ci: drills ## five of the worst faults, and three with sidecars
+drills-ci: drills ## five of the worst faults, three with sidecars, and a fleet whose clocks are set ahead
+
+long-run: venv ## the fleet of the guides in real time, with agents that come and go and with maintenance; as root: TIME=130m DRILLS="-drills.slim PATH"
+	go test -count=1 -timeout 0 -tags drills -v -run '^TestLongRun$$' ./test/drills -args -longrun.time $(or $(TIME),130m) $(DRILLS)
 
 nemesis: venv ## random faults with real nodes, in a fleet of any shape and in one with two hubs, some five minutes each for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)

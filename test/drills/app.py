@@ -1,9 +1,9 @@
 """A real SLIM 3.x application that sends numbered messages and reports what arrives.
 
-    python app.py ENDPOINT NAME [talk:NAME | call:NAME | serve:NAME]...
+    python app.py ENDPOINT NAME [talk:NAME | insist:NAME | call:NAME | serve:NAME]...
 
 "talk" sends on one session without retries; "call" opens a session for each message;
-"serve" announces one more name.
+"insist" sends less often, on one session with retries; "serve" announces one more name.
 Each line of the output is "sent" or "got", a flow, a number and the time in microseconds.
 
 A line "TAG NAME SESSIONS" of the input opens so many sessions and asks questions on each.
@@ -13,6 +13,7 @@ The output then has "asked", the tag, and the number of sessions that got every 
 import asyncio
 import contextlib
 import itertools
+import os
 import sys
 import time
 from collections.abc import Coroutine
@@ -22,6 +23,7 @@ import slim_bindings as slim
 
 TALK_PERIOD = 0.1
 CALL_PERIOD = 0.25
+INSIST_PERIOD = 0.5
 SESSION_TIMEOUT = 3
 # A question is never repeated, so patience on a busy machine hides no loss.
 QUESTION_TIMEOUT = 6
@@ -34,6 +36,9 @@ REPLY = "alive"
 # A stale route loses every second message, so one question would not show it.
 QUESTIONS = ("?1", "?2", "?3", "?4")
 SECRET = "a-secret-for-drills-of-32-characters-or-more"
+# Reports keep the true time. testdata/clock.c leaves Linux's coarse clock alone, for which Python has no name.
+CLOCK_REALTIME_COARSE = 5
+REPORT_CLOCK = CLOCK_REALTIME_COARSE if "CLOCK_AHEAD" in os.environ else time.CLOCK_REALTIME
 
 # The event loop holds its tasks only weakly.
 tasks: set[asyncio.Task[None]] = set()
@@ -46,7 +51,7 @@ def spawn(work: Coroutine[None, None, None]) -> None:
 
 
 def report(event: str, message: str) -> None:
-    print(event, message, time.time_ns() // 1000, flush=True)
+    print(event, message, time.clock_gettime_ns(REPORT_CLOCK) // 1000, flush=True)
 
 
 def full_name(name: str) -> slim.Name:
@@ -66,11 +71,11 @@ async def receive(session: slim.Session) -> None:
 
 
 async def open_session(
-    app: slim.App, to: str, seconds: int = SESSION_TIMEOUT, repeat: timedelta | None = None
+    app: slim.App, to: str, seconds: int = SESSION_TIMEOUT, repeat: timedelta | None = None, retries: int | None = None
 ) -> slim.Session | None:
     config = slim.SessionConfig(
         session_type=slim.SessionType.POINT_TO_POINT,
-        max_retries=None,
+        max_retries=retries,
         interval=repeat,
         metadata={},
         mls_settings=None,
@@ -91,11 +96,21 @@ async def post(session: slim.Session, message: str) -> None:
 async def talk(app: slim.App, flow: str, to: str) -> None:
     while (session := await open_session(app, to)) is None:
         await asyncio.sleep(CALL_PERIOD)
+    await keep_sending(session, flow, TALK_PERIOD)
+
+
+async def insist(app: slim.App, flow: str, to: str) -> None:
+    while (session := await open_session(app, to, repeat=timedelta(seconds=1), retries=10)) is None:
+        await asyncio.sleep(CALL_PERIOD)
+    await keep_sending(session, flow, INSIST_PERIOD)
+
+
+async def keep_sending(session: slim.Session, flow: str, period: float) -> None:
     spawn(receive(session))
     for number in itertools.count():
         report("sent", f"{flow} {number}")
         spawn(post(session, f"{flow} {number}"))
-        await asyncio.sleep(TALK_PERIOD)
+        await asyncio.sleep(period)
 
 
 async def call_once(app: slim.App, to: str, message: str) -> None:
@@ -176,7 +191,7 @@ async def main(endpoint: str, name: str, *orders: str) -> None:
             await app.subscribe_async(full_name(to), connection)
             continue
         await app.set_route_async(full_name(to), connection)
-        spawn({"talk": talk, "call": call}[verb](app, f"{name}>{to}", to))
+        spawn({"talk": talk, "insist": insist, "call": call}[verb](app, f"{name}>{to}", to))
     spawn(obey(app, connection))
     while True:
         # After one caller has failed, others may come.

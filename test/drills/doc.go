@@ -14,7 +14,8 @@
 // TestGuides runs the blocks of the guides unchanged, from "config generate" to a restore onto new machines.
 // TestPatchDay reboots each machine of the guides' fleet in turn, and the sites that are up must lose no message.
 // TestUpgradeGuide follows the page on upgrades, from a fleet of an earlier version that has one hub.
+// TestAging sets the clocks of the guides' fleet ahead, and TestLongRun lets that fleet grow old in real time.
 //
-// "make drills", "make nemesis" and "make traffic" run them.
-// They need Linux, root, iproute2 and haproxy.
+// "make drills", "make nemesis", "make long-run" and "make traffic" run them.
+// They need Linux, root, a C compiler, iproute2 and haproxy.
 package drills

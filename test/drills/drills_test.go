@@ -29,6 +29,8 @@ var (
 	limit    = flag.Duration("drills.limit", time.Minute, "longest outage before a drill fails; three times as long for nodes without keepalives")
 	other    = flag.String("drills.bin", "", "absolute path of a folder with the slim-cp to measure, in place of this checkout's")
 	logs     = flag.String("drills.logs", "", "absolute path of a folder that gets the output of every program")
+
+	upstreamNode = flag.String("drills.slim", "", "absolute path of upstream's program slim, which the guides' fleet then runs in place of slim-bindings")
 )
 
 // minWatch outlasts departure_grace, whose end changes links and routes once more.

@@ -70,6 +70,8 @@ type guideLab struct {
 	programs []*process.Process
 	// typed has the lines of the guides that were run since the last count.
 	typed []string
+	// clock is nil unless that of nodes and applications can be set ahead.
+	clock *clock
 }
 
 // computer is a host with an /etc, a /var/lib and a home of its own.
@@ -78,6 +80,8 @@ type computer struct {
 	name, disk string
 	binaries   process.Binaries
 	units      map[string]*process.Process
+	// nodeEnv has further variables for the node.
+	nodeEnv []string
 }
 
 func newGuideLab(t *testing.T) *guideLab {
@@ -128,7 +132,7 @@ func (g *guideLab) shell(c *computer, text string) string {
 			case "enable --now":
 				g.startUnit(c, unit)
 			case "restart":
-				c.units[unit].Terminate(g.t, setupTime)
+				g.stopUnit(c, unit)
 				g.startUnit(c, unit)
 			case "reload":
 				c.units[unit].Signal(g.t, syscall.SIGHUP)
@@ -203,7 +207,11 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 	if awaited {
 		script += fmt.Sprintf("export NOTIFY_SOCKET=%q\n", socket)
 	}
-	c.units[unit] = g.lab.spawn(c.name+"-"+unit, c.script(script+"exec "+execStart.FindStringSubmatch(file)[1]))
+	script += "exec "
+	if unit == "slim-cp-node" {
+		script += strings.Join(slices.Concat(g.clock.env(), c.nodeEnv), " ") + " "
+	}
+	c.units[unit] = g.lab.spawn(c.name+"-"+unit, c.script(script+execStart.FindStringSubmatch(file)[1]))
 	g.programs = append(g.programs, c.units[unit])
 	if awaited {
 		check(g.t, notices.SetDeadline(time.Now().Add(setupTime)))
@@ -212,15 +220,19 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 	}
 }
 
+func (g *guideLab) stopUnit(c *computer, unit string) {
+	for _, command := range execStop.FindAllStringSubmatch(g.unitFile(unit), -1) {
+		g.shell(c, command[1])
+	}
+	c.units[unit].Terminate(g.t, setupTime)
+}
+
 // shutDown stops the units of a computer as systemd does, and takes the computer off the network.
 // Its result boots the computer again.
 func (g *guideLab) shutDown(c *computer) (boot func()) {
 	units := where([]string{"slim-cp", "slim-cp-sidecar", "slim-cp-node"}, func(unit string) bool { return c.units[unit] != nil })
 	for _, unit := range slices.Backward(units) {
-		for _, command := range execStop.FindAllStringSubmatch(g.unitFile(unit), -1) {
-			g.shell(c, command[1])
-		}
-		c.units[unit].Terminate(g.t, setupTime)
+		g.stopUnit(c, unit)
 	}
 	reconnect := g.lab.net.block(c.host, nil)
 	return func() {

@@ -38,6 +38,7 @@ type fleetUpgrade struct {
 // followUpgrade drains the hub only if its sidecar cannot step aside, as the page says.
 func followUpgrade(t *testing.T, old, next process.Binaries, drains bool) {
 	u := fleetUpgrade{guideLab: newGuideLab(t), old: old, next: next}
+	u.clock = newClock(u.lab)
 	u.deployOld()
 	hub := u.joinOld("hub", "--node-id hub --external-endpoint hub.example.org:46359")
 	berlin, paris := u.joinOld("berlin", ""), u.joinOld("paris", "")
@@ -62,6 +63,8 @@ func followUpgrade(t *testing.T, old, next process.Binaries, drains bool) {
 	u.replaceSidecar(paris, next, false)
 	u.await("messages after the upgrade", func() bool { return u.lab.traffic.steady(time.Second) })
 	u.expectOneVersion()
+
+	u.keepOldConnections(second, hub, berlin, paris)
 
 	// This is what the second hub is for.
 	start = time.Now()
@@ -170,6 +173,22 @@ func (u fleetUpgrade) replaceSidecar(c *computer, version process.Binaries, drai
 		u.shell(u.desk, steps.undrain)
 	}
 	u.shell(u.desk, steps.verify)
+}
+
+// keepOldConnections follows the step for nodes twice over, since a script may be run again. Then three hours pass.
+func (u fleetUpgrade) keepOldConnections(computers ...*computer) {
+	step := u.blocks("Machines that have joined", 1)[0]
+	edit, _, _ := strings.Cut(step, "\n")
+	for _, c := range computers {
+		u.shell(u.desk, u.sidecarSteps().check)
+		u.shell(c, edit+"\n"+step)
+	}
+	u.shell(u.desk, u.sidecarSteps().verify)
+	u.await("messages after the restarts", func() bool { return u.lab.traffic.steady(time.Second) })
+	u.clock.setAhead(3 * time.Hour)
+	aged := time.Now()
+	u.await("messages after three hours", func() bool { return time.Since(aged) > aftermath && u.lab.traffic.steady(time.Second) })
+	u.expectNoPanic()
 }
 
 // expectOneVersion shows that every replica and sidecar runs what the workstation does.

@@ -2,9 +2,12 @@
 
 package drills_test
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
-// podSiteDrills are faults of the hub in use, for a site of pods that routes 1,000 names.
+// podSiteDrills are faults of the hub in use, for a site of pods that routes 1,000 names, and for a fleet of pods.
 var podSiteDrills = []drill{
 	{name: "pods-apart-hub-restarted", layout: podSite("a1@1 a2@1"), wanted: noLoss, only: mutual, once: true, before: splitLinks, fault: restartCarrier},
 	{name: "pods-apart-hub-killed", layout: podSite("a1@1 a2@1"), wanted: 5 * s, only: mutual, once: true, before: splitLinks, fault: crashCarrier},
@@ -12,6 +15,17 @@ var podSiteDrills = []drill{
 	{name: "pods-together-hub-killed", layout: podSite("a1@1 a2@1"), wanted: 8 * s, only: mutual, once: true, fault: killCarrier},
 	{name: "pods-three-hub-stopped", layout: podSite("a1@1 a2@1 a3@1"), wanted: s, only: mutual, once: true, fault: shutDownCarrier},
 	{name: "pods-three-hub-killed", layout: podSite("a1@1 a2@1 a3@1"), wanted: 15 * s, watch: 30 * s, only: mutual, once: true, fault: killCarrier},
+	{name: "pods-only-hub-power", layout: onlyPods, wanted: 5 * s, watch: 30 * s, only: mutual, once: true, before: occupyPods, fault: cutCarrier},
+	{name: "pods-only-apart-hub-power", layout: onlyPods, wanted: 5 * s, watch: 30 * s, only: mutual, once: true, before: splitLinks, fault: cutCarrier},
+}
+
+// onlyPods has no site of one node, which would hide what the pods cannot do.
+var onlyPods = held(layout{fleet: "a1@1 a2@1 b1@2 b2@2 h1@1 i1@2", links: "ah ai bh bi hi", talk: "ab", diallers: "ab", pods: "ab", podsPing: true})
+
+// cutCarrier fails the drill unless the leader's health check finds the power loss.
+func cutCarrier(l *lab) {
+	cutPower(l, carrier(l))
+	l.await("the health check of the hub", func() bool { return slices.ContainsFunc(l.replicas, hasSetHubAside) })
 }
 
 func podSite(pods string) layout {
@@ -30,13 +44,18 @@ func linkOfPods(l *lab, hub string) object {
 	return nil
 }
 
-// splitLinks gives each pod an application, and has the spare depart and return.
-func splitLinks(l *lab) {
-	for _, pod := range l.group("a") {
-		if pod.app == nil {
+// occupyPods gives each pod an application.
+func occupyPods(l *lab) {
+	for _, pod := range l.nodes {
+		if strings.Contains(l.pods, pod.group()) && pod.app == nil {
 			pod.app = l.startApp(pod, pod.name)
 		}
 	}
+}
+
+// splitLinks gives each pod an application, and has the spare depart and return.
+func splitLinks(l *lab) {
+	occupyPods(l)
 	spare := l.gateway("i")
 	l.stopAsUnitsDo(spare)
 	l.await("the departure of the spare", func() bool {

@@ -71,11 +71,15 @@ func movingNoRoute(fault func(*lab)) func(*lab) {
 	return func(l *lab) {
 		fault(l)
 		for _, r := range l.replicas {
-			if strings.Contains(r.Text(process.Stdout)+r.Text(process.Stderr), "routes lead around a hub") {
+			if hasSetHubAside(r) {
 				l.t.Errorf("%s has set a hub aside", r.name)
 			}
 		}
 	}
+}
+
+func hasSetHubAside(replica *machine) bool {
+	return strings.Contains(replica.Text(process.Stdout)+replica.Text(process.Stderr), "routes lead around a hub")
 }
 
 func leadApartFromCarrier(l *lab) { l.leadAfter(carrier(l), 1) }

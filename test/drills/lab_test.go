@@ -54,15 +54,17 @@ type machine struct {
 	*host
 	*process.Process
 	name string
-	args []string
-	app  *process.Process
+	// longGroup is empty if the first letter of the name is the group.
+	longGroup string
+	args      []string
+	app       *process.Process
 	// sidecar is nil unless the node has one.
 	sidecar *machine
 	// crowd is nil unless applications come and go on the node.
 	crowd *crowd
 }
 
-func (m *machine) group() string { return m.name[:1] }
+func (m *machine) group() string { return cmp.Or(m.longGroup, m.name[:1]) }
 
 func (m *machine) id() string { return m.group() + "/" + m.name }
 

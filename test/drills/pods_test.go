@@ -59,21 +59,31 @@ func thirdPod(d drill) drill {
 
 // endpointSlice is as much of Kubernetes' API server as a node's discovery asks for.
 type endpointSlice struct {
+	port int
+
 	mu      sync.Mutex // guards the following fields
 	pods    []*machine
 	version int
 	changed chan struct{} // is closed at the next change
 }
 
-// startKubernetes serves the slice of a group's pods on a host of its own, and points them to it.
+// startKubernetes points a group's pods to an API server of their own.
 func (l *lab) startKubernetes(group string) {
-	l.slice = &endpointSlice{pods: l.group(group), version: 1, changed: make(chan struct{})}
-	listener, err := l.net.add(int(group[0])).listen(apiPort)
+	variable := l.serveSlice(l.group(group), localPort)
+	for _, n := range l.group(group) {
+		n.args = append([]string{"env", variable}, n.args...)
+	}
+}
+
+// serveSlice lists some pods on a new host at their site, and returns the variable that leads a node there.
+func (l *lab) serveSlice(pods []*machine, port int) string {
+	l.slice = &endpointSlice{port: port, pods: pods, version: 1, changed: make(chan struct{})}
+	listener, err := l.net.add(pods[0].site).listen(apiPort)
 	check(l.t, err)
 	server := &http.Server{Handler: l.slice, ReadHeaderTimeout: setupTime}
 	go func() { _ = server.Serve(listener) }() // It returns an error when it is closed.
 	l.t.Cleanup(func() { check(l.t, server.Close()) })
-	config := l.write("kubeconfig-"+group, fmt.Sprintf(`
+	return "KUBECONFIG=" + l.write("kubeconfig-"+pods[0].name, fmt.Sprintf(`
 apiVersion: v1
 kind: Config
 current-context: lab
@@ -81,9 +91,6 @@ users: [{name: lab, user: {}}]
 clusters: [{name: lab, cluster: {server: "http://%s"}}]
 contexts: [{name: lab, context: {cluster: lab, user: lab}}]
 `, listener.Addr()))
-	for _, n := range l.group(group) {
-		n.args = append([]string{"env", "KUBECONFIG=" + config}, n.args...)
-	}
 }
 
 // listen opens a port of the host. A socket stays in the namespace in which it was made.
@@ -125,7 +132,7 @@ func (e *endpointSlice) current() (slice object, changed <-chan struct{}) {
 		})
 	}
 	return object{
-		"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": []object{{"port": localPort}},
+		"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4", "ports": []object{{"port": e.port}},
 		"metadata": object{"name": "slim-1", "namespace": "slim", "resourceVersion": fmt.Sprint(e.version)}, "endpoints": endpoints,
 	}, e.changed
 }

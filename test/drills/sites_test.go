@@ -147,6 +147,9 @@ func (l *lab) installNode() {
 	here, err := os.Getwd()
 	check(l.t, err)
 	script := fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)
+	if *upstreamNode != "" {
+		script = fmt.Sprintf("#!/bin/sh\nexec %q \"$@\"\n", *upstreamNode)
+	}
 	check(l.t, os.Chmod(l.write("slim", script), 0o700))
 }
 

@@ -162,7 +162,7 @@ func callOnce(from *machine, tag, service string) error {
 func meet(rooms, tag string, nodes []*machine) (err error) {
 	var members []guest
 	for i, n := range nodes {
-		member := guest{n.crowd, n.group() + "/app/" + tag}
+		member := guest{n.crowd, fmt.Sprintf("%s/app/%s-%d", n.group(), tag, i)}
 		defer func() { member.tell("quit") }()
 		members = append(members, member)
 		if err = member.tell("start")().err; err == nil && i == 0 {

@@ -224,7 +224,7 @@ func TestCompatJSON(t *testing.T) {
 	s := shell{binaries: present(t), dir: t.TempDir(), surface: compat.Surface{}}
 	// A test that fails shows the output of all its processes, which would bury the breaks.
 	if t.Run("commands", s.runAll) && t.Run("nodes and names", s.runNodesAndNames) && t.Run("sites", s.runSites) &&
-		t.Run("risks", s.runRisks) && t.Run("hubs", s.runHubs) {
+		t.Run("risks", s.runRisks) && t.Run("hubs", s.runHubs) && t.Run("guard", s.runGuard) {
 		s.surface.Keeps(t, "json")
 	}
 }

@@ -55,8 +55,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 9 {
-		t.Fatalf("want an archive of each of eight formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 10 {
+		t.Fatalf("want an archive of each of nine formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -113,6 +113,11 @@ func TestCompatStoredData(t *testing.T) {
 				part(t, "directory with two hubs", func(t *testing.T) { wantTwoHubs(t, archive, false) })
 				part(t, "snapshot with two hubs", func(t *testing.T) { wantTwoHubs(t, archive, true) })
 				part(t, "directory for Kubernetes", func(t *testing.T) { wantKubernetes(t, filepath.Join(dir, kubernetesDir)) })
+			}
+			if format >= 9 {
+				part(t, "directory with a guard", func(t *testing.T) { wantGuarded(t, archive, false) })
+				part(t, "snapshot with a guard", func(t *testing.T) { wantGuarded(t, archive, true) })
+				part(t, "directory with port 443", func(t *testing.T) { wantLowPort(t, filepath.Join(dir, lowPortDir)) })
 			}
 		})
 	}
@@ -309,6 +314,11 @@ func storeGiven(t *testing.T) {
 		hubs := startGenerated(t, process.Binaries(*writer), filepath.Join(copied, twoHubsDir))
 		write(t, filepath.Join(dir, twoHubsDir), factsFile, strings.Join(hubs.facts(t), "\n"))
 		args = append(args, twoHubsDir, kubernetesDir)
+	}
+	if _, err := os.Stat(filepath.Join(dir, guardedDir)); err == nil {
+		guarded := startGenerated(t, process.Binaries(*writer), filepath.Join(copied, guardedDir))
+		write(t, filepath.Join(dir, guardedDir), factsFile, strings.Join(guarded.guardedFacts(t), "\n"))
+		args = append(args, guardedDir, lowPortDir)
 	}
 	tar(t, append(args, writeFacts(t, r, dir)...)...)
 }

@@ -40,16 +40,7 @@ var endedByRestore = regexp.MustCompile(`^(aside|goodbye|route) `)
 func wantTwoHubs(t *testing.T, archive string, restores bool) {
 	t.Helper()
 	g := openGenerated(t, archive, twoHubsDir, restores, "alice")
-	wantFacts := func() {
-		stored, got := strings.Split(read(t, g.dir, factsFile), "\n"), g.facts(t)
-		if restores {
-			stored, got = slices.DeleteFunc(stored, endedByRestore.MatchString), slices.DeleteFunc(got, endedByRestore.MatchString)
-		}
-		wantListed(t, strings.Join(stored, "\n"), got)
-	}
-	wantFacts()
-	g.mustOperate(t, "admin", "cluster", "finalize-upgrade")
-	wantFacts()
+	g.wantFactsAcrossUpgrade(t, restores, g.facts)
 	if strings.Contains(read(t, filepath.Join(g.dir, replicaFolder), "slim-cp.yaml"), "strict_init") {
 		t.Error("the replica has a key that all-replicas.yaml takes out")
 	}
@@ -59,16 +50,36 @@ func wantTwoHubs(t *testing.T, archive string, restores bool) {
 	g.wantTunnel(t, hub.External)
 }
 
-// facts lists the state, with the marks of nodes. No command shows all marks, so it reads a snapshot
-// that the replica saves now.
-func (g generated) facts(t *testing.T) []string {
+// wantFactsAcrossUpgrade compares a list with the stored one, before and after the upgrade is finalized.
+func (g generated) wantFactsAcrossUpgrade(t *testing.T, restores bool, list func(*testing.T) []string) {
 	t.Helper()
-	lines := observedFacts(t, g.observe(t))
+	wantFacts := func() {
+		stored, got := strings.Split(read(t, g.dir, factsFile), "\n"), list(t)
+		if restores {
+			stored, got = slices.DeleteFunc(stored, endedByRestore.MatchString), slices.DeleteFunc(got, endedByRestore.MatchString)
+		}
+		wantListed(t, strings.Join(stored, "\n"), got)
+	}
+	wantFacts()
+	g.mustOperate(t, "admin", "cluster", "finalize-upgrade")
+	wantFacts()
+}
+
+// savedView reads a snapshot that the replica saves now, since no command shows all of the state.
+func (g generated) savedView(t *testing.T) *fsm.View {
+	t.Helper()
 	path, store := filepath.Join(t.TempDir(), snapshotFile), fsm.New()
 	g.mustOperate(t, "admin", "snapshot", "save", path)
 	must(t, store.Restore(strings.NewReader(read(t, "", path))))
+	return store.View()
+}
+
+// facts lists the state, with the marks of nodes.
+func (g generated) facts(t *testing.T) []string {
+	t.Helper()
+	lines := observedFacts(t, g.observe(t))
 	// A restore may renumber the log, so only the presence of an index counts.
-	for node := range store.View().Nodes() {
+	for node := range g.savedView(t).Nodes() {
 		if node.Drained() {
 			lines = append(lines, fmt.Sprintf("drained %s index=%t", node.ID, node.DrainedIndex > 0))
 		}

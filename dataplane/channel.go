@@ -55,7 +55,7 @@ func (ch *channel) run() {
 	for first := true; ch.c.ctx.Err() == nil; first = false {
 		err := ch.live(first)
 		switch {
-		case ch.c.ctx.Err() != nil, ch.c.isLeaving(): // a leaving node does not reconnect
+		case ch.c.ctx.Err() != nil, ch.c.stopping.Load(), ch.c.isLeaving(): // a leaving node does not reconnect
 			return
 		case err == nil:
 			continue // real nodes reconnect at once, without any back-off

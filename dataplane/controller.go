@@ -17,6 +17,9 @@ import (
 // It has a channel for each control plane that the node is configured with; what
 // it was told to set is one for all of them.
 type controller struct {
+	// stopping keeps a process that is being killed from reconnecting when its streams are cut.
+	stopping atomic.Bool
+
 	node     *Node
 	datapath Datapath
 	ctx      context.Context // the process
@@ -159,6 +162,7 @@ func (c *controller) replay(s *session) {
 
 // stop ends the process.
 func (c *controller) stop() {
+	c.stopping.Store(true)
 	c.cutStreams()
 	c.cancel()
 }

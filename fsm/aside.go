@@ -36,16 +36,15 @@ func (t *tables) holdsDown() bool { return t.meta.ActiveSchema >= HoldDownSchema
 // IsHeldDown reports whether the node stays aside although it may be well.
 func (n *Node) IsHeldDown() bool { return n.Aside.State == Returning && !n.Aside.HeldUntil.IsZero() }
 
-// HeldUntil returns the end of a hub's hold, which is zero if it has none. The node that started last counts, since
-// the records of earlier pods keep holds that an operator has ended since.
-func (t *tables) HeldUntil(group string) (until time.Time) {
-	var started time.Time
+// LastStarted returns the node of a group that has started last. At a hub of one pod it has the mark that counts,
+// since the records of earlier pods keep marks that have ended since.
+func (t *tables) LastStarted(group string) (last *Node, found bool) {
 	for id := range t.Members(group) {
-		if node, _ := t.Node(id); node.StartedAt.After(started) {
-			started, until = node.StartedAt, node.Aside.HeldUntil
+		if node, _ := t.Node(id); last == nil || node.StartedAt.After(last.StartedAt) {
+			last = node
 		}
 	}
-	return until
+	return last, last != nil
 }
 
 // runningHold returns the end of a hold that a new mark takes over, or zero if that is past.
@@ -130,11 +129,18 @@ func (a *applier) asideAfter(session Session, old *Node) Aside {
 // routes back before it has any link.
 func (a *applier) asideOfNewcomer(group string) Aside {
 	record, known := a.Group(group)
-	isLate := (!known || record.Present == 0) && a.AnyMember(group, (*Node).GoesDown) // Its predecessor has departed.
-	if !a.holdsDown() || !a.goesDown(group) && !isLate {
+	isEmpty := !known || record.Present == 0 // Any predecessor has departed.
+	if !a.holdsDown() || !isEmpty && !a.Bypassed(group) {
 		return Aside{}
 	}
-	return Aside{State: Returning, Index: a.index(), HeldUntil: a.runningHold(a.HeldUntil(group))}
+	var heldUntil time.Time
+	if predecessor, ok := a.LastStarted(group); ok {
+		heldUntil = a.runningHold(predecessor.Aside.HeldUntil)
+	}
+	if a.goesDown(group) || isEmpty && a.AnyMember(group, (*Node).GoesDown) || !heldUntil.IsZero() {
+		return Aside{State: Returning, Index: a.index(), HeldUntil: heldUntil}
+	}
+	return Aside{}
 }
 
 func (j *judge) judgeMarks(node *Node) {

@@ -1,6 +1,7 @@
 package reconciler_test
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ func TestElectionNeverShortensAHold(t *testing.T) {
 		"while the node hangs":                {hang, elect, wake},
 		"before the successor of a crash":     {kill, elect, nextPod},
 		"before the successor of a dead host": {powerOff, elect, nextPod},
+		"while a successor registers":         {kill, (*hubFleet).Resign, nextPod, (*hubFleet).Lead},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withHeldHub(t, func(t *testing.T, f *hubFleet) {
@@ -50,6 +52,31 @@ func TestElectionNeverShortensAHold(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
+	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
+		f.PowerOff(f.a)
+		pass(15 * time.Second)
+		f.Start(f.a)
+		pass(3 * time.Second)
+		f.expectHold(8 * time.Minute)
+	})
+}
+
+// The first pod has stepped aside, and its record stays.
+func TestKilledPodsOfAHubAreASeriesOfFailures(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.ShutDown(f.a)
+		for i, want := range []bool{false, false, true} {
+			pass(15 * time.Second)
+			pod := f.Join("a", fmt.Sprint("pod-", i), world.WithSidecar, withTLS, withServerKeepalive)
+			if pass(10 * time.Second); f.Record(pod.ID()).IsHeldDown() != want {
+				t.Fatalf("after %d crashes the mark is %+v", i, f.Record(pod.ID()).Aside)
+			}
+			pod.Kill()
+		}
+	})
 }
 
 // This needs no finalized upgrade.

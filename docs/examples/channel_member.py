@@ -13,13 +13,20 @@ async def listen(member: str, channel: slim.Session) -> None:
         print(f"{member} hears: {message.decode()}\n", end="", flush=True)
 
 
+async def next_channel(app: slim.App) -> slim.Session:
+    while True:
+        session = await app.listen_for_session_async(None)
+        if session.session_type() == slim.SessionType.GROUP:
+            return session
+
+
 async def main(member: str) -> None:
     app, _ = await connect(f"demo/members/{member}", PARIS)
-    channel = await app.listen_for_session_async(None)
+    channel = await next_channel(app)
     while True:
         # The moderator invites its members to a new channel before it removes them from the old one.
         listening = asyncio.create_task(listen(member, channel))
-        invitation = asyncio.create_task(app.listen_for_session_async(None))
+        invitation = asyncio.create_task(next_channel(app))
         await asyncio.wait([listening, invitation], return_when=asyncio.FIRST_COMPLETED)
         if not invitation.done():
             invitation.cancel()

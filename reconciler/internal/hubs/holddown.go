@@ -33,6 +33,8 @@ type failures struct {
 	// hold follows from the last one, which the state has shown at index.
 	hold  time.Duration
 	index uint64
+	// replaced has, by node, the index of the mark that the hold is to replace. That mark may have an earlier hold.
+	replaced map[string]uint64
 	// begun has the nodes whose marks have shown that hold.
 	begun map[string]bool
 }
@@ -50,7 +52,7 @@ func (f *failures) add(index uint64, left time.Duration) {
 	for hold < longestHold && hold/holdFactor < left {
 		hold = nextHold(hold)
 	}
-	*f = failures{last: time.Now(), hold: hold, index: index, begun: map[string]bool{}}
+	*f = failures{last: time.Now(), hold: hold, index: index, replaced: map[string]uint64{}, begun: map[string]bool{}}
 }
 
 // countFailure follows the change of a node between two views, and reports whether its hub has failed.
@@ -76,13 +78,21 @@ func (w *Watcher) countFailure(before, view *fsm.View, node *fsm.Node) (failed b
 		failed = isEnrolled && h.question != nil || returnsBesideSpare(view, node.Group)
 	}
 	if failed {
-		w.hubOf(node.Group).failures.add(view.Index(), time.Until(before.HeldUntil(node.Group)))
+		w.hubOf(node.Group).failures.add(view.Index(), runningHold(before, node.Group))
 	}
 	return failed
 }
 
+// runningHold returns what is left of a hub's hold, which may be one of an earlier leader.
+func runningHold(view *fsm.View, group string) time.Duration {
+	if node, ok := view.LastStarted(group); ok && !node.Aside.HeldUntil.IsZero() {
+		return time.Until(node.Aside.HeldUntil)
+	}
+	return 0
+}
+
 // hasStartedAnew reports whether a node is its group's only one, and has restarted or has replaced a pod that was
-// killed. Apply itself marks the successor of a pod that has stepped aside or was unreachable.
+// killed. A pod that has stepped aside has not failed, and one that was unreachable has been counted.
 func hasStartedAnew(before, view *fsm.View, group *fsm.Group, node *fsm.Node) bool {
 	if !node.Held() || group.Dialable == 0 {
 		return false
@@ -90,8 +100,10 @@ func hasStartedAnew(before, view *fsm.View, group *fsm.Group, node *fsm.Node) bo
 	if old, known := before.Node(node.ID); known {
 		return group.Present == 1 && node.StartedAt.After(old.StartedAt)
 	}
-	hasPredecessor := view.AnyMember(group.Name, func(other *fsm.Node) bool { return other.ID != node.ID })
-	return hasPredecessor && !node.IsAside() && len(inService(view, group.Name)) == 1
+	predecessor, ok := before.LastStarted(group.Name)
+	return ok && !predecessor.GoesDown() && !view.AnyMember(group.Name, func(other *fsm.Node) bool {
+		return other.ID != node.ID && isInService(other)
+	})
 }
 
 // returnsBesideSpare tells a hub whose links are not up yet, and which therefore relays nothing: two sites without
@@ -133,10 +145,13 @@ func (w *Watcher) dueHold(node *fsm.Node) (hold time.Duration, due bool) {
 	if h == nil || node.GoesDown() || time.Since(h.failures.last) >= forgetAfter || h.failures.begun[node.ID] {
 		return 0, false
 	}
-	if (node.IsHeldDown() || h.failures.hold == 0) && node.Aside.Index > h.failures.index {
+	replaced, isProposed := h.failures.replaced[node.ID]
+	showsHold := isProposed && node.IsHeldDown() && node.Aside.Index > replaced
+	if showsHold || h.failures.hold == 0 && node.Aside.Index > h.failures.index {
 		h.failures.begun[node.ID] = true
 		return 0, false
 	}
+	h.failures.replaced[node.ID] = node.Aside.Index
 	return h.failures.hold, true
 }
 

@@ -130,11 +130,15 @@ func silentAfter(view *fsm.View, group string) uint64 {
 // inService returns the nodes of a group that may be passing messages on, as far as the state knows.
 func inService(view *fsm.View, group string) (nodes []*fsm.Node) {
 	for id := range view.Members(group) {
-		if node, _ := view.Node(id); node.State == fsm.NodePresent && !node.GoesDown() && (node.Connected() || node.Held()) {
+		if node, _ := view.Node(id); isInService(node) {
 			nodes = append(nodes, node)
 		}
 	}
 	return nodes
+}
+
+func isInService(node *fsm.Node) bool {
+	return node.State == fsm.NodePresent && !node.GoesDown() && (node.Connected() || node.Held())
 }
 
 // call asks a node's sidecar, unless that owes an answer. A node without a sidecar counts as well.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,21 +23,37 @@ func format(out, through io.Writer, asJSON bool) hclog.Logger {
 	}
 	logger := hclog.New(&hclog.LoggerOptions{Output: through, TimeFormat: time.RFC3339Nano, JSONFormat: asJSON, JSONEscapeDisabled: true})
 	if asJSON {
-		return filtered{logger, stringers{}}
+		return filtered{logger, rewriter(stringed)}
 	}
-	return logger
+	return filtered{logger, rewriter(quoted)}
 }
 
-// stringers shows names, addresses and durations as the text format does. Left to hclog,
-// they would appear as their Go fields.
-type stringers struct{}
+// rewriter changes the arguments of each line that is written.
+type rewriter func(args []any) []any
 
-func (stringers) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+func (rewrite rewriter) log(to hclog.Logger, level hclog.Level, message string, args []any) {
 	if level >= to.GetLevel() {
-		to.Log(level, message, stringed(args)...)
+		to.Log(level, message, rewrite(args)...)
 	}
 }
 
+// quoted keeps each value inside its field. hclog escapes a quotation mark but not a backslash, so a value with
+// both could end its field and forge others. hclog indents a value of several lines, which needs no quotes.
+func quoted(args []any) []any {
+	args = slices.Clone(args)
+	for i := 1; i < len(args); i += 2 {
+		switch args[i].(type) {
+		case string, error, fmt.Stringer:
+			if text := fmt.Sprint(args[i]); strings.Contains(text, `\`) && !strings.Contains(text, "\n") {
+				args[i] = hclog.Quote(text)
+			}
+		}
+	}
+	return args
+}
+
+// stringed shows names, addresses and durations as the text format does. Left to hclog,
+// they would appear as their Go fields.
 func stringed(args []any) []any {
 	args = slices.Clone(args)
 	for i, arg := range args {

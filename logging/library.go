@@ -40,8 +40,8 @@ func (l filtered) Warn(message string, args ...any)  { l.Log(hclog.Warn, message
 func (l filtered) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
 
 func (l filtered) With(args ...any) hclog.Logger {
-	if _, ok := l.filter.(stringers); ok { // These never pass the filter.
-		args = stringed(args)
+	if rewrite, ok := l.filter.(rewriter); ok { // These never pass the filter.
+		args = rewrite(args)
 	}
 	return filtered{l.Logger.With(args...), l.filter}
 }

@@ -77,3 +77,15 @@ func TestLogInJSONHasNoOtherLines(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestLogKeepsAValueInsideItsField(t *testing.T) {
+	for _, text := range []string{`a" forged="b`, `a\" forged=\"b`, `a b\`} {
+		for _, value := range []any{text, errors.New(text), bytes.NewBufferString(text)} {
+			var out bytes.Buffer
+			New(&out, hclog.Info, false).Logger().With("first", value).Info("line", "second", value)
+			if want := fmt.Sprintf(": line: first=%q second=%[1]q\n", text); !strings.HasSuffix(out.String(), want) {
+				t.Errorf("a %T gives %s", value, &out)
+			}
+		}
+	}
+}

@@ -35,6 +35,7 @@ type conduct struct {
 
 type offence struct {
 	reason  reason
+	name    Hashes
 	example string
 }
 
@@ -44,12 +45,12 @@ func (c *conduct) adopt(policy *Policy) {
 }
 
 // judge reports whether the node gets a message. After an error it should get no more.
-func (c *conduct) judge(kind protowire.Number, encoded []byte) (passes bool, _ error) {
+func (c *conduct) judge(kind protowire.Number, encoded []byte, size int64) (passes bool, _ error) {
 	if c.negotiated == (kind == link) {
 		return false, errNegotiation
 	}
 	c.negotiated = true
-	if kind == publish && (!c.judged || c.last.matches(encoded)) {
+	if kind == publish && (!c.judged || size <= maxMessageBytes && c.last.matches(encoded)) {
 		return true, nil
 	}
 	var h header
@@ -58,23 +59,25 @@ func (c *conduct) judge(kind protowire.Number, encoded []byte) (passes bool, _ e
 	}
 	why := allowed
 	if c.judged {
-		why = c.policy.verdict(c.group, &h)
-		c.count(why, h.example)
+		if why = c.policy.verdict(c.group, &h); why == allowed && h.isTooLarge(size) {
+			why = tooLarge
+		}
+		c.count(why, h.nameAtFault(why), h.example)
 	}
 	switch {
 	case why == allowed && kind == publish:
 		c.last.keep(encoded)
 		return true, nil
 	case why == allowed || !c.enforced:
-		c.remember(&h)
+		c.remember(&h, size)
 		return true, nil
-	case kind == link:
+	case kind == link, kind == acknowledgement: // These cannot be blanked.
 		return false, errRefused
 	}
 	return false, nil
 }
 
-func (c *conduct) remember(h *header) {
+func (c *conduct) remember(h *header, size int64) {
 	switch {
 	case h.kind == link:
 		c.linkID = h.linkID
@@ -86,40 +89,49 @@ func (c *conduct) remember(h *header) {
 	default:
 		c.tooMany = true
 	}
-	if why := h.flaw(); why != allowed && c.flaw.reason == allowed {
-		c.flaw = offence{why, h.example()}
+	why := h.flaw()
+	if why == allowed && h.isTooLarge(size) {
+		why = tooLarge
+	}
+	if why != allowed && c.flaw.reason == allowed {
+		c.flaw = offence{why, h.destination.hashes, h.example()}
 	}
 }
 
 // fail notes that the connection cannot be read any further.
 func (c *conduct) fail(err error) {
 	if !errors.Is(err, errRefused) {
-		c.flaw = offence{unreadable, err.Error()}
-		c.count(unreadable, err.Error)
+		c.flaw = offence{reason: unreadable, example: err.Error()}
+		c.count(unreadable, Hashes{}, err.Error)
 	}
 }
 
 // review judges the past by new rules, and reports whether the connection must end.
 func (c *conduct) review() (ends bool) {
-	past := c.pastOffence()
-	c.count(past.reason, func() string { return past.example })
-	return c.enforced && (past.reason != allowed || c.tooMany)
+	past := c.pastOffences()
+	for _, o := range past {
+		c.count(o.reason, o.name, func() string { return o.example })
+	}
+	return c.enforced && (len(past) > 0 || c.tooMany)
 }
 
-func (c *conduct) pastOffence() offence {
+func (c *conduct) pastOffences() (past []offence) {
 	if c.policy.isForeignLink(c.group, c.linkID) {
-		return offence{foreignLink, (&header{kind: link, linkID: c.linkID}).example()}
+		past = append(past, offence{reason: foreignLink, example: (&header{kind: link, linkID: c.linkID}).example()})
 	}
 	for name, example := range c.subscriptions {
 		if !c.policy.mayAnnounce(c.group, name) {
-			return offence{foreignName, example}
+			past = append(past, offence{foreignName, name, example})
 		}
 	}
-	return c.flaw
+	if c.flaw.reason != allowed {
+		past = append(past, c.flaw)
+	}
+	return past
 }
 
-func (c *conduct) count(why reason, example func() string) {
+func (c *conduct) count(why reason, name Hashes, example func() string) {
 	if why != allowed && c.judged {
-		c.tally.add(counterKey{c.group, why, c.enforced}, example)
+		c.tally.add(counterKey{c.group, why, c.enforced}, name, example)
 	}
 }

@@ -134,7 +134,7 @@ func (c *conn) followMessages(data []byte) error {
 		if data = data[n:]; !hasHeader {
 			continue
 		}
-		passes, err := c.conduct.judge(c.messages.kind, c.messages.header)
+		passes, err := c.conduct.judge(c.messages.kind, c.messages.header, c.messages.size())
 		if err != nil {
 			return err
 		}

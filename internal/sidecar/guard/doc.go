@@ -8,8 +8,10 @@
 //	scanner.go   finds each message's header, and makes sure that no second one follows
 //	header.go    reads the names
 //	policy.go    gives the verdict, as a pure function
+//	size.go      bounds what could end a connection that others share
 //	conduct.go   remembers what a connection has left in the node, for when the rules change
 //	tally.go     counts refusals
+//	audit.go     decides which of them are logged
 //
 // A refused message is not removed, since both nodes count its bytes for their credit. Two of its bytes
 // are changed instead, and the node discards what it then takes for an empty Link:

@@ -135,7 +135,7 @@ func FuzzScannerAndDecoderSeeTheSameHeader(f *testing.F) {
 			t.Fatalf("the scanner sees %v, the decoder %v", scanned, want)
 		}
 		if len(got) > 0 {
-			if passes := v.policy.verdict("acme", &want) == allowed; passes != bytes.Equal(got[0], message) || passes == isBlank(got[0]) {
+			if passes := v.policy.verdict("acme", &want) == allowed && !want.isTooLarge(int64(len(message))); passes != bytes.Equal(got[0], message) || passes == isBlank(got[0]) {
 				t.Fatalf("allowed: %t; the node has got %x", passes, got[0])
 			}
 		}

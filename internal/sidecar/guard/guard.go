@@ -24,7 +24,7 @@ type Guard struct {
 
 // New returns a guard that refuses nothing until it has terms.
 func New(log hclog.Logger) *Guard {
-	return &Guard{log: log, tally: &tally{log: log, counters: map[counterKey]*counter{}}, policy: &Policy{}, conns: map[*conn]struct{}{}}
+	return &Guard{log: log, tally: newTally(log), policy: &Policy{}, conns: map[*conn]struct{}{}}
 }
 
 // SetTerms replaces the terms, which may be nil. It ends the connections that hold what is forbidden now.

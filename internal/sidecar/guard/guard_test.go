@@ -111,13 +111,14 @@ var lasting = map[string]struct {
 	play func(*visit)
 	want reason
 }{
-	"an application": {func(v *visit) { v.open(negotiation("x", number(5, 2))) }, noLink},
-	"a peer":         {func(v *visit) { v.open(negotiation("x", number(5, 1))) }, noLink},
-	"a foreign id":   {func(v *visit) { v.open(negotiation("of-globex")) }, foreignLink},
-	"no negotiation": {func(v *visit) { v.open(publication(own, chat)) }, unreadable},
-	"HTTP/1":         {func(v *visit) { fmt.Fprint(v, "GET / HTTP/1.1\r\n") }, unreadable},
-	"compression":    {func(v *visit) { _ = v.open().WriteData(1, false, append([]byte{1}, prefixed(negotiation("x"))[1:]...)) }, unreadable},
-	"padding":        {func(v *visit) { _ = v.open().WriteDataPadded(1, false, prefixed(negotiation("x")), []byte{0}) }, unreadable},
+	"an application":      {func(v *visit) { v.open(negotiation("x", number(5, 2))) }, noLink},
+	"a peer":              {func(v *visit) { v.open(negotiation("x", number(5, 1))) }, noLink},
+	"a foreign id":        {func(v *visit) { v.open(negotiation("of-globex")) }, foreignLink},
+	"a long id of a node": {func(v *visit) { v.open(negotiation("x", field(6, make([]byte, 4<<10)))) }, tooLarge},
+	"no negotiation":      {func(v *visit) { v.open(publication(own, chat)) }, unreadable},
+	"HTTP/1":              {func(v *visit) { fmt.Fprint(v, "GET / HTTP/1.1\r\n") }, unreadable},
+	"compression":         {func(v *visit) { _ = v.open().WriteData(1, false, append([]byte{1}, prefixed(negotiation("x"))[1:]...)) }, unreadable},
+	"padding":             {func(v *visit) { _ = v.open().WriteDataPadded(1, false, prefixed(negotiation("x")), []byte{0}) }, unreadable},
 	"a second stream": {func(v *visit) {
 		_ = v.open().WriteHeaders(http2.HeadersFrameParam{StreamID: 3, BlockFragment: []byte{0x83}, EndHeaders: true})
 	}, unreadable},
@@ -284,7 +285,7 @@ func TestRulesThatCannotBeReadAllowNothing(t *testing.T) {
 	linked(platform("enforce", &slimcppb.NameRule{Match: "a/**"})).send(publication(own, chat)).wantShown(t, outsideSegments, true)
 }
 
-func TestAFloodOfRefusalsIsOneLineAndOneCounter(t *testing.T) {
+func TestAFloodOfRefusalsIsFewLinesAndOneCounter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		v := linked(platform("enforce"))
@@ -294,7 +295,7 @@ func TestAFloodOfRefusalsIsOneLineAndOneCounter(t *testing.T) {
 			v.send(publication(own, fmt.Sprint("x/\x1b\n/", i)))
 		}
 		const example = `from "acme/app/client" to "x/\x1b\n/499"`
-		if got := v.Refusals(); len(got) != 1 || got[0].GetCount() != 500 || got[0].GetExample() != example || strings.Count(log.String(), "\n") != 1 {
+		if got := v.Refusals(); len(got) != 1 || got[0].GetCount() != 500 || got[0].GetExample() != example || strings.Count(log.String(), "\n") != maxListedInNamespace {
 			t.Fatalf("the refusals are %v, and the log is\n%s", got, &log)
 		}
 		<-time.After(11 * time.Minute)

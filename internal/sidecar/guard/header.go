@@ -124,6 +124,14 @@ func (h *header) flaw() reason {
 	return allowed
 }
 
+// nameAtFault returns the service that a rule would have to allow.
+func (h *header) nameAtFault(why reason) Hashes {
+	if why == foreignSource {
+		return h.source.hashes
+	}
+	return h.destination.hashes
+}
+
 // example describes the message for an operator. The tenant has chosen the texts, so they are cut and quoted.
 func (h *header) example() string {
 	quoted := func(n name) string { return fmt.Sprintf("%.100q", bytes.Join(n.texts[:], []byte("/"))) }
@@ -132,6 +140,8 @@ func (h *header) example() string {
 		return "an application or a peer"
 	case h.kind == link:
 		return fmt.Sprintf("the id %.64q", h.linkID)
+	case h.kind == acknowledgement:
+		return "an acknowledgement"
 	case h.kind == publish:
 		return "from " + quoted(h.source) + " to " + quoted(h.destination)
 	}

@@ -21,6 +21,7 @@ const (
 	foreignName     = slimcppb.GuardReason_GUARD_REASON_SUBSCRIPTION
 	steering        = slimcppb.GuardReason_GUARD_REASON_STEERING
 	falseName       = slimcppb.GuardReason_GUARD_REASON_FALSE_NAME
+	tooLarge        = slimcppb.GuardReason_GUARD_REASON_TOO_LARGE
 	noLink          = slimcppb.GuardReason_GUARD_REASON_NO_LINK
 	foreignLink     = slimcppb.GuardReason_GUARD_REASON_FOREIGN_LINK
 	unreadable      = slimcppb.GuardReason_GUARD_REASON_UNREADABLE

@@ -17,14 +17,17 @@ const (
 	maxKeyBytes = 2 * binary.MaxVarintLen64
 	// fieldHeader begins the body of each kind but an acknowledgement. A Link has no fieldUnknown.
 	fieldHeader, fieldUnknown = 1, 15
+	// A publication has a content, which is an application's data or a command of a session.
+	fieldContent, fieldCommand = 3, 2
 )
 
 var (
-	errCompressed = errors.New("a compressed message")
-	errMalformed  = errors.New("a malformed message")
-	errOrder      = errors.New("a message that does not begin with its header")
-	errRepeated   = errors.New("a message with a second header or body")
-	errLongHeader = errors.New("a header of more than 128 KiB")
+	errCompressed  = errors.New("a compressed message")
+	errMalformed   = errors.New("a malformed message")
+	errOrder       = errors.New("a message that does not begin with its header")
+	errRepeated    = errors.New("a message with a second header or body")
+	errLongHeader  = errors.New("a header of more than 128 KiB")
+	errLongCommand = errors.New("a command in a message of more than 2 MiB")
 )
 
 // stage is what a scanner expects next.
@@ -52,6 +55,8 @@ type scanner struct {
 	header []byte
 	// These are places in the message, counted from its prefix on. Before valueEnd no new field begins.
 	at, bodyStart, valueEnd, bodyEnd, end int64
+	// contentEnd is 0 unless the message is so large that the fields of its content are followed too.
+	contentEnd int64
 	// key is the beginning of a prefix, or of a tag with the number behind it.
 	key []byte
 }
@@ -81,6 +86,9 @@ func (s *scanner) next(p []byte) (n int, hasHeader bool, err error) {
 	}
 	return n, hasHeader, nil
 }
+
+// size is that of the present message, without its prefix.
+func (s *scanner) size() int64 { return s.end - prefixBytes }
 
 // unjudged counts the bytes that were taken of a message whose header is not whole.
 func (s *scanner) unjudged() int {
@@ -140,9 +148,14 @@ func (s *scanner) takeKey(p []byte) (int, error) {
 	tag, start := s.key[0], s.at-int64(had)
 	s.key, s.at = s.key[:0], start+int64(size)
 	s.valueEnd = s.at + valueBytes
-	inBody := start < s.bodyEnd
-	if s.valueEnd > s.end || inBody && s.valueEnd > s.bodyEnd {
+	inBody, inContent := start < s.bodyEnd, start < s.contentEnd
+	switch {
+	case s.valueEnd > s.end, inBody && s.valueEnd > s.bodyEnd, inContent && s.valueEnd > s.contentEnd:
 		return 0, errMalformed
+	case inContent && number == fieldCommand:
+		return 0, errLongCommand
+	case inContent:
+		return size - had, nil
 	}
 	return size - had, s.beginField(number, tag, inBody)
 }
@@ -174,6 +187,9 @@ func (s *scanner) beginField(number protowire.Number, tag byte, inBody bool) err
 	case s.stage == inTail && (isKind || isHeader):
 		return errRepeated
 	case s.stage == inTail:
+		if inBody && s.kind == publish && number == fieldContent && s.size() > maxCommandBytes {
+			s.contentEnd, s.valueEnd = s.valueEnd, s.at
+		}
 	case s.stage == atKind && isKind && tag == tagOf(number):
 		s.stage, s.kind = atHeader, number
 		s.bodyStart, s.bodyEnd, s.valueEnd = s.at, s.valueEnd, s.at

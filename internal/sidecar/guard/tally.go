@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// A refusal is shown for shownFor, and the log has one line in that time for a tenant and a reason.
+	// A refusal is shown for shownFor.
 	shownFor = 10 * time.Minute
 	// examplePeriod keeps a flood from costing more than messages that pass.
 	examplePeriod = time.Second
@@ -20,12 +20,17 @@ const (
 	keptFor = 24 * time.Hour
 )
 
-// tally counts refusals. Nothing that a tenant chooses is part of a key.
+// tally counts refusals. Nothing that a tenant chooses is part of a counter's key.
 type tally struct {
 	log hclog.Logger
 
 	mu       sync.Mutex
 	counters map[counterKey]*counter
+	listings map[string]*listing // by tenant
+}
+
+func newTally(log hclog.Logger) *tally {
+	return &tally{log: log, counters: map[counterKey]*counter{}, listings: map[string]*listing{}}
 }
 
 type counterKey struct {
@@ -35,12 +40,12 @@ type counterKey struct {
 }
 
 type counter struct {
-	count               uint64
-	example             string
-	exampleAt, loggedAt time.Time
+	count     uint64
+	example   string
+	exampleAt time.Time
 }
 
-func (t *tally) add(key counterKey, example func() string) {
+func (t *tally) add(key counterKey, name Hashes, example func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.counters[key]
@@ -52,17 +57,24 @@ func (t *tally) add(key counterKey, example func() string) {
 	if c.example == "" || time.Since(c.exampleAt) >= examplePeriod {
 		c.example, c.exampleAt = example(), time.Now()
 	}
-	if time.Since(c.loggedAt) >= shownFor {
-		c.loggedAt = time.Now()
-		t.log.Info("a tenant sends what the rules do not allow", "tenant", key.tenant, "reason", key.reason,
-			"refused", key.enforced, "count", c.count, "example", c.example)
+	if t.listings[key.tenant] == nil {
+		t.listings[key.tenant] = newListing()
+	}
+	if isNew, full := t.listings[key.tenant].add(refusedService{key.reason, name}); isNew {
+		fields := []any{"tenant", key.tenant, "reason", key.reason, "refused", key.enforced, "count", c.count, "example", example()}
+		if full != "" {
+			fields = append(fields, "list_full", full)
+		}
+		t.log.Info("a tenant sends what the rules do not allow", fields...)
 	}
 }
 
-// forgetExamples shows no refusal of the past any more. The counts stay, as those of metrics must.
+// forgetExamples shows no refusal of the past any more, and has each service logged anew. The counts stay, as
+// those of metrics must.
 func (t *tally) forgetExamples() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	clear(t.listings)
 	for _, c := range t.counters {
 		c.example = ""
 	}
@@ -75,6 +87,7 @@ func (t *tally) report() (all []*slimcppb.GuardRefusals) {
 		switch age := time.Since(c.exampleAt); {
 		case age > keptFor:
 			delete(t.counters, key)
+			delete(t.listings, key.tenant)
 			continue
 		case age > shownFor:
 			c.example = ""

@@ -28,12 +28,13 @@ type GuardReason int32
 
 const (
 	GuardReason_GUARD_REASON_NONE         GuardReason = 0
-	GuardReason_GUARD_REASON_SEGMENT      GuardReason = 1 // No group of the tenant's segments may announce the destination.
-	GuardReason_GUARD_REASON_EXPORT       GuardReason = 2 // The destination is not exported to the tenant.
-	GuardReason_GUARD_REASON_SOURCE       GuardReason = 3 // The tenant may not announce the source.
-	GuardReason_GUARD_REASON_SUBSCRIPTION GuardReason = 4 // The tenant may not announce the name that it subscribes to.
-	GuardReason_GUARD_REASON_STEERING     GuardReason = 5 // The message names a connection of the hub, with forward_to or recv_from.
-	GuardReason_GUARD_REASON_FALSE_NAME   GuardReason = 6 // The text of a name is not that of its hashes.
+	GuardReason_GUARD_REASON_SEGMENT      GuardReason = 1  // No group of the tenant's segments may announce the destination.
+	GuardReason_GUARD_REASON_EXPORT       GuardReason = 2  // The destination is not exported to the tenant.
+	GuardReason_GUARD_REASON_SOURCE       GuardReason = 3  // The tenant may not announce the source.
+	GuardReason_GUARD_REASON_SUBSCRIPTION GuardReason = 4  // The tenant may not announce the name that it subscribes to.
+	GuardReason_GUARD_REASON_STEERING     GuardReason = 5  // The message names a connection of the hub, with forward_to or recv_from.
+	GuardReason_GUARD_REASON_FALSE_NAME   GuardReason = 6  // The text of a name is not that of its hashes.
+	GuardReason_GUARD_REASON_TOO_LARGE    GuardReason = 10 // The message could exceed the limit of the next node. From 0.7.0 on.
 	// These end the connection.
 	GuardReason_GUARD_REASON_NO_LINK      GuardReason = 7 // The connection is that of an application or a peer.
 	GuardReason_GUARD_REASON_FOREIGN_LINK GuardReason = 8 // The connection has the id of another group's link.
@@ -43,16 +44,17 @@ const (
 // Enum value maps for GuardReason.
 var (
 	GuardReason_name = map[int32]string{
-		0: "GUARD_REASON_NONE",
-		1: "GUARD_REASON_SEGMENT",
-		2: "GUARD_REASON_EXPORT",
-		3: "GUARD_REASON_SOURCE",
-		4: "GUARD_REASON_SUBSCRIPTION",
-		5: "GUARD_REASON_STEERING",
-		6: "GUARD_REASON_FALSE_NAME",
-		7: "GUARD_REASON_NO_LINK",
-		8: "GUARD_REASON_FOREIGN_LINK",
-		9: "GUARD_REASON_UNREADABLE",
+		0:  "GUARD_REASON_NONE",
+		1:  "GUARD_REASON_SEGMENT",
+		2:  "GUARD_REASON_EXPORT",
+		3:  "GUARD_REASON_SOURCE",
+		4:  "GUARD_REASON_SUBSCRIPTION",
+		5:  "GUARD_REASON_STEERING",
+		6:  "GUARD_REASON_FALSE_NAME",
+		10: "GUARD_REASON_TOO_LARGE",
+		7:  "GUARD_REASON_NO_LINK",
+		8:  "GUARD_REASON_FOREIGN_LINK",
+		9:  "GUARD_REASON_UNREADABLE",
 	}
 	GuardReason_value = map[string]int32{
 		"GUARD_REASON_NONE":         0,
@@ -62,6 +64,7 @@ var (
 		"GUARD_REASON_SUBSCRIPTION": 4,
 		"GUARD_REASON_STEERING":     5,
 		"GUARD_REASON_FALSE_NAME":   6,
+		"GUARD_REASON_TOO_LARGE":    10,
 		"GUARD_REASON_NO_LINK":      7,
 		"GUARD_REASON_FOREIGN_LINK": 8,
 		"GUARD_REASON_UNREADABLE":   9,
@@ -264,7 +267,7 @@ const file_proto_slimcp_v1_guard_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\x0e2\x16.slimcp.v1.GuardReasonR\x06reason\x12\x1a\n" +
 	"\benforced\x18\x03 \x01(\bR\benforced\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x18\n" +
-	"\aexample\x18\x05 \x01(\tR\aexample*\x9d\x02\n" +
+	"\aexample\x18\x05 \x01(\tR\aexample*\xb9\x02\n" +
 	"\vGuardReason\x12\x15\n" +
 	"\x11GUARD_REASON_NONE\x10\x00\x12\x18\n" +
 	"\x14GUARD_REASON_SEGMENT\x10\x01\x12\x17\n" +
@@ -272,7 +275,9 @@ const file_proto_slimcp_v1_guard_proto_rawDesc = "" +
 	"\x13GUARD_REASON_SOURCE\x10\x03\x12\x1d\n" +
 	"\x19GUARD_REASON_SUBSCRIPTION\x10\x04\x12\x19\n" +
 	"\x15GUARD_REASON_STEERING\x10\x05\x12\x1b\n" +
-	"\x17GUARD_REASON_FALSE_NAME\x10\x06\x12\x18\n" +
+	"\x17GUARD_REASON_FALSE_NAME\x10\x06\x12\x1a\n" +
+	"\x16GUARD_REASON_TOO_LARGE\x10\n" +
+	"\x12\x18\n" +
 	"\x14GUARD_REASON_NO_LINK\x10\a\x12\x1d\n" +
 	"\x19GUARD_REASON_FOREIGN_LINK\x10\b\x12\x1b\n" +
 	"\x17GUARD_REASON_UNREADABLE\x10\tB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"

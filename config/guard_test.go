@@ -1,6 +1,7 @@
 package config_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -48,6 +49,22 @@ func TestGuardThatWouldNotGuardIsAnError(t *testing.T) {
 	} {
 		if _, err := config.Parse("cp.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "cp.yaml:1") {
 			t.Errorf("%s: %v, want %q in line 1", file, err, want)
+		}
+	}
+}
+
+func TestKeyWithDotsIsToldHowToNest(t *testing.T) {
+	for text, want := range map[string]string{
+		"guard.mode: enforce": `ignored; nest it, as in "guard: {mode: …}"; the guard is off unless that section has mode: enforce`,
+		"names.mode: report":  `ignored; nest it, as in "names: {mode: …}"; rules are enforced unless that section has mode: report`,
+		"other.mode: report":  "ignored",
+	} {
+		settings, err := config.Parse("fleet.yaml", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := fmt.Sprint(settings.Warnings); !strings.HasSuffix(got, want+"]") {
+			t.Errorf("%s: the warnings are %s", text, got)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -43,7 +44,7 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 		child.fail(fmt.Sprintf("more than %d unknown keys: check that this is a configuration file", maxUnknown))
 		return
 	}
-	hint := didYouMean(key, known)
+	hint := cmp.Or(didYouMean(key, known), howToNest(key, known))
 	p, protects := v.protectionIn(key, child.node)
 	switch {
 	case similar(key, fields{"names": ignore}) != "" && !strings.HasPrefix(key, "x-") && child.readObject().has("rules"):
@@ -70,6 +71,23 @@ func didYouMean(key string, known fields) string {
 		return "; did you mean " + candidate + "?"
 	}
 	return ""
+}
+
+// howToNest is for a key that is written with dots, as the docs name keys.
+func howToNest(key string, known fields) string {
+	const longest = 100
+	parts := strings.Split(key, ".")
+	if _, isSection := known[parts[0]]; !isSection || len(key) > longest {
+		return ""
+	}
+	hint := fmt.Sprintf("; nest it, as in %q", strings.Join(parts, ": {")+": …"+strings.Repeat("}", len(parts)-1))
+	switch parts[0] {
+	case "guard":
+		hint += "; the guard is off unless that section has mode: enforce"
+	case "names":
+		hint += "; rules are enforced unless that section has mode: report"
+	}
+	return hint
 }
 
 // similar returns the known key that an unknown one was probably meant to be, ""

@@ -24,6 +24,15 @@ func (t *tables) Guard() *slimcppb.Guard {
 	return t.fleet.GetGuard()
 }
 
+// TrustsNobody reports whether there is a guard, and none of its trusted groups has a node on record. Once groups
+// have joined, that is a slip in the file: each hub then counts as a tenant, and neither guards nor relays.
+func (t *tables) TrustsNobody() bool {
+	return t.Guard() != nil && !slices.ContainsFunc(t.Guard().GetTrusted(), func(group string) bool {
+		_, known := t.Group(group)
+		return known
+	})
+}
+
 // enforcers returns the trusted groups of a guard that is enforced.
 func (t *tables) enforcers() []string {
 	if t.Guard().GetReport() {
@@ -74,14 +83,14 @@ func (a *applier) turnLink(group, peer string) {
 
 // guardChange is what the guard of another fleet configuration would change.
 type guardChange struct {
-	removed bool
+	removed, trustsNobody bool
 	// turned are the pairs whose links would be made anew, and parted those that would lose their path.
 	turned, parted [][2]string
 }
 
 // compareGuards takes the links as they are now: a pair that is blocked counts as no way.
 func compareGuards(before, after *tables) guardChange {
-	c := guardChange{removed: before.Guard() != nil && after.Guard() == nil}
+	c := guardChange{removed: before.Guard() != nil && after.Guard() == nil, trustsNobody: after.TrustsNobody()}
 	samePaths := slices.Equal(before.enforcers(), after.enforcers()) && proto.Equal(before.fleet.GetTopology(), after.fleet.GetTopology())
 	if len(after.enforcers()) == 0 || samePaths {
 		return c
@@ -107,10 +116,13 @@ func (t *tables) waysIn(graph *topology.Graph) *topology.Ways {
 }
 
 func (c guardChange) losses() []string {
-	if !c.removed {
-		return nil
+	switch {
+	case c.removed:
+		return []string{"it removes the guard (the commands of 0.5.0 leave that key out of any file)"}
+	case c.trustsNobody && len(c.parted) > 0:
+		return []string{"no group in guard.trusted has a node, so it separates groups that talk: " + pairNames(c.parted)}
 	}
-	return []string{"it removes the guard (the commands of 0.5.0 leave that key out of any file)"}
+	return nil
 }
 
 func (c guardChange) lines() (lines []string) {

@@ -101,6 +101,17 @@ func TestGuardIsNotRemovedByAccident(t *testing.T) {
 	}
 }
 
+func TestGuardThatTrustsNobodyIsALossIfItSeparatesGroups(t *testing.T) {
+	losses := func(h *history, report bool, trusted ...string) []string {
+		return h.view().FleetChange(h.guardCommand(report, trusted...).GetSetFleetConfig().GetConfig(), nil).Losses()
+	}
+	h := dialsTenant(t, GuardSchema, "h.test:1")
+	equal(t, "a missing comma", losses(h, false, "a h"), []string{"no group in guard.trusted has a node, so it separates groups that talk: c↔h"})
+	equal(t, "under report", len(losses(h, true, "a h")), 0)
+	equal(t, "with one hub on record", len(losses(h, false, "h", "not-there-yet")), 0)
+	equal(t, "before any group has joined", len(losses(newHistoryOf(t, GuardSchema), false, "a h")), 0)
+}
+
 func TestGuardHoldsUnderRandomCommands(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleetOf(t, GuardSchema)

@@ -86,3 +86,48 @@ func TestAHubThatIsNotTrustedGetsAWarning(t *testing.T) {
 		}
 	}
 }
+
+func (f *fleet) findingsWith(words string) diagnose.Findings {
+	all := diagnose.Fleet(NewService(f.options()).input(f.view())).Findings
+	return all.Where(func(f *diagnose.Finding) bool { return strings.Contains(f.Cause, words) })
+}
+
+func TestGuardThatTrustsNobodyNamesTheNearestGroup(t *testing.T) {
+	const words = "no group in guard.trusted has a node"
+	for mode, impact := range map[string]diagnose.Impact{"enforce": diagnose.Unknown, "report": diagnose.None} {
+		for written, meant := range map[string]string{"i h": "i", "I": "i", "the-platform": "h"} {
+			f := twoHubs(t)
+			guardedBy(mode, written)(f)
+			if got := f.findingsWith(words); len(got) != 1 || got.Impact() != impact || !strings.HasSuffix(got[0].Cause, "the nearest group is "+meant) {
+				t.Errorf("with %q under %s the findings are %q, with the impact %v", written, mode, got.Texts(), got.Impact())
+			}
+		}
+	}
+	for name, f := range map[string]*fleet{"no group has joined": emptyMesh(t), "one hub has joined": oneHub(t)} {
+		guardedBy("enforce", "h", "i")(f)
+		if got := f.findingsWith(words); len(got) > 0 {
+			t.Errorf("%s: %q", name, got.Texts())
+		}
+	}
+}
+
+func TestGroupInNoSegmentGetsAWarning(t *testing.T) {
+	for neighbour, want := range map[string]int{"other": 1, "new": 0, "*": 0, "$group": 0} {
+		f := newFleetOfSchema(t, fsm.SchemaVersion, &slimcppb.Segment{Name: "of-" + strings.Trim(neighbour, "*"), Links: []*slimcppb.Adjacency{{Group: "hub", Neighbors: []string{neighbour}}}})
+		f.registerWithLinkKey("new", "")
+		if got := f.findingsWith("group new is in no segment"); len(got) != want || got.Impact() != diagnose.None {
+			t.Errorf("beside a hub for %q the findings are %q", neighbour, got.Texts())
+		}
+	}
+}
+
+func TestOneMisspeltHubGetsAWarningEvenWithOneTenant(t *testing.T) {
+	for written, want := range map[string]int{"A": 1, "not-there-yet": 0} {
+		f := withMTLS(t)
+		f.registerWithLinkKey("other-hub", "")
+		guardedBy("report", "other-hub", written)(f)
+		if got := f.findingsWith("is not trusted"); len(got) != want {
+			t.Errorf("with %q trusted, the findings are %q", written, got.Texts())
+		}
+	}
+}

@@ -193,6 +193,7 @@ func (c *checker) advice(notes []string) (advice Findings) {
 		advice.add(undialable(node), c.drained(node), c.cannotWrite(node), c.unreachedReplicas(node))
 	}
 	advice.add(CaseMismatches(c.view, c.view.Fleet())...)
+	advice.add(c.outsideSegments()...)
 	return advice
 }
 
@@ -249,7 +250,7 @@ func Node(in Input, id string) Findings {
 	}
 	all.add(append(c.limits(Limits()...), c.suspectEndpoints()...).Where(isOwn)...)
 	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node), c.cannotWrite(node), c.unreachedReplicas(node))
-	all.add(slices.Concat(c.stalls(), c.unguardedLinks(), c.refusedTenants()).Where(func(f *Finding) bool { return f.Concerns(node.Group) })...)
+	all.add(slices.Concat(c.stalls(), c.unguardedLinks(), c.refusedTenants(), c.outsideSegments()).Where(func(f *Finding) bool { return f.Concerns(node.Group) })...)
 	c.excuseSpares(all)
 	return all.WorstFirst()
 }

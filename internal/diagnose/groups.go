@@ -3,9 +3,11 @@ package diagnose
 import (
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -86,6 +88,37 @@ func namesIn(segments []*slimcppb.Segment) (names []string) {
 	for _, segment := range segments {
 		for _, adjacency := range segment.GetLinks() {
 			names = append(append(names, adjacency.GetGroup()), adjacency.GetNeighbors()...)
+		}
+	}
+	return names
+}
+
+// outsideSegments warns of each connected group that the topology leaves out. A group that it names, and whose
+// neighbours have yet to join, gets no warning. Neither does any group of a cluster that has no topology yet.
+func (c *checker) outsideSegments() (all Findings) {
+	named := sync.OnceValue(c.namedInTopology)
+	for group := range c.view.Groups() {
+		if group.Name == "" || group.Connected == 0 || c.pairs.wantedOf(group.Name) > 0 {
+			continue
+		}
+		covers := func(name string) bool {
+			return name == group.Name || name == topology.Wildcard || name == topology.GroupPlaceholder
+		}
+		if len(named()) > 0 && !slices.ContainsFunc(named(), covers) {
+			f := aboutGroup(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, group.Name, "group %s is in no segment, so it has no link and reaches no other group", group.Name)
+			all.add(f.withRemedy("add the group to a segment of the topology"))
+		}
+	}
+	return all
+}
+
+func (c *checker) namedInTopology() (names []string) {
+	if c.view.ConfigManaged() {
+		return namesIn(slices.Concat(c.view.Fleet().GetTopology().GetSegments(), c.view.Rendered().GetSegments()))
+	}
+	for _, segment := range c.view.Segments() {
+		for _, edge := range segment.Edges {
+			names = append(names, edge[:]...)
 		}
 	}
 	return names

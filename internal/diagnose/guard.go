@@ -2,10 +2,14 @@ package diagnose
 
 import (
 	"cmp"
+	"fmt"
 	"iter"
+	"maps"
 	"slices"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -41,6 +45,7 @@ var refusalWords = map[slimcppb.GuardReason]struct{ noun, why string }{
 	slimcppb.GuardReason_GUARD_REASON_SUBSCRIPTION: {"subscription", "it may not announce the name"},
 	slimcppb.GuardReason_GUARD_REASON_STEERING:     {"message", "it may not pick a connection of the hub"},
 	slimcppb.GuardReason_GUARD_REASON_FALSE_NAME:   {"message", "the text of a name does not match its hashes"},
+	slimcppb.GuardReason_GUARD_REASON_TOO_LARGE:    {"message", "the message or its name is too large"},
 	slimcppb.GuardReason_GUARD_REASON_NO_LINK:      {"connection", "the port is only for links"},
 	slimcppb.GuardReason_GUARD_REASON_FOREIGN_LINK: {"connection", "the id is that of another group's link"},
 	slimcppb.GuardReason_GUARD_REASON_UNREADABLE:   {"connection", "the sidecar cannot parse the bytes"},
@@ -94,7 +99,8 @@ func (c *checker) unguardedLinks() (all Findings) {
 			}
 		}
 	}
-	all = c.untrustedHubs(trusted)
+	all.add(c.nobodyTrusted(trusted))
+	all.add(c.untrustedHubs(trusted)...)
 	for link := range c.view.Links() {
 		fromTrusted := slices.Contains(trusted, link.SourceGroup)
 		if link.Status != fsm.LinkApplied || fromTrusted == slices.Contains(trusted, link.DestGroup) {
@@ -109,18 +115,61 @@ func (c *checker) unguardedLinks() (all Findings) {
 	return all
 }
 
+// nobodyTrusted finds tenants that are connected while no trusted group has a node on record.
+func (c *checker) nobodyTrusted(trusted []string) *Finding {
+	if !c.view.TrustsNobody() {
+		return nil
+	}
+	var connected []string
+	for group := range c.view.Groups() {
+		if group.Name != "" && group.Connected > 0 {
+			connected = append(connected, group.Name)
+		}
+	}
+	if len(connected) == 0 {
+		return nil
+	}
+	written, meant := c.nearestToTrusted(atMost(trusted, maxNamed), connected)
+	f := aboutGroup(slimcppb.Reason_REASON_LINK_UNGUARDED, meant,
+		"no group in guard.trusted has a node, so nothing is guarded: it names %.100q, and the nearest group is %s", written, meant)
+	if !c.isGuardEnforced() {
+		f.Impact = None
+	}
+	return f.withRemedy("correct guard.trusted, which needs a comma between its groups, or let the hubs join")
+}
+
+// nearestToTrusted returns a trusted name, and the group that it probably means. A name may be several, if a comma
+// is missing. If no spelling is near, a hub is the best guess.
+func (c *checker) nearestToTrusted(trusted, groups []string) (written, meant string) {
+	for _, name := range trusted {
+		for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return strings.ContainsRune(" ,;", r) }) {
+			if match := nearest.Match(word, slices.Values(groups)); match != "" {
+				return name, match
+			}
+		}
+	}
+	return trusted[0], groups[max(slices.IndexFunc(groups, c.hasEndpoint), 0)]
+}
+
 // untrustedHubs warns of each tenant that several others dial, since it may be a hub that the file has left out.
+// One dialler is enough if a trusted name without a node is spelt nearly like it.
 func (c *checker) untrustedHubs(trusted []string) (all Findings) {
+	absent := slices.DeleteFunc(slices.Clone(atMost(trusted, maxNamed)), func(name string) bool { _, known := c.view.Group(name); return known })
 	dialled := map[string]int{}
 	for link := range c.view.Links() {
 		if link.Status != fsm.LinkApplied || slices.Contains(trusted, link.SourceGroup) || slices.Contains(trusted, link.DestGroup) {
 			continue
 		}
-		if dialled[link.DestGroup]++; dialled[link.DestGroup] == 2 {
-			f := aboutGroup(slimcppb.Reason_REASON_LINK_UNGUARDED, link.DestGroup, "several tenants dial group %s, which is not trusted and guards nothing", link.DestGroup)
-			f.Impact = None
-			all.add(f.withRemedy("if it is a hub, add it to guard.trusted"))
+		dialled[link.DestGroup]++
+	}
+	for _, group := range slices.Sorted(maps.Keys(dialled)) {
+		f := aboutGroup(slimcppb.Reason_REASON_LINK_UNGUARDED, group, "several tenants dial group %s, which is not trusted and guards nothing", group)
+		if misspelt := nearest.Match(group, slices.Values(absent)); misspelt != "" {
+			f.Cause = fmt.Sprintf("group %s is not trusted and guards nothing; guard.trusted names %.100q, which has no node", group, misspelt)
+		} else if dialled[group] < 2 {
+			continue
 		}
+		all.add(f.withImpact(None).withRemedy("if it is a hub, add it to guard.trusted"))
 	}
 	return all
 }

@@ -110,7 +110,7 @@ func namesLeft(info *slimcppb.NodeInfo) []string {
 	if info.GetNameCount() == 0 {
 		return nil
 	}
-	return []string{"its applications still announce " + counted(int(info.GetNameCount()), "name") + ", which go when it stops"}
+	return []string{"its applications still announce " + counted(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
 }
 
 func (t *tree) undrainCommand() *cobra.Command {

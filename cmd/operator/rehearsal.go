@@ -37,7 +37,7 @@ func (t *tree) previewRestore(command *cobra.Command, path string, file savedFil
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
-	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, messageOf(info))
+	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(messageOf(info), t.accessWarnings(command, file)))
 }
 
 // checkSecrets returns an error if a restore would refuse a secret of the file.

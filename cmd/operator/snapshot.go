@@ -71,6 +71,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		Use:   "restore FILE",
 		Short: "Replace the state of the cluster by a saved one",
 		Long: "Replace the state of the cluster by a saved one, while it runs. Nodes stay connected and are brought to the restored state. " +
+			"It warns if the guard, the rules for names or the segments change. " +
 			"Changes in flight have an unknown outcome. A damaged file changes nothing; " +
 			"a file of another cluster needs --force. FILE may be a pipe, or \"-\" for standard input. " + longLimit,
 		Args: exactly("FILE"),
@@ -87,7 +88,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		},
 	}
 	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, one that its replica distrusted, or one that lacks links or names of a node that is cut off")
-	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster, its schema and the keys of its secrets, and print what it holds")
+	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster, its schema and the keys of its secrets, and print what it holds and what access it changes")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
 }
 
@@ -232,6 +233,7 @@ func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile
 func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFile, force bool) error {
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
+	access := t.accessWarnings(command, file)
 	t.dev.changing = true
 	err := t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
@@ -246,11 +248,12 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFi
 	if err != nil {
 		// A file that cannot be read to its end was not restored.
 		if _, answered := status.FromError(err); answered && progress.unknown(err) {
+			warn(command, access...)
 			return unknownOutcome(err)
 		}
 		return err
 	}
-	return t.printSnapshot(command, path, "Restored "+path+", the state is now", answer.GetInfo())
+	return t.printSnapshot(command, path, "Restored "+path+", the state is now", withWarnings(answer.GetInfo(), access))
 }
 
 func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
@@ -296,7 +299,7 @@ func messageOf(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 
 func warnOfSnapshot(command *cobra.Command, info *slimcppb.SnapshotInfo) {
 	if info.GetWarning() != "" {
-		warn(command, info.GetWarning())
+		warn(command, strings.Split(info.GetWarning(), "\n")...)
 	}
 }
 

@@ -1,0 +1,45 @@
+package operator
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// accessWarnings say how a restore changes who reaches what. The command compares, since a dry run sends no file.
+// If it cannot, that is a warning too, and keeps nobody from restoring.
+func (t *tree) accessWarnings(command *cobra.Command, file savedFile) (warnings []string) {
+	const remedy = `after the restore, apply your fleet's file again with "slim-cp topology apply"`
+	saved := fsm.New()
+	running, err := fetch(t, command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+	if err == nil {
+		err = saved.Restore(file.reader())
+	}
+	switch {
+	case status.Code(err) == codes.Unimplemented: // A replica of 0.1.0 has neither rules nor a guard.
+		return nil
+	case err != nil:
+		return []string{"the guard, the rules and the segments may differ from the snapshot's (" + oneLine(err.Error()) + "): " + remedy}
+	}
+	for _, change := range fleetdoc.AccessChanges(running, fleetdoc.Show(saved.View())) {
+		warnings = append(warnings, "the restore changes "+change)
+	}
+	if len(warnings) > 0 {
+		warnings = append(warnings, "unless you want these changes: "+remedy)
+	}
+	return warnings
+}
+
+// withWarnings adds lines to the warning of a snapshot, so that the JSON has them too.
+func withWarnings(info *slimcppb.SnapshotInfo, more []string) *slimcppb.SnapshotInfo {
+	if info != nil && len(more) > 0 {
+		info.Warning = new(strings.TrimSpace(info.GetWarning() + "\n" + strings.Join(more, "\n")))
+	}
+	return info
+}

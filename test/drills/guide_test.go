@@ -111,10 +111,14 @@ func (g *guideLab) expectCommands(what string, most int) {
 
 // startApp runs an application that has the name of its site, and sends numbered messages to its peers.
 func (g *guideLab) startApp(c *computer, peers ...string) *process.Process {
-	line := c.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", guideLocalPort), c.name)
+	return g.startNamedApp(c, c.name, peers...)
+}
+
+func (g *guideLab) startNamedApp(c *computer, name string, peers ...string) *process.Process {
+	line := c.command(python, "app.py", guideNodeURL, name)
 	for _, peer := range peers {
 		line = append(line, "talk:"+peer)
-		g.lab.traffic.flows[c.name+">"+peer] = &flow{}
+		g.lab.traffic.flows[name+">"+peer] = &flow{}
 	}
 	p := g.lab.spawn("app-"+c.name, line)
 	g.lab.traffic.apps = append(g.lab.traffic.apps, &app{Process: p})

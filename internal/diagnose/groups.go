@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -95,6 +96,7 @@ func namesIn(segments []*slimcppb.Segment) (names []string) {
 
 // outsideSegments warns of each connected group that the topology leaves out. A group that it names, and whose
 // neighbours have yet to join, gets no warning. Neither does any group of a cluster that has no topology yet.
+// A name that differs only by case has a finding of its own.
 func (c *checker) outsideSegments() (all Findings) {
 	named := sync.OnceValue(c.namedInTopology)
 	for group := range c.view.Groups() {
@@ -102,7 +104,7 @@ func (c *checker) outsideSegments() (all Findings) {
 			continue
 		}
 		covers := func(name string) bool {
-			return name == group.Name || name == topology.Wildcard || name == topology.GroupPlaceholder
+			return strings.EqualFold(name, group.Name) || name == topology.Wildcard || name == topology.GroupPlaceholder
 		}
 		if len(named()) > 0 && !slices.ContainsFunc(named(), covers) {
 			f := aboutGroup(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, group.Name, "group %s is in no segment, so it has no link and reaches no other group", group.Name)

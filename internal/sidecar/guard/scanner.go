@@ -106,6 +106,7 @@ func (s *scanner) blank(taken []byte) bool {
 	}
 	message := taken[int64(len(taken))-s.at:]
 	message[prefixBytes], message[s.bodyStart] = tagOf(link), tagOf(fieldUnknown)
+	s.kind = link // The node no longer reads a content, so neither does the scanner.
 	return true
 }
 

@@ -48,7 +48,7 @@ func TestNoMessageOfATenantCanOutgrowTheLimitOfTheNextNode(t *testing.T) {
 	} {
 		t.Run(label, func(t *testing.T) {
 			// The first message makes the pair of names one that was allowed.
-			v := linked(platform("enforce")).send(publication(own, chat), c.message)
+			v := linked(platform("enforce")).send(publication(own, chat)).send(c.message)
 			v.wantShown(t, c.want, true)
 			got := v.arrived().messages[2:]
 			if c.ends != (v.err != nil) || c.ends != (len(got) == 0) {

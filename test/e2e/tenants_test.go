@@ -38,7 +38,8 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 	}
 	s.want("slim-cp explain route hub-a/jobs/client hub-b", "hub-b → hub-a")
 
-	s.shell(workstation, page.Section(t, "tenants.md", "3. Enforce")[0].Text)
+	// The rules are enforced ahead of the guard, which would put the links of these hubs at risk.
+	s.shell(workstation, "sed -i.bak 's/^  mode: report/  mode: enforce/' platform.yaml; slim-cp topology apply platform.yaml")
 	acme.Announce(dataplane.NewName("hub", "api", "chat", 2, 2))
 	s.awaitOutput("status", "does not let group acme announce it")
 	s.startNode(network, dataplane.NodeOptions{Group: "hub-a", ID: "2"}, secrets["acme"])
@@ -54,6 +55,7 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 	s.awaitOutput("explain route hub/api/chat globex --caller globex/app/client", "are served by group hub-b\n")
 
 	// These hubs have no sidecars, so the enforced guard must say that it reads nothing.
+	s.shell(workstation, page.Section(t, "tenants.md", "3. Enforce")[0].Text)
 	s.want("slim-cp topology show", "mode: enforce")
 	s.want("! slim-cp status --strict", "nobody guards the link")
 }

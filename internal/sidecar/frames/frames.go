@@ -29,7 +29,12 @@ const (
 	Continuation Type = 0x9
 )
 
-const flagEndStream, flagEndHeaders, flagPadded = 0x1, 0x4, 0x8
+// These are the flags that the sidecar looks at.
+const (
+	FlagEndStream  = 0x1
+	flagEndHeaders = 0x4
+	FlagPadded     = 0x8
+)
 
 // Header is what the first nine bytes of a frame say.
 type Header struct {
@@ -41,7 +46,7 @@ type Header struct {
 
 // EndsStream reports whether the sender has nothing more for the frame's stream.
 func (h Header) EndsStream() bool {
-	return (h.Type == Data || h.Type == Headers) && h.Flags&flagEndStream != 0
+	return (h.Type == Data || h.Type == Headers) && h.Flags&FlagEndStream != 0
 }
 
 // OpensHeaderBlock reports whether only a CONTINUATION may follow the frame.
@@ -103,7 +108,7 @@ func (s *Scanner) Next(in []byte) (_ Piece, rest []byte) {
 		return s.nextOfHead(in)
 	}
 	part, n := Payload, min(s.left-s.padding, len(in))
-	switch isPadded := s.header.Type == Data && s.header.Flags&flagPadded != 0; {
+	switch isPadded := s.header.Type == Data && s.header.Flags&FlagPadded != 0; {
 	case isPadded && s.left == s.header.Length:
 		part, n, s.padding = Padding, 1, min(int(in[0]), s.left-1)
 	case s.left <= s.padding:

@@ -4,6 +4,8 @@ import (
 	"errors"
 
 	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
 // maxSubscriptions bounds the names that are remembered for a connection. Only an application in a node's
@@ -100,7 +102,7 @@ func (c *conduct) remember(h *header, size int64) {
 
 // fail notes that the connection cannot be read any further.
 func (c *conduct) fail(err error) {
-	if !errors.Is(err, errRefused) {
+	if !errors.Is(err, errRefused) && !errors.Is(err, messages.ErrPassedOn) {
 		c.flaw = offence{reason: unreadable, example: err.Error()}
 		c.count(unreadable, Hashes{}, err.Error)
 	}

@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
 // schema has those fields of SLIM's Message by which a node decides.
@@ -91,12 +93,12 @@ func (d decoded) header() (h header) {
 }
 
 func scan(message []byte, cut int) (h header, _ error) {
-	var s scanner
+	var s messages.Scanner
 	for p := range slices.Chunk(prefixed(message), cut) {
 		for len(p) > 0 {
-			n, hasHeader, err := s.next(p)
+			n, hasHeader, err := s.Next(p)
 			if hasHeader {
-				err = h.read(s.kind, s.header)
+				err = h.read(s.Head().Kind, s.Head().Header)
 			}
 			if p = p[n:]; err != nil {
 				return header{}, err

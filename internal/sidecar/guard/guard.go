@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -52,9 +52,10 @@ func (g *Guard) SetTerms(terms *slimcppb.GuardTerms) {
 // the result. The guard may close it earlier, together with the group's line.
 func (g *Guard) Protect(node net.Conn, group string, line io.Closer) net.Conn {
 	c := &conn{
-		Conn: node, line: line, frames: frames.OfClient(), preface: frames.ClientPreface,
+		Conn: node, line: line,
 		conduct: conduct{group: group, tally: g.tally, subscriptions: map[Hashes]string{}},
 	}
+	c.reader = messages.OfClient(messages.Hooks{Judge: c.judge, Unreadable: func(cause error) error { return cause }})
 	c.leave = func() {
 		g.mu.Lock()
 		defer g.mu.Unlock()

@@ -3,6 +3,7 @@ package guard
 import (
 	"bytes"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -273,8 +274,10 @@ func TestPingsOvertakeAHeaderThatWaits(t *testing.T) {
 
 func TestALargeMessageIsNotBuffered(t *testing.T) {
 	v := linked(platform("enforce")).send(field(3, between(own, db), field(3, make([]byte, 4<<20))))
-	if c := v.conn.(*conn); cap(c.held)+cap(c.messages.header) > 2*maxFrameBytes || !isBlank(v.arrived().messages[1]) {
-		t.Errorf("the buffers have %d and %d bytes", cap(c.held), cap(c.messages.header))
+	reader := reflect.ValueOf(v.conn.(*conn).reader).Elem()
+	held, header := reader.FieldByName("held").Cap(), reader.FieldByName("messages").FieldByName("header").Cap()
+	if held+header > 2*maxFrameBytes || !isBlank(v.arrived().messages[1]) {
+		t.Errorf("the buffers have %d and %d bytes", held, header)
 	}
 	if _ = v.conn.Close(); len(v.conns) > 0 || !v.node.closed {
 		t.Error("a closed connection is kept")

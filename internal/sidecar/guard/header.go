@@ -8,16 +8,16 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// These are the fields of SLIM's Message. All but metadata are kinds, of which the last one counts.
+// These are the kinds of a message.
 const (
-	subscribe protowire.Number = 1 + iota
-	unsubscribe
-	publish
-	metadata
-	link
-	acknowledgement
+	subscribe       = messages.Subscribe
+	unsubscribe     = messages.Unsubscribe
+	publish         = messages.Publish
+	link            = messages.Link
+	acknowledgement = messages.Acknowledgement
 )
 
 // These are the fields that a verdict needs, of SLIMHeader, of Name and of LinkNegotiationPayload.
@@ -51,50 +51,50 @@ type name struct {
 // read takes the first field of a message's body.
 func (h *header) read(kind protowire.Number, encoded []byte) error {
 	*h = header{kind: kind}
-	f := fields{rest: encoded}
-	for f.next() {
+	f := messages.FieldsOf(encoded)
+	for f.Next() {
 		switch {
-		case kind == link && f.number == fieldLinkID:
-			h.linkID = string(f.bytes())
-		case kind == link && f.number == fieldConnectionType:
-			h.connectionType = f.varint()
+		case kind == link && f.Number == fieldLinkID:
+			h.linkID = string(f.Bytes())
+		case kind == link && f.Number == fieldConnectionType:
+			h.connectionType = f.Varint()
 		case kind == link:
-		case f.number == fieldSource:
-			f.require(h.source.read(f.bytes()))
-		case f.number == fieldDestination:
-			f.require(h.destination.read(f.bytes()))
-		case f.number == fieldRecvFrom, f.number == fieldForwardTo:
-			_, h.steers = f.varint(), true
+		case f.Number == fieldSource:
+			f.Require(h.source.read(f.Bytes()))
+		case f.Number == fieldDestination:
+			f.Require(h.destination.read(f.Bytes()))
+		case f.Number == fieldRecvFrom, f.Number == fieldForwardTo:
+			_, h.steers = f.Varint(), true
 		}
 	}
 	needsNames := kind != link && kind != acknowledgement
-	hasNames := f.has(fieldSource) && f.has(fieldDestination)
-	if f.failed || needsNames && !hasNames {
+	hasNames := f.Has(fieldSource) && f.Has(fieldDestination)
+	if f.Failed() || needsNames && !hasNames {
 		return errHeader
 	}
 	return nil
 }
 
 func (n *name) read(encoded []byte) (ok bool) {
-	f := fields{rest: encoded}
-	for f.next() {
-		if f.number != fieldHashes && f.number != fieldTexts {
+	f := messages.FieldsOf(encoded)
+	for f.Next() {
+		if f.Number != fieldHashes && f.Number != fieldTexts {
 			continue
 		}
-		parts := fields{rest: f.bytes()}
-		for parts.next() {
-			switch i := int(parts.number) - 1; {
+		parts := messages.FieldsOf(f.Bytes())
+		for parts.Next() {
+			switch i := int(parts.Number) - 1; {
 			case i >= len(n.hashes): // No rule looks at the instance id.
-			case f.number == fieldHashes:
-				n.hashes[i] = parts.varint()
+			case f.Number == fieldHashes:
+				n.hashes[i] = parts.Varint()
 			default:
-				n.texts[i] = parts.bytes()
+				n.texts[i] = parts.Bytes()
 			}
 		}
-		f.require(!parts.failed)
+		f.Require(!parts.Failed())
 	}
-	n.hasTexts = f.has(fieldTexts)
-	return !f.failed && f.has(fieldHashes)
+	n.hasTexts = f.Has(fieldTexts)
+	return !f.Failed() && f.Has(fieldHashes)
 }
 
 // isTrue reports whether the texts, which applications and the control plane go by, are those of the hashes.

@@ -1,6 +1,10 @@
 package guard
 
-import "bytes"
+import (
+	"bytes"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+)
 
 // lastPair has the encoded names of the last publication that was allowed. Messages come in runs between the same
 // two names, and a verdict depends only on these and on the policy. The zero value matches nothing.
@@ -11,18 +15,18 @@ const maxPairBytes = 1 << 10
 
 // pairOf returns the encoded names of a header. It is false if anything else in it could change the verdict.
 func pairOf(encoded []byte) (pair lastPair, ok bool) {
-	f := fields{rest: encoded}
-	for f.next() {
-		switch f.number {
+	f := messages.FieldsOf(encoded)
+	for f.Next() {
+		switch f.Number {
 		case fieldSource:
-			pair.source = f.bytes()
+			pair.source = f.Bytes()
 		case fieldDestination:
-			pair.destination = f.bytes()
+			pair.destination = f.Bytes()
 		case fieldRecvFrom, fieldForwardTo:
 			return pair, false
 		}
 	}
-	return pair, !f.failed && len(pair.source) > 0
+	return pair, !f.Failed() && len(pair.source) > 0
 }
 
 func (l *lastPair) matches(encoded []byte) bool {

@@ -20,6 +20,11 @@ import (
 
 const own, chat, db, theirs = "acme/app/client", "hub/api/chat", "hub/internal/db", "globex/app/client"
 
+const maxFrameBytes, maxHeaderBytes = 16 << 10, 128 << 10
+
+// metadata is the field of a message that is no kind.
+const metadata = 4
+
 func groups(names ...string) *slimcppb.GroupList { return &slimcppb.GroupList{Groups: names} }
 
 // platform is that of docs/tenants.md, with further rules. It is nil for the mode "".

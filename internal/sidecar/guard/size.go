@@ -2,13 +2,10 @@ package guard
 
 // A node ends a connection that brings it more than 4 MiB in one message. It also encodes each message anew, so one
 // that the hub has taken could end the link to the next node, which all tenants share.
-const (
-	// maxMessageBytes leaves room for what nodes add: some numbers, a MAC and the context of a trace.
-	maxMessageBytes = 4<<20 - 1<<10
-	// maxCommandBytes is for a message with a command, which can grow by more than half. A command may list
-	// participants, and a node writes a negative state of each in ten bytes where it has read five.
-	maxCommandBytes = 2 << 20
-)
+
+// maxMessageBytes leaves room for what nodes add: some numbers, a MAC and the context of a trace. The scanner has a
+// lower bound for commands.
+const maxMessageBytes = 4<<20 - 1<<10
 
 // maxKeptBytes bounds the negotiation of a link, and the name of a subscription. The node repeats the ids of each
 // connection and the name for each route in its lists, and too long a list would end the hub's control stream.

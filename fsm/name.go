@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
 
+	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/internal/unicode15"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -50,7 +51,7 @@ var ErrBadName = errors.New("malformed name")
 
 // ParseName reads a name from a node's message. A name without either of its
 // two parts is malformed; the hashes in it are not looked at, since we send our
-// own (protocol C13).
+// own (protocol C13). The name of a pinned route is read as the plain one (protocol N14).
 func ParseName(wire *dataplanepb.Name) (Name, error) {
 	switch {
 	case wire == nil:
@@ -63,7 +64,7 @@ func ParseName(wire *dataplanepb.Name) (Name, error) {
 	name := Name{
 		C0: wire.GetStrName().GetStrComponent_0(),
 		C1: wire.GetStrName().GetStrComponent_1(),
-		C2: wire.GetStrName().GetStrComponent_2(),
+		C2: pin.Plain(wire.GetStrName().GetStrComponent_2()),
 		ID: NoInstance,
 	}
 	if id := wire.GetName().GetNameId(); id != nil {

@@ -12,6 +12,9 @@ import (
 // SchemaVersion is the newest schema of commands that this binary knows.
 const SchemaVersion = 10
 
+// RouteWaitSchema is the first in which every leader confirms routes to sidecars, and can delete a pinned route.
+const RouteWaitSchema = 10
+
 // lastingHoldSchema is the first in which the hold of a hub outlasts the time in which that hub is unreachable.
 const lastingHoldSchema = 10
 

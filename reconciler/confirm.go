@@ -20,6 +20,8 @@ func (d *routeDriver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.For
 	index := ended.Index
 	if !ended.Complete || len(d.mirror.Unconfirmed) > 0 {
 		index = d.churn.unconfirmed
+	} else {
+		d.l.queries.OnCaughtUp(d.id)
 	}
 	failed := d.currentFailures(view, forwarding)
 	switch {

@@ -23,6 +23,7 @@
 //   - hubs says when routes lead around a hub that has lost power, and when a hub steps back.
 //   - channels says which surplus routes of a channel may stay.
 //   - siblings finds wrong routes between the nodes of a group.
+//   - routequery tells sidecars when the routes of a new name are set.
 //   - housekeeping tidies the state.
 //
 // Everything here is a cache of the state: it is made when a leadership starts

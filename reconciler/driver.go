@@ -77,7 +77,10 @@ func (d *driver) newSlot(silent bool) *slot.Slot {
 		MayStillDial:  d.links.mayStillDial,
 		SilenceReport: d.links.silenceReport,
 
-		OnAnswer:  d.l.counters.answered,
+		OnAnswer: func(err error) {
+			d.l.counters.answered(err)
+			d.l.queries.OnAnswer(d.id)
+		},
 		OnOutcome: d.recorded,
 		OnGiveUp:  func() { d.l.counters.abandoned.Add(1) },
 	})

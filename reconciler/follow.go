@@ -197,6 +197,7 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.liveness.Follow(changes, view)
 	l.hubs.Follow(changes, view)
+	l.queries.Follow(changes, view)
 	l.followDrains(changes, view)
 	l.keptOut.follow(changes, view)
 	l.late.follow(changes, view)

@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/routequery"
 	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -178,6 +179,7 @@ type leadership struct {
 	releases     *release.Board
 	moves        release.MoveClock
 	siblings     *siblings.Watcher
+	queries      *routequery.Tracker
 
 	generations *generations
 	deletions   release.RestoreHold
@@ -232,6 +234,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.late.review = l.reviewRoutes
 	l.lists = l.newLimiter()
 	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
+	l.queries = l.newQueryTracker()
 	l.hubs = l.newHubWatcher()
 	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
 	l.silence = slot.NewJudge(options.Logger)
@@ -255,13 +258,15 @@ func (l *leadership) run(ctx context.Context) {
 	defer l.Nodes.Observe(&southbound.Hooks{
 		Ready: l.sessionReady,
 		// A node drops announcements when it has many at once (protocol N8).
-		Burst:    func(nodeID string, _ fsm.SessionName) { l.read(nodeID, resync.Burst) },
-		Attached: func(string) { l.liveness.Postpone() },
+		Burst:        func(nodeID string, _ fsm.SessionName) { l.read(nodeID, resync.Burst) },
+		Attached:     func(string) { l.liveness.Postpone() },
+		RouteQueries: l.queries.Ask,
 	})()
 	var group sync.WaitGroup
 	group.Go(func() { l.follow(ctx, feed) })
 	group.Go(func() { l.outbox.run(ctx) })
 	group.Go(func() { l.sweep(ctx) })
+	group.Go(func() { l.queries.Run(ctx) })
 	group.Go(func() { l.hubs.Run(ctx) })
 	group.Go(func() { l.siblings.Run(ctx) })
 	group.Go(func() { l.housekeeping.Run(ctx) })

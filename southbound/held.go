@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
 
@@ -40,6 +41,8 @@ type sidecar struct {
 	// which this stream last had its node step aside.
 	stopping  atomic.Bool
 	steppedAt time.Time
+	// queryBytes is nil until the sidecar has sent a route query. Only the reader of the stream uses it.
+	queryBytes *rate.Limiter
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.
@@ -83,6 +86,7 @@ func (st *stream) tellTerms() {
 		HoldMs:          uint64(view.Hold().Milliseconds()),
 		ListsNeighbours: st.registration.command.GetLinkKey() && view.ActiveSchema() >= fsm.LinkKeySchema,
 		StepsAside:      view.ActiveSchema() >= fsm.BypassSchema,
+		ConfirmsRoutes:  view.ActiveSchema() >= fsm.RouteWaitSchema,
 		TakesTraffic:    st.service.setTraffic != nil && st.registration.command.GetLinkKey(),
 	}
 	if st.sidecar.hasBeats() {

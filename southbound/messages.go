@@ -52,6 +52,8 @@ func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
 		st.takeReport(said.GetReport())
 	case said.GetTraffic() != nil:
 		st.takeTraffic(said.GetTraffic())
+	case said.GetRouteQueries() != nil:
+		st.takeRouteQueries(said.GetRouteQueries())
 	case said.GetStopRequest() != nil:
 		st.takeStopRequest(said.GetStopRequest())
 	default:

@@ -97,6 +97,8 @@ type Hooks struct {
 	Burst func(nodeID string, session fsm.SessionName)
 	// MissedBeat is called each second while the sidecar of a gateway owes the return of a beat (protocol B4).
 	MissedBeat func(nodeID string, session fsm.SessionName)
+	// RouteQueries gets what a sidecar asks the leader (protocol H14). It must not change the queries.
+	RouteQueries func(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery)
 	// Attached: another replica was reached, for the first time or again. Only a
 	// Router tells it.
 	Attached func(replicaID string)

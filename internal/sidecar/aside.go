@@ -49,10 +49,12 @@ func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 	}
 	began := time.Now()
 	whyNot, err := n.awaitStop(ctx)
+	waited := time.Since(began) > stopPause*3/2
+	s.drainWaits(ctx)
 	var left []string
 	if err == nil && whyNot == "" {
 		left = n.passBacklog(ctx, began.Add(StepAsideLimit))
-	} else if waited := time.Since(began) > stopPause*3/2; err == nil && waited {
+	} else if err == nil && waited {
 		sleep.For(ctx, inFlightTime) // Some routes may have moved even if the node is still needed.
 	}
 	switch {

@@ -127,6 +127,8 @@ type attempt struct {
 	knownNames *slimcppb.KnownNames
 	// holds says that the cluster has sent its terms, and takesTraffic that these allow reports of traffic.
 	holds, takesTraffic bool
+	// confirmsRoutes says that the terms promise answers to route queries.
+	confirmsRoutes bool
 	// identity is nil unless the node's links have mTLS, and listed says that a list of neighbours has come.
 	identity *links.Identity
 	listed   atomic.Bool
@@ -170,6 +172,7 @@ func (a *attempt) run() (err error) {
 		go a.returnBeats(ctx)
 	})
 	report := sync.OnceFunc(func() { go a.reportTraffic(ctx) })
+	query := sync.OnceFunc(func() { watching.Go(func() { a.sendRouteQueries(ctx) }) })
 	for {
 		m, err := a.receive()
 		if err == nil {
@@ -186,6 +189,9 @@ func (a *attempt) run() (err error) {
 		}
 		if a.uplink.Load() != nil {
 			watchdog.Reset(idleTimeout)
+		}
+		if a.confirmsRoutes {
+			query()
 		}
 	}
 }
@@ -237,6 +243,9 @@ func (a *attempt) take(m *message) error {
 	case said.GetNotice() != nil:
 		a.ledger.Confirm(said.GetNotice().GetNumber())
 		return nil
+	case said.GetRouteAnswers() != nil:
+		a.sidecar.takeRouteAnswers(said.GetRouteAnswers())
+		return nil
 	case said.GetStopAnswer() != nil:
 		a.stopAnswer.Store(said.GetStopAnswer())
 		return nil
@@ -272,9 +281,12 @@ func (a *attempt) take(m *message) error {
 // answerNote answers a command that is meant for the sidecar.
 func (a *attempt) answerNote(m *message) {
 	question, answer := note.Of(m.GetConfigCommand()), &slimcppb.SidecarNote{}
-	if probe := question.GetLinkProbe(); probe != nil {
-		answer.LinkProbeResult = a.sidecar.probeLink(a.ctx, probe)
-	} else {
+	switch {
+	case question.GetLinkProbe() != nil:
+		answer.LinkProbeResult = a.sidecar.probeLink(a.ctx, question.GetLinkProbe())
+	case question.GetRouteAnswers() != nil:
+		a.sidecar.takeRouteAnswers(question.GetRouteAnswers())
+	default:
 		answer.PingResult = a.pings.Do(a.ctx, a.listeners(), question.GetPing())
 	}
 	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, answer)
@@ -284,6 +296,9 @@ func (a *attempt) answerNote(m *message) {
 func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
 	limit := time.Duration(terms.GetHoldMs()) * time.Millisecond
 	a.stepsAside.Store(terms.GetStepsAside())
+	if a.confirmsRoutes = terms.GetConfirmsRoutes(); !a.confirmsRoutes {
+		a.sidecar.resetWaits(a.ledger)
+	}
 	a.hold.attached(limit)
 	a.useIdentity(terms)
 	if !a.attached {

@@ -74,7 +74,7 @@ func (slowReplica) Send(*message) error {
 // The sidecar reads no further withdrawal while one waits for the replica, so that time is no pause.
 func TestARunOfWithdrawalsLastsWhileTheReplicaDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := &node{ledger: ledger.New()}
+		n := &node{sidecar: &Sidecar{}, ledger: ledger.New()}
 		n.uplink.Store(&uplink{stream: slowReplica{}, listID: "list", announced: func() {}})
 		notice := &controllerpb.ConfigurationCommand{}
 		for i := range manyWithdrawals {

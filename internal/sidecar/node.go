@@ -126,6 +126,7 @@ func (n *node) write(stream nodeStream) {
 			if m.GetConfigCommand() != nil { // A deletion or a test dial must not get far ahead of the routes that follow it.
 				n.forgetting.await(n.ctx)
 			}
+			n.sidecar.noteRoutes(m)
 			n.ledger.Sending(m)
 			if dials := n.sidecar.options.Dials; dials != nil {
 				dials.Sending(m.GetConfigCommand())

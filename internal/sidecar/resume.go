@@ -38,6 +38,7 @@ func (n *node) takeNotice(m *message) {
 		n.forgetting.begin(lost)
 		defer n.forgetting.end()
 	}
+	n.sidecar.noteRoutes(m)
 	n.noticeOrder.Lock()
 	defer n.noticeOrder.Unlock()
 	number := n.ledger.Noticed(m.GetConfigCommand())

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -53,6 +54,8 @@ type Options struct {
 	// Transit and IsWell are the methods of the gate that accepts those links, or nil.
 	Transit func(own traffic.Services) map[string]traffic.Transit
 	IsWell  func(silentAfter time.Duration) bool
+	// RouteWait is the stage of that gate which delays first messages, or nil.
+	RouteWait *routewait.Stage
 	// Unreached returns the addresses of the other replicas if only one is reached. It may be nil.
 	Unreached func() string
 	// Dials examines and tunnels the dials of the node. It is nil for a simulated one.
@@ -138,7 +141,9 @@ func (v service) OpenControlChannel(stream nodeStream) error {
 	defer func() { s.node.Store(nil); s.nodesEnded.Add(1); <-s.turn }()
 	s.node.Store(n)
 	n.log.Info("node connected")
+	s.resetWaits(n.ledger)
 	n.stayAttached()
+	s.resetWaits(nil)
 	s.shutLinks()
 	n.log.Info("the node's stream ended", "reason", context.Cause(n.ctx))
 	return status.Error(codes.Unavailable, context.Cause(n.ctx).Error())

@@ -218,6 +218,9 @@ func (a *attachment) take(event *slimcppb.RelayEvent) {
 		a.registry.router.sessionBurst(event.Burst.GetNodeId(), a.name(event.Burst.GetCounter()))
 	case *slimcppb.RelayEvent_MissedBeat:
 		a.registry.router.missedBeat(event.MissedBeat.GetNodeId(), a.name(event.MissedBeat.GetCounter()))
+	case *slimcppb.RelayEvent_RouteQueries:
+		asked := event.RouteQueries
+		a.registry.router.routeQueries(asked.GetNodeId(), a.name(asked.GetCounter()), asked.GetQueries())
 	case *slimcppb.RelayEvent_Draining:
 		a.registry.logger.Info("a replica is shutting down", "replica", a.replicaID)
 		a.registry.draining(a)

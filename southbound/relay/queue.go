@@ -3,10 +3,12 @@ package relay
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -23,7 +25,7 @@ const (
 
 var errRelayOverrun = errors.New("too much waits to be sent")
 
-// eventKey: of the events of one session of the same kind only the newest counts.
+// eventKey: of the events of one session of the same kind only the newest counts. Route queries add up.
 type eventKey struct {
 	counter uint64
 	kind    eventKind
@@ -36,6 +38,7 @@ const (
 	eventEnded
 	eventBurst
 	eventMissedBeat
+	eventRouteQueries
 	eventDraining
 )
 
@@ -69,6 +72,10 @@ func (q *eventQueue) put(key eventKey, event *slimcppb.RelayEvent) error {
 			return errRelayOverrun
 		}
 		q.order = append(q.order, key)
+	}
+	// A sidecar repeats the queries that find no room.
+	if earlier := q.events[key].GetRouteQueries(); earlier != nil && proto.Size(earlier) <= note.MaxQueryBytes {
+		event.GetRouteQueries().Queries = slices.Concat(earlier.GetQueries(), event.GetRouteQueries().GetQueries())
 	}
 	q.events[key] = event
 	sleep.Wake(q.ready)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
@@ -86,6 +87,9 @@ func New(options Options) *Relay {
 		},
 		Ended: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.ended(nodeID, session) }) },
 		Burst: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.burst(nodeID, session) }) },
+		RouteQueries: func(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+			r.tell(func(u *uplink) { u.routeQueries(nodeID, session, queries) })
+		},
 		MissedBeat: func(nodeID string, session fsm.SessionName) {
 			r.tell(func(u *uplink) { u.missedBeat(nodeID, session) })
 		},

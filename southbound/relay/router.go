@@ -111,6 +111,12 @@ func (r *Router) sessionBurst(nodeID string, session fsm.SessionName) {
 	}
 }
 
+func (r *Router) routeQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+	if hooks := r.hooks.Load(); hooks != nil && hooks.RouteQueries != nil {
+		hooks.RouteQueries(nodeID, session, queries)
+	}
+}
+
 func (r *Router) missedBeat(nodeID string, session fsm.SessionName) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.MissedBeat != nil {
 		hooks.MissedBeat(nodeID, session)

@@ -258,6 +258,12 @@ func (u *uplink) missedBeat(nodeID string, session fsm.SessionName) {
 	}})
 }
 
+func (u *uplink) routeQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+	u.put(eventKey{counter: session.Counter, kind: eventRouteQueries}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_RouteQueries{
+		RouteQueries: &slimcppb.SessionQueries{NodeId: nodeID, Counter: session.Counter, Queries: queries},
+	}})
+}
+
 func (u *uplink) burst(nodeID string, session fsm.SessionName) {
 	u.put(eventKey{counter: session.Counter, kind: eventBurst}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Burst{
 		Burst: &slimcppb.SessionBurst{NodeId: nodeID, Counter: session.Counter},

@@ -3,7 +3,7 @@
 // A node never reloads what its listener trusts. So the Gate terminates TLS, admits the keys that it is
 // given, and passes each connection to a listener of the node on loopback. It joins the stages of that path:
 //
-//	line ── TLS ── traffic ── pacing ── guard ── node
+//	line ── TLS ── traffic ── routewait ── pacing ── guard ── routewait ── node
 //
-// A panic in any stage ends one connection.
+// Each of the two places of routewait sees what is written to its end. A panic in any stage ends one connection.
 package inbound

@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 	"github.com/slim-cp/slim-cp/internal/sidecar/guard"
 	"github.com/slim-cp/slim-cp/internal/sidecar/pacing"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -41,7 +42,9 @@ type Options struct {
 	// Listen opens the port for links, and DialNode connects to the node's listener behind it.
 	Listen   func() (net.Listener, error)
 	DialNode func() (net.Conn, error)
-	Logger   hclog.Logger
+	// RouteWait delays first messages. It may be nil.
+	RouteWait *routewait.Stage
+	Logger    hclog.Logger
 }
 
 // Gate accepts links in the node's place. Its connections outlast its listener. Create it with New.
@@ -164,6 +167,9 @@ func (g *Gate) serve(conn net.Conn) {
 	pacing.LimitUnsent(conn)
 	line, end := g.meter.Follow(secured, conn, group)
 	defer end()
+	if stage := g.options.RouteWait; stage != nil {
+		line, node = stage.Wrap(line, node, g.contain)
+	}
 	guarded := g.guard.Protect(node, group, conn)
 	defer guarded.Close()
 	pacing.Join(line, guarded, g.contain) // Either side's end is the link's end, and the nodes report it.

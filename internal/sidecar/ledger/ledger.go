@@ -31,8 +31,12 @@ type Ledger struct {
 	names  *nameSet
 	// lastNames is names, or what that was last together with all that has been announced since.
 	lastNames *nameSet
-	refused   refusals
-	journal   journal
+	// lastRoutes is routes, or the last list together with all that has been acknowledged since. It is nil until a list.
+	lastRoutes *routeTable
+	// hasPeers says that some list of connections has had one.
+	hasPeers bool
+	refused  refusals
+	journal  journal
 	// resumed says that the present stream to a replica has begun without a repetition of the names.
 	resumed bool
 }
@@ -45,10 +49,12 @@ type request struct {
 	recall  *slimcppb.RecallRequest
 }
 
-// list gathers a route list. A part is nil if something has happened that the list may or may not show.
+// list gathers a route list. Its routes are in doubt, or its names nil, if something has happened that the list
+// may or may not show.
 type list struct {
-	routes *routeTable
-	names  *nameSet
+	routes  *routeTable
+	inDoubt bool
+	names   *nameSet
 	// noticed is what the node has said of its names since the request.
 	noticed []change
 	// unread counts the chunks that have come, less those that ReadChunk has understood.
@@ -95,8 +101,8 @@ func (l *Ledger) ReadChunk(chunk brief.Chunk) {
 	}
 	list := l.requests[at].list
 	overLink := func(name, linkID []byte, connection uint64) {
-		if list.routes != nil && !list.routes.addListed(name, linkID, connection) {
-			list.routes = nil
+		if !list.routes.addListed(name, linkID, connection) {
+			list.inDoubt = true
 		}
 	}
 	served := func(encoded []byte) {
@@ -124,6 +130,7 @@ func (l *Ledger) Answered(m *controllerpb.ControlMessage) {
 		l.listed(payload.RouteListResponse)
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		chunk := payload.ConnectionListResponse
+		l.hasPeers = l.hasPeers || slices.ContainsFunc(chunk.GetEntries(), isPeer)
 		if l.routes != nil && !l.routes.hasConnections(chunk.GetEntries()) {
 			l.routes = nil
 		}
@@ -162,7 +169,7 @@ func (l *Ledger) acknowledged(ack *controllerpb.ConfigurationCommandAck) {
 		return
 	}
 	l.refused.apply(r.command, ack)
-	if l.routes != nil && !l.routes.apply(r.command, ack) {
+	if l.lastRoutes != nil && !l.lastRoutes.apply(r.command, ack) {
 		l.routes = nil // The lists under way were asked for later, and will tell.
 	}
 }
@@ -181,7 +188,8 @@ func (l *Ledger) listed(chunk *controllerpb.RouteListResponse) {
 	if list.unread > 0 {
 		return
 	}
-	if list.routes != nil {
+	l.routes, l.lastRoutes = nil, list.routes
+	if !list.inDoubt {
 		l.refused.keepHeld(list.routes)
 		l.routes = list.routes
 	}
@@ -194,7 +202,7 @@ func (l *Ledger) listed(chunk *controllerpb.RouteListResponse) {
 func (l *Ledger) doubtRoutes() {
 	l.routes = nil
 	for list := range l.lists {
-		list.routes = nil
+		list.inDoubt = true
 	}
 }
 

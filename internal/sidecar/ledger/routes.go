@@ -123,33 +123,35 @@ func (t *routeTable) removeLink(id string) {
 	delete(t.connections, id)
 }
 
-// apply takes the acknowledgement of a command. It is false if that does not say what the node holds now.
-func (t *routeTable) apply(c *command, ack *controllerpb.ConfigurationCommandAck) bool {
-	// The entries of an acknowledgement do not say whether they have set a route or deleted it.
-	if c.fullState || c.sets > 0 && c.deletes > 0 || len(ack.GetRoutesStatus()) != c.sets+c.deletes {
-		return false
-	}
+// apply takes the acknowledgement of a command, as far as it can. It is false if that does not say what the node
+// holds now.
+func (t *routeTable) apply(c *command, ack *controllerpb.ConfigurationCommandAck) (exact bool) {
 	for _, id := range c.endedLinks {
 		t.removeLink(id)
 	}
-	for _, status := range ack.GetRoutesStatus() {
-		name, ok := encode(status.GetRoute().GetName())
-		r := route{name, status.GetRoute().GetLinkId()}
-		switch {
-		case !ok || r.linkID == "":
-			return false
-		case c.sets > 0:
-			ok = status.GetSuccess() && t.add([]byte(r.name), []byte(r.linkID)) // A set that has timed out may take effect.
-		case status.GetSuccess():
-			ok = t.remove(r)
-		default:
-			ok = t.holds(r)
-		}
-		if !ok {
-			return false
-		}
+	// The entries of an acknowledgement do not say whether they have set a route or deleted it.
+	if c.sets > 0 && c.deletes > 0 {
+		return false
 	}
-	return true
+	exact = !c.fullState && len(ack.GetRoutesStatus()) == c.sets+c.deletes
+	for _, status := range ack.GetRoutesStatus() {
+		exact = t.applyStatus(c, status) && exact
+	}
+	return exact
+}
+
+func (t *routeTable) applyStatus(c *command, status *controllerpb.RouteAck) (exact bool) {
+	name, ok := encode(status.GetRoute().GetName())
+	r := route{name, status.GetRoute().GetLinkId()}
+	switch {
+	case !ok || r.linkID == "":
+		return false
+	case c.sets > 0:
+		return status.GetSuccess() && t.add([]byte(r.name), []byte(r.linkID)) // A set that has timed out may take effect.
+	case status.GetSuccess():
+		return t.remove(r)
+	}
+	return t.holds(r)
 }
 
 // recall returns nil if there is no table, or if the answer would be too long.

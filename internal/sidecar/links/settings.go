@@ -18,12 +18,17 @@ type Settings struct {
 	Listen string `yaml:"listen"`
 	// Node is the node's listener to which accepted links are passed.
 	Node string `yaml:"node"`
+	// WaitForRoutes has the first messages on accepted links wait for their routes. Nil means true.
+	WaitForRoutes *bool `yaml:"wait_for_routes"`
 }
+
+// Waits reports whether the sidecar accepts links, and delays first messages on them.
+func (s Settings) Waits() bool { return s.Listen != "" && (s.WaitForRoutes == nil || *s.WaitForRoutes) }
 
 // Check returns what is wrong with the settings of a sidecar that registers with a type of auth.
 func (s Settings) Check(authType string) error {
 	switch {
-	case s == Settings{}:
+	case s == Settings{WaitForRoutes: s.WaitForRoutes}:
 		return nil
 	case !s.MTLS:
 		return errors.New("ca_file, listen and node need mtls: true")

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 	"github.com/slim-cp/slim-cp/internal/sidecar/inbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -39,7 +40,9 @@ type Options struct {
 	FileMode fs.FileMode
 	// Secret returns the group's secret as the sidecar's settings have it now.
 	Secret func(context.Context) (string, error)
-	Logger hclog.Logger
+	// RouteWait delays first messages on the accepted links. It may be nil.
+	RouteWait *routewait.Stage
+	Logger    hclog.Logger
 }
 
 // Trust keeps the node's files and the port for links in step with what the cluster says.
@@ -73,7 +76,7 @@ func New(options Options) (*Trust, error) {
 	t := &Trust{options: options, files: files{dir: options.Dir, mode: options.FileMode, caFile: options.CAFile}}
 	listen := func() (net.Listener, error) { return net.Listen("tcp", options.Listen) }
 	t.gate = inbound.New(inbound.Options{
-		Listen: listen, Logger: options.Logger,
+		Listen: listen, RouteWait: options.RouteWait, Logger: options.Logger,
 		DialNode: func() (net.Conn, error) { return net.DialTimeout("tcp", options.Node, nodeDialTimeout) },
 	})
 	t.evictions = map[string]uint64{}

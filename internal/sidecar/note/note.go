@@ -47,6 +47,9 @@ const (
 	// MaxListBytes bounds a note about a route list. The most sums of one list take 620 KB.
 	MaxListBytes = 1 << 20
 
+	// MaxQueryBytes bounds the route queries of one note.
+	MaxQueryBytes = 32 << 10
+
 	field = 46360
 	// maxBytes bounds a note before it is decoded.
 	maxBytes = 64 << 10

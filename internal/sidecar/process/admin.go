@@ -36,6 +36,9 @@ func serveAdmin(listener net.Listener, s *sidecar.Sidecar, pod pod, options Opti
 	if options.LinkSettings.Listen != "" {
 		registry.MustRegister(linkMetrics(options.Links.Status)...)
 	}
+	if options.RouteWait != nil {
+		registry.MustRegister(routeWaitMetrics(options.RouteWait.Counts)...)
+	}
 	live := func() []admin.Check { return []admin.Check{{Name: "listening"}, pod.paired(s.Status())} }
 	ready := func() []admin.Check { return append(live(), pod.served(s.Status())) }
 	var stepping sync.Mutex

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/inbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
@@ -19,7 +20,7 @@ func newTrust(options Options) (*links.Trust, error) {
 	}
 	return links.New(links.Options{
 		Settings: options.LinkSettings, Dir: options.Dir, FileMode: nodeKey.Mode().Perm(),
-		Secret: options.Secret, Logger: options.Logger,
+		Secret: options.Secret, RouteWait: options.RouteWait, Logger: options.Logger,
 	})
 }
 
@@ -34,5 +35,17 @@ func linkMetrics(status func() inbound.Status) []prometheus.Collector {
 			func() uint64 { return status().UnknownKeys }),
 		metrics.Counter(subsystem, "links_failed_handshakes_total", "Other connections that were refused, test dials among them.", nil,
 			func() uint64 { return status().FailedHandshakes }),
+	}
+}
+
+// routeWaitMetrics are those of a sidecar that delays first messages.
+func routeWaitMetrics(counts func() routewait.Counts) []prometheus.Collector {
+	return []prometheus.Collector{
+		metrics.Counter(subsystem, "route_waits_total", "Messages that have waited for their routes.", nil,
+			func() uint64 { return counts().Waits }),
+		metrics.Counter(subsystem, "route_waits_expired_total", "Those among them that have gone on without a confirmation.", nil,
+			func() uint64 { return counts().Expired }),
+		metrics.Counter(subsystem, "route_waits_skipped_total", "Messages that have not waited, since too many others did.", nil,
+			func() uint64 { return counts().Skipped }),
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/systemd"
 )
 
@@ -46,6 +47,9 @@ func Run(ctx context.Context, options Options) error {
 	security, err := loadOrMake(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
 	if err != nil {
 		return fmt.Errorf("dir: %w", err)
+	}
+	if options.LinkSettings.Waits() {
+		options.RouteWait = routewait.New()
 	}
 	if options.LinkSettings.MTLS {
 		if options.Links, err = newTrust(options); err != nil {

@@ -170,6 +170,7 @@ type RelayEvent struct {
 	//	*RelayEvent_Tick
 	//	*RelayEvent_Part
 	//	*RelayEvent_MissedBeat
+	//	*RelayEvent_RouteQueries
 	Event         isRelayEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -284,6 +285,15 @@ func (x *RelayEvent) GetMissedBeat() *MissedBeat {
 	return nil
 }
 
+func (x *RelayEvent) GetRouteQueries() *SessionQueries {
+	if x != nil {
+		if x, ok := x.Event.(*RelayEvent_RouteQueries); ok {
+			return x.RouteQueries
+		}
+	}
+	return nil
+}
+
 type isRelayEvent_Event interface {
 	isRelayEvent_Event()
 }
@@ -322,6 +332,10 @@ type RelayEvent_MissedBeat struct {
 	MissedBeat *MissedBeat `protobuf:"bytes,8,opt,name=missed_beat,json=missedBeat,proto3,oneof"`
 }
 
+type RelayEvent_RouteQueries struct {
+	RouteQueries *SessionQueries `protobuf:"bytes,9,opt,name=route_queries,json=routeQueries,proto3,oneof"`
+}
+
 func (*RelayEvent_Attach) isRelayEvent_Event() {}
 
 func (*RelayEvent_Ready) isRelayEvent_Event() {}
@@ -337,6 +351,8 @@ func (*RelayEvent_Tick) isRelayEvent_Event() {}
 func (*RelayEvent_Part) isRelayEvent_Event() {}
 
 func (*RelayEvent_MissedBeat) isRelayEvent_Event() {}
+
+func (*RelayEvent_RouteQueries) isRelayEvent_Event() {}
 
 type RelaySignal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1031,6 +1047,67 @@ func (x *MissedBeat) GetCounter() uint64 {
 	return 0
 }
 
+// SessionQueries are those of a session's sidecar (protocol H14).
+type SessionQueries struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Counter       uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"`
+	Queries       []*RouteQuery          `protobuf:"bytes,3,rep,name=queries,proto3" json:"queries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SessionQueries) Reset() {
+	*x = SessionQueries{}
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SessionQueries) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SessionQueries) ProtoMessage() {}
+
+func (x *SessionQueries) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SessionQueries.ProtoReflect.Descriptor instead.
+func (*SessionQueries) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *SessionQueries) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *SessionQueries) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
+func (x *SessionQueries) GetQueries() []*RouteQuery {
+	if x != nil {
+		return x.Queries
+	}
+	return nil
+}
+
 type RelayCall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CallId uint64                 `protobuf:"varint,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
@@ -1059,7 +1136,7 @@ type RelayCall struct {
 
 func (x *RelayCall) Reset() {
 	*x = RelayCall{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1071,7 +1148,7 @@ func (x *RelayCall) String() string {
 func (*RelayCall) ProtoMessage() {}
 
 func (x *RelayCall) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1084,7 +1161,7 @@ func (x *RelayCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayCall.ProtoReflect.Descriptor instead.
 func (*RelayCall) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RelayCall) GetCallId() uint64 {
@@ -1190,7 +1267,7 @@ type DigestRequest struct {
 
 func (x *DigestRequest) Reset() {
 	*x = DigestRequest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1202,7 +1279,7 @@ func (x *DigestRequest) String() string {
 func (*DigestRequest) ProtoMessage() {}
 
 func (x *DigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1215,7 +1292,7 @@ func (x *DigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
 func (*DigestRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DigestRequest) GetSeed() uint64 {
@@ -1243,7 +1320,7 @@ type Digest struct {
 
 func (x *Digest) Reset() {
 	*x = Digest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1255,7 +1332,7 @@ func (x *Digest) String() string {
 func (*Digest) ProtoMessage() {}
 
 func (x *Digest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1268,7 +1345,7 @@ func (x *Digest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digest.ProtoReflect.Descriptor instead.
 func (*Digest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Digest) GetConnections() []uint64 {
@@ -1296,7 +1373,7 @@ type PeerSums struct {
 
 func (x *PeerSums) Reset() {
 	*x = PeerSums{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1385,7 @@ func (x *PeerSums) String() string {
 func (*PeerSums) ProtoMessage() {}
 
 func (x *PeerSums) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1398,7 @@ func (x *PeerSums) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerSums.ProtoReflect.Descriptor instead.
 func (*PeerSums) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PeerSums) GetOffered() uint64 {
@@ -1365,7 +1442,7 @@ type RelayAnswer struct {
 
 func (x *RelayAnswer) Reset() {
 	*x = RelayAnswer{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1454,7 @@ func (x *RelayAnswer) String() string {
 func (*RelayAnswer) ProtoMessage() {}
 
 func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1467,7 @@ func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAnswer.ProtoReflect.Descriptor instead.
 func (*RelayAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *RelayAnswer) GetToken() string {
@@ -1495,7 +1572,7 @@ var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/types.proto\"\x90\x03\n" +
+	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1fproto/slimcp/v1/routewait.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xd2\x03\n" +
 	"\n" +
 	"RelayEvent\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.slimcp.v1.AttachH\x00R\x06attach\x12/\n" +
@@ -1506,7 +1583,8 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x04tick\x18\x06 \x01(\v2\x0f.slimcp.v1.TickH\x00R\x04tick\x12%\n" +
 	"\x04part\x18\a \x01(\v2\x0f.slimcp.v1.PartH\x00R\x04part\x128\n" +
 	"\vmissed_beat\x18\b \x01(\v2\x15.slimcp.v1.MissedBeatH\x00R\n" +
-	"missedBeatB\a\n" +
+	"missedBeat\x12@\n" +
+	"\rroute_queries\x18\t \x01(\v2\x19.slimcp.v1.SessionQueriesH\x00R\frouteQueriesB\a\n" +
 	"\x05event\"\xb4\x01\n" +
 	"\vRelaySignal\x121\n" +
 	"\battached\x18\x01 \x01(\v2\x13.slimcp.v1.AttachedH\x00R\battached\x12A\n" +
@@ -1551,7 +1629,11 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"MissedBeat\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"\xbe\x03\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"t\n" +
+	"\x0eSessionQueries\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\x12/\n" +
+	"\aqueries\x18\x03 \x03(\v2\x15.slimcp.v1.RouteQueryR\aqueries\"\xbe\x03\n" +
 	"\tRelayCall\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.slimcp.v1.CallKindR\x04kind\x12\x12\n" +
@@ -1635,7 +1717,7 @@ func file_proto_slimcp_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
+var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(CallKind)(0),                      // 0: slimcp.v1.CallKind
 	(CallError)(0),                     // 1: slimcp.v1.CallError
@@ -1652,19 +1734,21 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(*SessionEnded)(nil),               // 12: slimcp.v1.SessionEnded
 	(*SessionBurst)(nil),               // 13: slimcp.v1.SessionBurst
 	(*MissedBeat)(nil),                 // 14: slimcp.v1.MissedBeat
-	(*RelayCall)(nil),                  // 15: slimcp.v1.RelayCall
-	(*DigestRequest)(nil),              // 16: slimcp.v1.DigestRequest
-	(*Digest)(nil),                     // 17: slimcp.v1.Digest
-	(*PeerSums)(nil),                   // 18: slimcp.v1.PeerSums
-	(*RelayAnswer)(nil),                // 19: slimcp.v1.RelayAnswer
-	nil,                                // 20: slimcp.v1.PeerSums.HeardEntry
-	(*Part)(nil),                       // 21: slimcp.v1.Part
-	(*SessionName)(nil),                // 22: slimcp.v1.SessionName
-	(*RecallRequest)(nil),              // 23: slimcp.v1.RecallRequest
-	(*v1.ConfigurationCommandAck)(nil), // 24: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 25: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 26: controller.proto.v1.RouteEntry
-	(*Recall)(nil),                     // 27: slimcp.v1.Recall
+	(*SessionQueries)(nil),             // 15: slimcp.v1.SessionQueries
+	(*RelayCall)(nil),                  // 16: slimcp.v1.RelayCall
+	(*DigestRequest)(nil),              // 17: slimcp.v1.DigestRequest
+	(*Digest)(nil),                     // 18: slimcp.v1.Digest
+	(*PeerSums)(nil),                   // 19: slimcp.v1.PeerSums
+	(*RelayAnswer)(nil),                // 20: slimcp.v1.RelayAnswer
+	nil,                                // 21: slimcp.v1.PeerSums.HeardEntry
+	(*Part)(nil),                       // 22: slimcp.v1.Part
+	(*RouteQuery)(nil),                 // 23: slimcp.v1.RouteQuery
+	(*SessionName)(nil),                // 24: slimcp.v1.SessionName
+	(*RecallRequest)(nil),              // 25: slimcp.v1.RecallRequest
+	(*v1.ConfigurationCommandAck)(nil), // 26: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 27: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 28: controller.proto.v1.RouteEntry
+	(*Recall)(nil),                     // 29: slimcp.v1.Recall
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1673,35 +1757,37 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	13, // 3: slimcp.v1.RelayEvent.burst:type_name -> slimcp.v1.SessionBurst
 	7,  // 4: slimcp.v1.RelayEvent.draining:type_name -> slimcp.v1.Draining
 	6,  // 5: slimcp.v1.RelayEvent.tick:type_name -> slimcp.v1.Tick
-	21, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
+	22, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
 	14, // 7: slimcp.v1.RelayEvent.missed_beat:type_name -> slimcp.v1.MissedBeat
-	5,  // 8: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
-	8,  // 9: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
-	6,  // 10: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
-	10, // 11: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
-	11, // 12: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
-	0,  // 13: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
-	22, // 14: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
-	16, // 15: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
-	23, // 16: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
-	20, // 17: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
-	1,  // 18: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	24, // 19: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	25, // 20: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	26, // 21: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	21, // 22: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	17, // 23: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
-	18, // 24: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
-	27, // 25: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
-	2,  // 26: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	19, // 27: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 28: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	15, // 29: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	28, // [28:30] is the sub-list for method output_type
-	26, // [26:28] is the sub-list for method input_type
-	26, // [26:26] is the sub-list for extension type_name
-	26, // [26:26] is the sub-list for extension extendee
-	0,  // [0:26] is the sub-list for field type_name
+	15, // 8: slimcp.v1.RelayEvent.route_queries:type_name -> slimcp.v1.SessionQueries
+	5,  // 9: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
+	8,  // 10: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
+	6,  // 11: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
+	10, // 12: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
+	11, // 13: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
+	23, // 14: slimcp.v1.SessionQueries.queries:type_name -> slimcp.v1.RouteQuery
+	0,  // 15: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
+	24, // 16: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
+	17, // 17: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
+	25, // 18: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
+	21, // 19: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
+	1,  // 20: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
+	26, // 21: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	27, // 22: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	28, // 23: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	22, // 24: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	18, // 25: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	19, // 26: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
+	29, // 27: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
+	2,  // 28: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	20, // 29: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 30: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	16, // 31: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	30, // [30:32] is the sub-list for method output_type
+	28, // [28:30] is the sub-list for method input_type
+	28, // [28:28] is the sub-list for extension type_name
+	28, // [28:28] is the sub-list for extension extendee
+	0,  // [0:28] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1710,6 +1796,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_ledger_proto_init()
+	file_proto_slimcp_v1_routewait_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_relay_proto_msgTypes[0].OneofWrappers = []any{
 		(*RelayEvent_Attach)(nil),
@@ -1720,6 +1807,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 		(*RelayEvent_Tick)(nil),
 		(*RelayEvent_Part)(nil),
 		(*RelayEvent_MissedBeat)(nil),
+		(*RelayEvent_RouteQueries)(nil),
 	}
 	file_proto_slimcp_v1_relay_proto_msgTypes[1].OneofWrappers = []any{
 		(*RelaySignal_Attached)(nil),
@@ -1732,7 +1820,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_relay_proto_rawDesc), len(file_proto_slimcp_v1_relay_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   19,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

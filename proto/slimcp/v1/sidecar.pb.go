@@ -255,7 +255,10 @@ type SidecarNote struct {
 	ShortAck bool `protobuf:"varint,27,opt,name=short_ack,json=shortAck,proto3" json:"short_ack,omitempty"`
 	// To the same sidecar in place of short_ack, around a full state: how many routes the acknowledgement has if
 	// all are done, with those that the node removes. From 0.6.0 on.
-	RouteAcks     uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
+	RouteAcks uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
+	// To a replica whose terms allow it. The leader's answers come in a command. From 0.7.0 on.
+	RouteQueries  *RouteQueries `protobuf:"bytes,29,opt,name=route_queries,json=routeQueries,proto3" json:"route_queries,omitempty"`
+	RouteAnswers  *RouteAnswers `protobuf:"bytes,30,opt,name=route_answers,json=routeAnswers,proto3" json:"route_answers,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -463,6 +466,20 @@ func (x *SidecarNote) GetRouteAcks() uint32 {
 		return x.RouteAcks
 	}
 	return 0
+}
+
+func (x *SidecarNote) GetRouteQueries() *RouteQueries {
+	if x != nil {
+		return x.RouteQueries
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetRouteAnswers() *RouteAnswers {
+	if x != nil {
+		return x.RouteAnswers
+	}
+	return nil
 }
 
 // StopRequest says that the node is about to stop (protocol B2).
@@ -999,6 +1016,7 @@ type HoldTerms struct {
 	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the time between two beats; 0: the replica sends none
 	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // The replica answers a StopRequest.
 	TakesTraffic    bool                   `protobuf:"varint,5,opt,name=takes_traffic,json=takesTraffic,proto3" json:"takes_traffic,omitempty"`          // The replica takes a TrafficReport.
+	ConfirmsRoutes  bool                   `protobuf:"varint,6,opt,name=confirms_routes,json=confirmsRoutes,proto3" json:"confirms_routes,omitempty"`    // Whichever replica leads answers RouteQueries.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1064,6 +1082,13 @@ func (x *HoldTerms) GetStepsAside() bool {
 func (x *HoldTerms) GetTakesTraffic() bool {
 	if x != nil {
 		return x.TakesTraffic
+	}
+	return false
+}
+
+func (x *HoldTerms) GetConfirmsRoutes() bool {
+	if x != nil {
+		return x.ConfirmsRoutes
 	}
 	return false
 }
@@ -1308,7 +1333,7 @@ var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/guard.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/relay.proto\x1a\x1cproto/slimcp/v1/roster.proto\x1a\x1dproto/slimcp/v1/traffic.proto\"}\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/guard.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/relay.proto\x1a\x1cproto/slimcp/v1/roster.proto\x1a\x1fproto/slimcp/v1/routewait.proto\x1a\x1dproto/slimcp/v1/traffic.proto\"}\n" +
 	"\vPingRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
@@ -1323,7 +1348,8 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xa4\t\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xa0\n" +
+	"\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -1359,7 +1385,9 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\atraffic\x18\x1a \x01(\v2\x18.slimcp.v1.TrafficReportR\atraffic\x12\x1b\n" +
 	"\tshort_ack\x18\x1b \x01(\bR\bshortAck\x12\x1d\n" +
 	"\n" +
-	"route_acks\x18\x1c \x01(\rR\trouteAcks\"+\n" +
+	"route_acks\x18\x1c \x01(\rR\trouteAcks\x12<\n" +
+	"\rroute_queries\x18\x1d \x01(\v2\x17.slimcp.v1.RouteQueriesR\frouteQueries\x12<\n" +
+	"\rroute_answers\x18\x1e \x01(\v2\x17.slimcp.v1.RouteAnswersR\frouteAnswers\"+\n" +
 	"\vStopRequest\x12\x1c\n" +
 	"\timpatient\x18\x01 \x01(\bR\timpatient\"c\n" +
 	"\n" +
@@ -1395,14 +1423,15 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
 	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\x12\x1c\n" +
-	"\tevictions\x18\x05 \x01(\x04R\tevictions\"\xae\x01\n" +
+	"\tevictions\x18\x05 \x01(\x04R\tevictions\"\xd7\x01\n" +
 	"\tHoldTerms\x12\x17\n" +
 	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
 	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\x12\x17\n" +
 	"\abeat_ms\x18\x03 \x01(\rR\x06beatMs\x12\x1f\n" +
 	"\vsteps_aside\x18\x04 \x01(\bR\n" +
 	"stepsAside\x12#\n" +
-	"\rtakes_traffic\x18\x05 \x01(\bR\ftakesTraffic\"?\n" +
+	"\rtakes_traffic\x18\x05 \x01(\bR\ftakesTraffic\x12'\n" +
+	"\x0fconfirms_routes\x18\x06 \x01(\bR\x0econfirmsRoutes\"?\n" +
 	"\bGreeting\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x14\n" +
@@ -1462,11 +1491,13 @@ var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*KnownNames)(nil),      // 22: slimcp.v1.KnownNames
 	(*Notice)(nil),          // 23: slimcp.v1.Notice
 	(*TrafficReport)(nil),   // 24: slimcp.v1.TrafficReport
-	(*DigestRequest)(nil),   // 25: slimcp.v1.DigestRequest
-	(*Digest)(nil),          // 26: slimcp.v1.Digest
-	(*PeerSums)(nil),        // 27: slimcp.v1.PeerSums
-	(*GuardTerms)(nil),      // 28: slimcp.v1.GuardTerms
-	(*v1.Name)(nil),         // 29: dataplane.proto.v1.Name
+	(*RouteQueries)(nil),    // 25: slimcp.v1.RouteQueries
+	(*RouteAnswers)(nil),    // 26: slimcp.v1.RouteAnswers
+	(*DigestRequest)(nil),   // 27: slimcp.v1.DigestRequest
+	(*Digest)(nil),          // 28: slimcp.v1.Digest
+	(*PeerSums)(nil),        // 29: slimcp.v1.PeerSums
+	(*GuardTerms)(nil),      // 30: slimcp.v1.GuardTerms
+	(*v1.Name)(nil),         // 31: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	17, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
@@ -1490,20 +1521,22 @@ var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	5,  // 18: slimcp.v1.SidecarNote.link_probe:type_name -> slimcp.v1.LinkProbe
 	6,  // 19: slimcp.v1.SidecarNote.link_probe_result:type_name -> slimcp.v1.LinkProbeResult
 	24, // 20: slimcp.v1.SidecarNote.traffic:type_name -> slimcp.v1.TrafficReport
-	25, // 21: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
-	26, // 22: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
-	27, // 23: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
-	11, // 24: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	28, // 25: slimcp.v1.NeighbourList.guard:type_name -> slimcp.v1.GuardTerms
-	29, // 26: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	29, // 27: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 28: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 29: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	29, // [29:30] is the sub-list for method output_type
-	28, // [28:29] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	25, // 21: slimcp.v1.SidecarNote.route_queries:type_name -> slimcp.v1.RouteQueries
+	26, // 22: slimcp.v1.SidecarNote.route_answers:type_name -> slimcp.v1.RouteAnswers
+	27, // 23: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	28, // 24: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	29, // 25: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	11, // 26: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	30, // 27: slimcp.v1.NeighbourList.guard:type_name -> slimcp.v1.GuardTerms
+	31, // 28: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	31, // 29: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 30: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 31: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	31, // [31:32] is the sub-list for method output_type
+	30, // [30:31] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -1516,6 +1549,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 	file_proto_slimcp_v1_ledger_proto_init()
 	file_proto_slimcp_v1_relay_proto_init()
 	file_proto_slimcp_v1_roster_proto_init()
+	file_proto_slimcp_v1_routewait_proto_init()
 	file_proto_slimcp_v1_traffic_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

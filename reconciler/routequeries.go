@@ -1,0 +1,39 @@
+package reconciler
+
+import (
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/routequery"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+// routeAnswerTimeout ends the call that carries an answer. A sidecar repeats a query whose answer is lost.
+const routeAnswerTimeout = 5 * time.Second
+
+func (l *leadership) newQueryTracker() *routequery.Tracker {
+	return routequery.New(routequery.Options{View: l.view, Awaits: l.awaitsRoute, Answer: l.answerQueries, Logger: l.Logger})
+}
+
+// awaitsRoute reports whether a node has yet to set a route. One that it has refused will not come in time.
+func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, record *fsm.NameRecord) bool {
+	d, ok := l.driver(nodeID)
+	if !ok {
+		return true
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, refused := d.routes.failures[mirror.Key{LinkID: link.ID, Name: record.Key}]
+	return !refused && d.routes.lacks(link, record.Key)
+}
+
+// answerQueries goes past the node's driver, since the node never sees the note.
+func (l *leadership) answerQueries(to routequery.Asker, answers *slimcppb.RouteAnswers) {
+	command := note.Attach(&controllerpb.ConfigurationCommand{}, &slimcppb.SidecarNote{RouteAnswers: answers})
+	call := southbound.Call{NodeID: to.NodeID, Session: to.Session, Term: l.term, Command: command, Timeout: routeAnswerTimeout}
+	l.Nodes.Call(call, func(southbound.Answer) {})
+}

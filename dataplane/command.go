@@ -146,23 +146,20 @@ func (c *controller) removeUnlistedLinks(listed []*controllerpb.Connection, ack 
 // cannot see any others. The acknowledgements name no link. It returns the connection of each route.
 func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controllerpb.ConfigurationCommandAck) (connections []uint64) {
 	c.mu.Lock()
-	stale := make(map[nameKey]map[uint64]*dataplanepb.Name)
+	stale := make(map[nameKey][]subscription)
 	for key, subscriptions := range c.tracked {
 		for _, s := range subscriptions {
-			if wanted[s.route()] {
-				continue
+			if !wanted[s.route()] {
+				stale[key] = append(stale[key], s)
 			}
-			if stale[key] == nil {
-				stale[key] = make(map[uint64]*dataplanepb.Name)
-			}
-			stale[key][s.connection] = s.name
 		}
 	}
 	c.mu.Unlock()
 	wait := c.subscriptionWait() // all wait at the same time
 	for _, key := range slices.SortedFunc(maps.Keys(stale), compareKeys) {
-		for _, connection := range slices.Sorted(maps.Keys(stale[key])) {
-			name := stale[key][connection]
+		slices.SortStableFunc(stale[key], func(a, b subscription) int { return cmp.Compare(a.connection, b.connection) })
+		for _, s := range stale[key] {
+			name, connection := s.name, s.connection
 			connections = append(connections, connection)
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.removeTracked(wait, name, connection)))
 		}
@@ -333,6 +330,12 @@ func (c *controller) untrack(key nameKey, gone func(subscription) bool) {
 	}
 }
 
+// forgetName drops the ids of the routes whose name is equal in hashes and in text. mu is held.
+func (c *controller) forgetName(name *dataplanepb.Name) {
+	withdrawn := identityOf(name)
+	c.untrack(keyOf(name), func(s subscription) bool { return c.node.options.ForgetsByHashes || identityOf(s.name) == withdrawn })
+}
+
 // unsubscribe removes the record of a tracked route. For any other the node
 // draws an id that the datapath does not know.
 func (c *controller) unsubscribe(wait time.Time, name *dataplanepb.Name, connection uint64) error {
@@ -356,10 +359,15 @@ func (c *controller) unsubscribe(wait time.Time, name *dataplanepb.Name, connect
 	return nil
 }
 
-// CanDelete reports whether the node still knows how to delete its route of a name over a connection.
+// CanDelete reports whether the node still knows how to delete its route of a name over a connection, under any text.
 func (n *Node) CanDelete(name *dataplanepb.Name, connection uint64) bool {
 	process := n.process.Load()
-	return process != nil && process.isTracked(name, connection)
+	if process == nil {
+		return false
+	}
+	process.mu.Lock()
+	defer process.mu.Unlock()
+	return slices.ContainsFunc(process.tracked[keyOf(name)], func(s subscription) bool { return s.connection == connection })
 }
 
 func (c *controller) isTracked(name *dataplanepb.Name, connection uint64) bool {

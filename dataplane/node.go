@@ -72,6 +72,9 @@ type NodeOptions struct {
 	TLS12 bool
 	// BoundedDials says that the node's own settings give up a dial after two attempts of 2 s, as deploy/node/node.yaml advises.
 	BoundedDials bool
+	// ForgetsByHashes makes a withdrawal forget the name's routes under any text, so that pins are of no use.
+	// No release of SLIM does that, and none promises not to.
+	ForgetsByHashes bool
 	// NoPeerKeepalive: as under Kubernetes discovery, each change of routes waits 5 s for a sibling
 	// that has lost power, until that is started again or 50 s have passed.
 	NoPeerKeepalive bool

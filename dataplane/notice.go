@@ -31,10 +31,10 @@ func (c *controller) NameAttached(name *dataplanepb.Name) {
 }
 
 // NameDetached implements Observer. A node that withdraws a name forgets that it has set any route
-// of it. So a member that leaves a channel makes the routes to the other members undeletable.
+// of it. So a member that leaves a channel makes the routes to the other members undeletable, unless they are pinned.
 func (c *controller) NameDetached(name *dataplanepb.Name) {
 	c.mu.Lock()
-	delete(c.tracked, keyOf(name))
+	c.forgetName(name)
 	c.mu.Unlock()
 	c.notify(&controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{{Name: name}}})
 }
@@ -49,7 +49,7 @@ func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
 	}
 	c.mu.Lock()
 	for i := 0; i < len(names) && len(c.tracked) > 0; i++ {
-		delete(c.tracked, keyOf(names[i]))
+		c.forgetName(names[i])
 	}
 	if !slices.ContainsFunc(c.channels, func(ch *channel) bool { return ch.session != nil }) {
 		names = names[max(0, len(names)-queueSize):] // the queue would drop the others

@@ -111,7 +111,7 @@ func (c *controller) forgetAfter(delay time.Duration, names []*dataplanepb.Name,
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, name := range names {
-			delete(c.tracked, keyOf(name))
+			c.forgetName(name)
 		}
 		time.AfterFunc(onTheWay, func() {
 			for _, name := range names {

@@ -20,6 +20,17 @@ var (
 	room     = world.NewChannel("room", "host")
 )
 
+// withoutPins is withSites for nodes at which pins are of no use, so that every channel leaves routes behind.
+func withoutPins(t *testing.T, options world.Options, links []string, play func(*testing.T, *sites)) {
+	t.Helper()
+	withSites(t, options, links, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, forgetsByHashes)
+		play(t, s)
+	})
+}
+
+func forgetsByHashes(options *dataplane.NodeOptions) { options.ForgetsByHashes = true }
+
 // each does something at some nodes, half a second apart.
 func (s *sites) each(do func(*dataplane.Node), ids ...string) {
 	for _, id := range ids {
@@ -54,7 +65,7 @@ func (s *sites) expectNoFinding() {
 }
 
 func TestChannelKeepsItsLinkWhenMembersLeave(t *testing.T) {
-	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b")
 		s.steady(func() {
 			s.each(room.Join, "a/n")
@@ -72,7 +83,7 @@ func TestChannelKeepsItsLinkWhenMembersLeave(t *testing.T) {
 // Whoever leaves first, the tree gets another root for a moment. A name comes back with its old ids, or with new ones.
 func TestChannelsThatComeAndGoInAMeshKeepTheirLinks(t *testing.T) {
 	ids := []string{"a/n", "b/n", "c/n"}
-	withSites(t, world.Options{}, triangle, func(_ *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, triangle, func(_ *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
 		s.steady(func() {
 			for i := range 12 {
@@ -97,7 +108,7 @@ func TestChannelThatCirclesLosesOneLinkAfterFiveSeconds(t *testing.T) {
 		"a new root": {triangle, func(s *sites) { room.Leave(s.Network.Node("a/n")) }},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSites(t, world.Options{}, c.links, func(t *testing.T, s *sites) {
+			withoutPins(t, world.Options{}, c.links, func(t *testing.T, s *sites) {
 				s.addGroups("a", "b", "c")
 				before := s.Network.Links()
 				s.each(room.Join, "a/n", "b/n", "c/n")
@@ -126,7 +137,7 @@ func TestChannelThatCirclesLosesOneLinkAfterFiveSeconds(t *testing.T) {
 
 // The former root keeps routes to both members, but they send it nothing.
 func TestChannelKeepsARouteThatNoMemberUses(t *testing.T) {
-	withSites(t, world.Options{}, triangle, func(t *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, triangle, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
 		s.steady(func() {
 			s.each(room.Join, "a/n", "b/n", "c/n")
@@ -161,7 +172,7 @@ func TestChannelLosesARouteThatIsForbidden(t *testing.T) {
 		"the member is in both segments":  {[]string{"b/n"}, apart, "b", "c", false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+			withoutPins(t, world.Options{}, chain, func(t *testing.T, s *sites) {
 				s.addGroups("a", "b", "c")
 				s.each(room.Join, c.members...)
 				s.visit("b/n", "a/n", "c/n")
@@ -183,7 +194,7 @@ func TestChannelLosesARouteThatIsForbidden(t *testing.T) {
 
 // While the channel closes, the last tenant's messages could reach the other one for a moment.
 func TestChannelOfAHubAndItsTenantsClosesWithoutANewLink(t *testing.T) {
-	withSites(t, world.Options{}, chain, func(_ *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, chain, func(_ *testing.T, s *sites) {
 		s.SetTopology(world.Segment("left", "a~b"), world.Segment("right", "b~c"))
 		s.addGroups("a", "b", "c")
 		s.steady(func() {
@@ -203,7 +214,7 @@ func TestChannelIsInDoubtAfterAnElection(t *testing.T) {
 		replaced int
 	}{"one member": {[]string{"a/n"}, 1}, "two members": {[]string{"a/n", "b/n"}, 0}, "no member": {nil, 0}} {
 		t.Run(name, func(t *testing.T) {
-			withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+			withoutPins(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 				s.addGroups("a", "b", "c")
 				before := s.Network.Links()
 				s.each(room.Join, c.stay...)
@@ -225,7 +236,7 @@ func TestSharedIdentitiesAreNoChannel(t *testing.T) {
 		within     time.Duration
 	}{"one": {1, 2 * time.Second}, "two, of which one ends": {2, 14 * time.Second}} {
 		t.Run(name, func(t *testing.T) {
-			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+			withoutPins(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 				s.addGroups("a", "b")
 				start := func(node *dataplane.Node) {
 					for _, name := range room[:c.identities] {
@@ -248,7 +259,7 @@ func TestSharedIdentitiesAreNoChannel(t *testing.T) {
 
 // A node with siblings would wait for the end of its surplus route before it sets another.
 func TestChannelReachesANewMemberAtOnceBesideASurplusRoute(t *testing.T) {
-	withSites(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
 		// Only n2 can be dialled, and b cannot be. So n1 is the gateway to a, and n2 to b.
 		s.add("h", "n1", world.NoExternal)
 		s.addGroups("a")
@@ -269,7 +280,7 @@ func TestChannelReachesANewMemberAtOnceBesideASurplusRoute(t *testing.T) {
 }
 
 func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
-	withSites(t, world.Options{}, []string{"b~c"}, func(t *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, []string{"b~c"}, func(t *testing.T, s *sites) {
 		s.add("c", "n1")
 		s.addGroups("b")
 		s.add("c", "n2")
@@ -299,7 +310,7 @@ func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
 func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
 	for name, dialler := range map[string]string{"it dials": "c", "it accepts": "b"} {
 		t.Run(name, func(t *testing.T) {
-			withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+			withoutPins(t, world.Options{}, chain, func(t *testing.T, s *sites) {
 				s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
 				s.add(dialler, "n", world.NoExternal)
 				s.addGroups("a", map[string]string{"b": "c", "c": "b"}[dialler])
@@ -323,7 +334,7 @@ func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
 
 // The memory limit lowers the bound to 1,000 routes, which keeps the test short.
 func TestUndeletableRoutesAreBoundedOverAllLinksOfAHub(t *testing.T) {
-	withSites(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
+	withoutPins(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
 		limit := &slimcppb.NameLimit{Allowed: 5000, Capacity: 5000, MemoryBytes: 64 << 20}
 		s.Apply(&slimcppb.Command{Term: s.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
 		hub, a, b := s.Join("h", "n"), s.Join("a", "n", world.NoExternal), s.Join("b", "n", world.NoExternal)

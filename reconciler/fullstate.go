@@ -104,11 +104,13 @@ func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, de
 	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.Repeat(route.LinkID, route.Name) })
 	encoded, _ := proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
+	view := d.l.view()
 	for i, route := range routes {
-		if len(encoded)+push.RouteSize(route.Name, route.LinkID) > maxFullState {
+		longer := appendRoute(encoded, push.RoutesToSet, route, d.repeatsAsPinned(view, route))
+		if len(longer) > maxFullState {
 			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
 		}
-		encoded = push.AppendRoute(encoded, push.RoutesToSet, route.Name, route.LinkID)
+		encoded = longer
 	}
 	return fullState{encoded: encoded, routes: len(routes)}
 }

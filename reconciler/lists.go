@@ -219,6 +219,7 @@ func (d *listDriver) listed(view *fsm.View, connections []*controllerpb.Connecti
 		return slot.Done(slot.Nothing)
 	}
 	d.reads.Listed()
+	d.checkPins(fresh, list)
 	drifted := d.load(view, fresh, list.Digest != nil)
 	return d.report(view, drifted, d.audit(view, list.Routes))
 }

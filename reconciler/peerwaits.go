@@ -37,12 +37,14 @@ const (
 	afterDrift = time.Minute
 )
 
-// changes are routes that one request deletes and then sets.
+// changes are routes that one request deletes, then sets, and then pins.
 type changes struct {
-	deletes, sets []mirror.Key
+	deletes, sets, pins []mirror.Key
 	// bulk says that they go out as a full state. They may be too many for increments.
 	bulk bool
 }
+
+func (c changes) isEmpty() bool { return len(c.deletes)+len(c.sets)+len(c.pins) == 0 }
 
 // mayTakeBulk reports whether a full state would pay for so many changes. It must be no more than thrice as large
 // as the increments, and without a sidecar the list after it would fill the site's uplink. A node that accepts
@@ -73,8 +75,10 @@ func (d *routeDriver) isBulk(view *fsm.View, c changes) bool {
 	size := commandSize(c.sets)
 	for id, held := range d.mirror.Links() {
 		size += len(id) + keptLinkBytes
-		for name := range held.Routes {
-			size += push.RouteSize(name, id)
+		for name, route := range held.Routes {
+			if size += push.RouteSize(name, id); route.Pinned {
+				size += pinnedBytes
+			}
 		}
 	}
 	return size <= maxFullState
@@ -98,17 +102,17 @@ func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
 }
 
 // callRoutes sends changes as increments, or as one full state. In either case handle gets an answer for the
-// deletions and one for the sets, if there are any.
+// deletions, one for the sets and one for the pins, if there are any.
 func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler) slot.Next {
 	var state fullState
-	if c.bulk || d.mayMeetDeadPeer(c) {
+	if len(c.pins) == 0 && (c.bulk || d.mayMeetDeadPeer(c)) {
 		if !d.takeRoom(work, min(d.stepBytes(c), resync.Budget(d.l.view()))) {
 			d.batch.MarkAll() // The batch may count these names as done already.
 			return slot.Idle()
 		}
 		state = d.fullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets)
 	}
-	d.withdrawn, d.unanswered = nil, slices.Concat(c.deletes, c.sets)
+	d.withdrawn, d.unanswered = nil, slices.Concat(c.deletes, c.sets, c.pins)
 	if state.encoded == nil || state.cut > 0 {
 		return d.callIncrements(c, handle)
 	}
@@ -118,10 +122,13 @@ func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler)
 func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 	var calls []southbound.Call
 	if len(c.deletes) > 0 {
-		calls = append(calls, routeCall(push.RoutesToDelete, c.deletes))
+		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes))
 	}
 	if len(c.sets) > 0 {
-		calls = append(calls, routeCall(push.RoutesToSet, c.sets))
+		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets))
+	}
+	if len(c.pins) > 0 {
+		calls = append(calls, d.pinCall(c.pins))
 	}
 	sent := time.Now()
 	return d.ask(slot.Request{Calls: calls, Sets: c.sets, Handle: func(answers []southbound.Answer) slot.Next {

@@ -20,6 +20,7 @@ func (l *leadership) newQueryTracker() *routequery.Tracker {
 }
 
 // awaitsRoute reports whether a node has yet to set a route. One that it has refused will not come in time.
+// A pin counts too, or a member could leave a short-lived channel ahead of it.
 func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, record *fsm.NameRecord) bool {
 	d, ok := l.driver(nodeID)
 	if !ok {
@@ -27,8 +28,9 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, refused := d.routes.failures[mirror.Key{LinkID: link.ID, Name: record.Key}]
-	return !refused && d.routes.lacks(link, record.Key)
+	key := mirror.Key{LinkID: link.ID, Name: record.Key}
+	_, refused := d.routes.failures[key]
+	return !refused && (d.routes.lacks(link, record.Key) || d.routes.lacksPin(view, link, record) || d.routes.isPinning(key))
 }
 
 // answerQueries goes past the node's driver, since the node never sees the note.

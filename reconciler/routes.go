@@ -83,7 +83,7 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 // takeStep sends a step, or ends the batch if the step has nothing to send.
 func (d *routeDriver) takeStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, next step) slot.Next {
 	switch {
-	case len(next.deletes)+len(next.sets) == 0:
+	case next.isEmpty():
 		return d.confirm(view, node, forwarding)
 	case d.mirror.Assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
 		return d.listFirst(resync.FullState) // The step goes out as a full state, which removes what it does not name.
@@ -175,10 +175,12 @@ func (d *routeDriver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.F
 			last, routes = link, d.mirror.RoutesOver(link.ID)
 		}
 		stamped = stamped || view.RouteRevision(link, node.ID, record) > node.Acked
-		switch _, holds := routes[record.Key]; {
-		case holds:
+		_, holds := routes[record.Key]
+		if holds {
 			held--
-		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].Key != record.Key):
+		}
+		differs := !holds && link.Status == fsm.LinkApplied || d.lacksPin(view, link, record)
+		if differs && (len(names) == 0 || names[len(names)-1].Key != record.Key) {
 			if len(names) == manyMissing {
 				names = slices.Grow(names, max(0, view.NameCount()-d.mirror.RouteCount()-len(names)))
 			}
@@ -286,28 +288,35 @@ const notMentioned = "the node's answer does not mention the route"
 // ackOf returns what a node answered about a route; nil if it did not mention the route.
 type ackOf func(mirror.Key) *controllerpb.RouteAck
 
-// sendRoutes sends changes, and takes the answers to the deletions. The handler gets the answers to the sets.
+// sendRoutes sends changes, and takes the answers to the deletions and the pins. The handler gets those to the sets.
 func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) slot.Next) slot.Next {
 	return d.callRoutes(work, c, func(answers []southbound.Answer) slot.Next {
-		d.unanswered = nil
-		var of ackOf
+		var ofDeletes, ofSets ackOf
 		if len(c.deletes) > 0 {
-			of = d.readAcks(push.RoutesToDelete, c.deletes, answers[0])
-			for _, key := range c.deletes {
-				d.deleted(key, of(key))
-			}
+			ofDeletes, answers = d.readAcks(push.RoutesToDelete, c.deletes, answers[0]), answers[1:]
 		}
 		if len(c.sets) > 0 {
-			of = d.readAcks(push.RoutesToSet, c.sets, answers[len(answers)-1])
+			ofSets, answers = d.readAcks(push.RoutesToSet, c.sets, answers[0]), answers[1:]
 		}
-		return handle(of)
+		return d.deleteByOtherText(c, ofDeletes, func(ofDeletes ackOf) slot.Next {
+			d.unanswered = nil
+			for _, key := range c.deletes {
+				d.deleted(key, ofDeletes(key))
+			}
+			next := handle(ofSets)
+			if len(c.pins) > 0 { // The mirror has the new routes only now.
+				d.pinned(c.pins, answers[0])
+			}
+			return next
+		})
 	})
 }
 
-func routeCall(section push.Section, routes []mirror.Key) southbound.Call {
+// routeCall sets plain routes, or deletes routes by the text that the node knows them by.
+func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		command = push.AppendRoute(command, section, route.Name, route.LinkID)
+		command = appendRoute(command, section, route, section == push.RoutesToDelete && d.mirror.Route(route).Pinned)
 	}
 	return southbound.Call{Encoded: command, Brief: true}
 }
@@ -361,7 +370,7 @@ func hasInstance(view *fsm.View, name fsm.NameKey) bool {
 // was set during a takeover needs that only if its name moves, or is a channel's, since channels leave
 // routes behind. Otherwise each agent that started then would stop all gateways when it ends.
 func (d *routeDriver) needsProof(name fsm.NameKey, route mirror.Route) bool {
-	if route.Repeated || route.Doubtful {
+	if route.Repeated || route.Doubtful && !route.Pinned {
 		return true
 	}
 	return route.SetUnread && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.Knows(name.Name()))

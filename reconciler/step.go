@@ -65,7 +65,7 @@ func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 	var all step
 	if names := len(d.batch.Rest()); with.hasPeers && names <= maxBulkNames && d.mayTakeBulk(view, 2*names) {
 		all = d.fillStep(&with, bounds{routes: math.MaxInt, swaps: math.MaxInt, bytes: math.MaxInt})
-		if all.bulk = d.isBulk(view, all.changes); all.bulk || len(all.deletes)+len(all.sets) == 0 {
+		if all.bulk = d.isBulk(view, all.changes); all.bulk || all.isEmpty() {
 			return all
 		}
 	}
@@ -87,9 +87,9 @@ func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
 		}
 		before := next
 		d.compare(with, d.batch.Current(with.view, name), &next)
-		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
-		full := size > most.bytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > most.routes || next.swaps > most.swaps
-		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinSize(next.pins[len(before.pins):])
+		full := size > most.bytes || max(len(next.deletes), len(next.sets), 2*len(next.pins), len(next.replaced)) > most.routes || next.swaps > most.swaps
+		if full && !before.isEmpty() {
 			before.reviews = next.reviews // The registry of channels names the other nodes only once.
 			return before
 		}
@@ -151,6 +151,7 @@ func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.MayRefuse) {
 		next.sets, next.again = next.sets[:firstSet], append(next.again, name)
 	}
+	next.pins = append(next.pins, d.pinsOf(with.view, name, wanted, next.sets[firstSet:])...)
 }
 
 // changedSince reports whether a name was announced, changed or withdrawn after an index.

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"hash/maphash"
+	"slices"
 	"sync"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -23,6 +24,8 @@ type nameSums struct {
 type classSum struct {
 	newest *fsm.NameRecord
 	sum    uint64
+	// shared are those with several announcers. No sum shows whether their routes are pinned.
+	shared []*fsm.NameRecord
 }
 
 func (s *nameSums) hash(name fsm.NameKey) uint64 { return maphash.Comparable(s.seed, name) }
@@ -47,6 +50,9 @@ func (l *leadership) classSums(view *fsm.View) ([]classSum, bool) {
 		summed := classSum{newest: class.Records[len(class.Records)-1]}
 		for _, record := range class.Records {
 			summed.sum += s.hash(record.Key)
+			if len(record.Announcers) > 1 {
+				summed.shared = append(summed.shared, record)
+			}
 		}
 		s.classes = append(s.classes, summed)
 	}
@@ -65,6 +71,9 @@ func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding f
 		for _, link := range forwarding.Links(class.newest) {
 			unconfirmed = unconfirmed || view.RouteRevision(link, node.ID, class.newest) > node.Acked
 			balance[link.ID] += class.sum
+			if slices.ContainsFunc(class.shared, func(record *fsm.NameRecord) bool { return d.lacksPin(view, link, record) }) {
+				return false, false
+			}
 		}
 	}
 	for id, held := range d.mirror.Links() {

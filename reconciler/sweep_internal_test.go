@@ -307,7 +307,7 @@ func TestSumsCountEveryClassOfALink(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		classes, _ := l.classSums(l.view())
-		l.sums.classes = append([]classSum{{classes[0].newest, 1}}, classes...) // a class that the node lacks
+		l.sums.classes = append([]classSum{{newest: classes[0].newest, sum: 1}}, classes...) // a class that the node lacks
 		if d.isSettledBySums() {
 			t.Error("settled, though a class is missing")
 		}

@@ -44,6 +44,7 @@ type target struct {
 	endedAt time.Time
 	// driftedAt is when a list last lacked routes that the node had acknowledged.
 	driftedAt time.Time
+	pinCheck  pinCheck
 
 	// sweeping says that the node was at rest at the last sweep, and that no event has concerned it since. So
 	// the sweep has found whatever is repaired now.

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
@@ -72,7 +73,9 @@ func answeringPort(tb testing.TB) string {
 func (m *machine) boot() {
 	power, cut := context.WithCancel(m.tb.Context())
 	secret, logger, plain := secretOf(m.node.Group()), hclog.NewNullLogger(), insecure.NewCredentials()
+	var waits *routewait.Stage
 	if m.links.Node != "" {
+		waits = routewait.New()
 		m.links.Listen = process.Loopback(process.FreePort(m.tb))
 	}
 	keys, err := links.New(links.Options{
@@ -91,7 +94,7 @@ func (m *machine) boot() {
 		return &uplink{Conn: conn, off: power.Done(), sent: &m.sent}, nil
 	}
 	started := sidecar.New(sidecar.Options{
-		Logger: logger, Links: keys, Reach: m.node.Reach, Version: "0.6.0",
+		Logger: logger, Links: keys, RouteWait: waits, Reach: m.node.Reach, Version: "0.6.0",
 		Token: func(_ context.Context, group, node string) (string, error) {
 			return auth.SignToken([]byte(secret), group, node, time.Now())
 		},

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -38,6 +39,7 @@ type sidecarMachine struct {
 // sidecarProcess is one life of a sidecar.
 type sidecarProcess struct {
 	*sidecar.Sidecar
+	waits    *routewait.Stage
 	listener *bufconn.Listener
 	stop     context.CancelFunc
 	stopped  chan struct{}
@@ -100,8 +102,11 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 	ctx, stop := context.WithCancel(context.Background())
 	p := &sidecarProcess{listener: bufconn.Listen(64 << 10), stop: stop, stopped: make(chan struct{})}
 	plain := insecure.NewCredentials()
+	if w.options.RouteWaits {
+		p.waits = routewait.New()
+	}
 	p.Sidecar = sidecar.New(sidecar.Options{
-		Logger: w.logger.Named("sidecar"), Reach: node.Reach,
+		Logger: w.logger.Named("sidecar"), Reach: node.Reach, RouteWait: p.waits,
 		IsWell: func(time.Duration) bool { return !m.hung.Load() },
 		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(p.over(m.dial)))...)
@@ -288,3 +293,6 @@ func (w *World) Hang(node *dataplane.Node, on bool) {
 	node.RefuseConnections(on)
 	w.sidecars[node.ID()].hung.Store(on)
 }
+
+// RouteWait returns the stage of a node's sidecar. It needs Options.RouteWaits.
+func (w *World) RouteWait(node *dataplane.Node) *routewait.Stage { return w.sidecarOf(node).waits }

@@ -54,6 +54,8 @@ type Options struct {
 	// Journal keeps the Raft log, the leader's commands to nodes and their answers. It also keeps
 	// what the control plane logs, unless Log is set. A test that fails leaves them in a file.
 	Journal bool
+	// RouteWaits has each sidecar ask about new names, as one does that accepts links.
+	RouteWaits bool
 }
 
 // World is a control plane with its fleet, inside a bubble.

@@ -2,7 +2,9 @@ package ledger
 
 import (
 	"google.golang.org/protobuf/proto"
+	"slices"
 
+	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -35,13 +37,22 @@ type command struct {
 	fullState     bool
 	sets, deletes int
 	endedLinks    []string
+	// pins says that it only gives routes another text (protocol N14).
+	pins bool
 }
 
 func commandOf(c *controllerpb.ConfigurationCommand) *command {
 	return &command{
 		fullState: c.GetReconcile(), sets: len(c.GetRoutesToSet()), deletes: len(c.GetRoutesToDelete()),
 		endedLinks: c.GetConnectionsToDelete(),
+		pins:       len(c.GetRoutesToSet()) > 0 && slices.EqualFunc(c.GetRoutesToSet(), c.GetRoutesToDelete(), isPinOf),
 	}
+}
+
+func isPinOf(set, deleted *controllerpb.Route) bool {
+	pinned, _ := encode(set.GetName())
+	plain, _ := encode(deleted.GetName())
+	return pin.IsMarked(set.GetName()) && pinned == plain && set.GetLinkId() == deleted.GetLinkId()
 }
 
 func newRouteTable(seed uint64) *routeTable {
@@ -130,7 +141,7 @@ func (t *routeTable) apply(c *command, ack *controllerpb.ConfigurationCommandAck
 		t.removeLink(id)
 	}
 	// The entries of an acknowledgement do not say whether they have set a route or deleted it.
-	if c.sets > 0 && c.deletes > 0 {
+	if c.sets > 0 && c.deletes > 0 && !c.pins {
 		return false
 	}
 	exact = !c.fullState && len(ack.GetRoutesStatus()) == c.sets+c.deletes
@@ -146,6 +157,8 @@ func (t *routeTable) applyStatus(c *command, status *controllerpb.RouteAck) (exa
 	switch {
 	case !ok || r.linkID == "":
 		return false
+	case c.pins:
+		return status.GetSuccess() && t.holds(r)
 	case c.sets > 0:
 		return status.GetSuccess() && t.add([]byte(r.name), []byte(r.linkID)) // A set that has timed out may take effect.
 	case status.GetSuccess():

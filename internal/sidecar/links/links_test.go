@@ -252,14 +252,14 @@ func TestPortStaysShutWithoutTheNodesListener(t *testing.T) {
 
 func TestSettings(t *testing.T) {
 	for settings, want := range map[Settings]string{
-		{}:                               "",
-		{MTLS: true}:                     "",
-		{true, "", ":443", "[::1]:1"}:    "",
-		{Listen: ":443"}:                 "need mtls",
-		{true, "", "443", nodeListener}:  "listen",
-		{true, "", ":0", nodeListener}:   "listen",
-		{true, "", ":443", ""}:           "node",
-		{true, "", ":443", "10.0.0.1:1"}: "loopback",
+		{}:                                    "",
+		{MTLS: true}:                          "",
+		{true, "", ":443", "[::1]:1", nil}:    "",
+		{Listen: ":443"}:                      "need mtls",
+		{true, "", "443", nodeListener}:       "listen",
+		{true, "", ":0", nodeListener}:        "listen",
+		{true, "", ":443", "", nil}:           "node",
+		{true, "", ":443", "10.0.0.1:1", nil}: "loopback",
 	} {
 		if err := settings.Check("shared_secret"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want %q", settings, err, want)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -47,7 +48,7 @@ func (s *Stage) NoteRoutes(command *controllerpb.ConfigurationCommand) {
 	defer s.mu.Unlock()
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
-		if err != nil {
+		if err != nil || pin.IsMarked(route.GetName()) {
 			continue
 		}
 		delete(s.unrouted, s.hash(name))

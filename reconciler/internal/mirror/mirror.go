@@ -69,13 +69,18 @@ type Route struct {
 	// Found says that it was there before the driver was, or has outlived its deletion. The driver
 	// does not know whether the node can still delete it.
 	Found bool
-	// Repeated says that a full state set it although it was found. There may be two, so an
-	// acknowledged deletion proves nothing.
+	// Repeated says that a full state set it although it was found, or that its pin is not acknowledged. There may
+	// be two, so an acknowledged deletion proves nothing.
 	Repeated bool
 	// SetUnread says that it was set before any list was read. There are two only if an earlier
 	// leader has left a route of that name behind.
 	SetUnread bool
+	// Pinned says that the node knows it by another text (protocol N14). A found route may be pinned without that.
+	Pinned bool
 }
+
+// CanBePinned is false for a route that may be pinned already, since the node could delete only one of two pins.
+func (r Route) CanBePinned() bool { return !r.Pinned && !r.Found && !r.Undeletable }
 
 // Names yields the names whose routes the node has refused to delete, or all others.
 func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
@@ -169,6 +174,23 @@ func (m *Mirror) RoutesOver(linkID string) map[fsm.NameKey]Route {
 func (m *Mirror) Holds(linkID string, name fsm.NameKey) bool {
 	_, ok := m.RoutesOver(linkID)[name]
 	return ok
+}
+
+// Route returns what is known of a route, which is nothing if the node does not have it.
+func (m *Mirror) Route(key Key) Route {
+	if link, ok := m.links[key.LinkID]; ok {
+		return link.Routes[key.Name]
+	}
+	return Route{}
+}
+
+// NotePin notes that a route is pinned, if the node has it. Until that is proven, the plain one may be there too.
+func (m *Mirror) NotePin(key Key, proven bool) {
+	routes := m.RoutesOver(key.LinkID)
+	if route, ok := routes[key.Name]; ok {
+		route.Pinned, route.Repeated = true, !proven
+		routes[key.Name] = route
+	}
 }
 
 // CanDelete reports whether the node holds a route of a name that it has not refused to delete.

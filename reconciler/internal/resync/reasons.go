@@ -50,6 +50,8 @@ const (
 	AuditNotRecorded
 	// InheritedRoute follows the deletion of a route that an earlier leader may have set twice.
 	InheritedRoute
+	// PinUnproven follows a pin that has failed, and the first ones of a session (protocol N14).
+	PinUnproven
 	// DuplicateConnection is due each second while the node lists two connections of a link (protocol C12).
 	DuplicateConnection
 	// LinkInDoubt asks the source of a link that is unclaimed, disputed, missing at its other end or about
@@ -116,6 +118,7 @@ var reasons = [reasonCount]struct {
 	LostRoute:              {"lost_route", readBoth},
 	AuditNotRecorded:       {"audit_not_recorded", readBoth},
 	InheritedRoute:         {"inherited_route", readBoth},
+	PinUnproven:            {"pin_unproven", readBoth},
 	DuplicateConnection:    {"duplicate_connection", readBoth},
 	LinkInDoubt:            {"link_in_doubt", readBoth},
 	RoomForNames:           {"room_for_names", readBoth},

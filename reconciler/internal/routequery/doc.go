@@ -9,7 +9,7 @@
 //	0 s  Rome loses power.
 //	1 s  A client starts in Berlin. All nodes but Rome set its route.
 //	4 s  The query is given up, and the client's request goes on. Rome now counts as late.
-//	5 s  The next client is confirmed without Rome.
+//	5 s  The next client waits only for the other nodes.
 //
 // Rome counts again when it has caught up with its routes.
 package routequery

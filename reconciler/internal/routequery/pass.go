@@ -70,55 +70,54 @@ func (t *Tracker) advance(p *pass, q *query) outcome {
 			q.left = append(q.left, p.hopsOf(record))
 		}
 	}
-	isOver := !p.now.Before(q.deadline)
 	switch {
-	case !q.announced && isOver:
-		return givenUp
-	case !q.announced:
+	case !q.announced && p.now.Before(q.deadline):
 		return waits
+	case !q.announced:
+		return givenUp
 	}
-	result := confirmed
 	for i, name := range q.names {
 		record, ok := p.view.NameRecord(name)
 		if !ok {
 			return givenUp
 		}
-		for q.left[i] = t.skipSet(p, record, q.left[i]); len(q.left[i]) > 0; q.left[i] = t.skipSet(p, record, q.left[i][1:]) {
-			if !isOver {
-				return waits
-			}
-			t.markLate(q.left[i][0].nodeID)
-			result = givenUp
+		left, isOutdated := t.firstAwaited(p, q, record, q.left[i])
+		if isOutdated {
+			left, _ = t.firstAwaited(p, q, record, p.hopsOf(record))
+		}
+		if q.left[i] = left; len(left) > 0 {
+			return waits
 		}
 	}
-	return result
-}
-
-// skipSet returns the hops from the first one on that is worth a wait. If that route is no longer wanted, the
-// name has got other paths, and those are looked at instead.
-func (t *Tracker) skipSet(p *pass, record *fsm.NameRecord, left []hop) []hop {
-	left, isOutdated := t.firstAwaited(p.view, record, left)
-	if isOutdated {
-		left, _ = t.firstAwaited(p.view, record, p.hopsOf(record))
+	if q.missesLateNode {
+		return givenUp
 	}
-	return left
+	return confirmed
 }
 
-func (t *Tracker) firstAwaited(view *fsm.View, record *fsm.NameRecord, hops []hop) (left []hop, isOutdated bool) {
+// firstAwaited returns the hops from the first one on that is worth a wait. They are outdated if a missing route is no
+// longer wanted, since the name has then got other paths.
+func (t *Tracker) firstAwaited(p *pass, q *query, record *fsm.NameRecord, hops []hop) (left []hop, isOutdated bool) {
 	for i, h := range hops {
-		link, ok := view.Link(h.linkID)
+		link, ok := p.view.Link(h.linkID)
 		if !ok {
 			return nil, true
 		}
-		if link.Status == fsm.LinkApplied && !t.options.Awaits(view, h.nodeID, link, record) {
+		isUp := link.Status == fsm.LinkApplied
+		if isUp && !t.options.Awaits(p.view, h.nodeID, link, record) {
 			continue
 		}
-		node, ok := view.Node(h.nodeID)
-		if !ok || !link.Live() || link.End(node.Group) != node.ID || !view.Forwards(link, node.Group, record) {
+		node, ok := p.view.Node(h.nodeID)
+		switch {
+		case !ok || !link.Live() || link.End(node.Group) != node.ID || !p.view.Forwards(link, node.Group, record):
 			return nil, true
-		}
-		// The second look finds an answer that has come just before the node was watched.
-		if link.Status == fsm.LinkApplied && mayAnswer(node) && t.watch(node.ID) && t.options.Awaits(view, node.ID, link, record) {
+		case !isUp || !mayAnswer(node):
+		case !t.watch(node.ID):
+			q.missesLateNode = true
+		case !p.now.Before(q.deadline):
+			q.missesLateNode = true
+			t.markLate(node.ID)
+		case t.options.Awaits(p.view, node.ID, link, record): // An answer may have come just before the node was watched.
 			return hops[i:], false
 		}
 	}

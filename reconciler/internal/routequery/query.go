@@ -34,6 +34,8 @@ type query struct {
 	announced bool
 	// left has, for each name, the routes that have yet to be seen. Queries share the inner slices.
 	left [][]hop
+	// missesLateNode says that the query has passed over a route that a late node lacks.
+	missesLateNode bool
 }
 
 // hop is where a route is wanted.

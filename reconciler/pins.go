@@ -1,0 +1,196 @@
+package reconciler
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+// A member that leaves a channel makes its node forget how to delete the channel's routes (protocol N6). So a
+// route of an id that the node announces itself is pinned (protocol N14). One command does that:
+//
+//	set     shop/rooms/r1 (pinned by slim-cp)    over link 7
+//	delete  shop/rooms/r1                        over link 7
+//
+// The node does the sets of a command first, so it is never without the route. It lists a name by the text of its
+// first route, so the plain one must have been there, and no list shows a pin.
+
+const (
+	// pinnedBytes is the most that a pin adds to a route in a command: the mark, and a byte for each of four lengths.
+	pinnedBytes = len(pin.Mark) + 4
+	// pinCheckDelay keeps the list that checks a pin out of the way of the channel's next invitations.
+	pinCheckDelay = 2 * time.Second
+)
+
+// pinCheck says whether the node takes pins as known releases do. SLIM does not promise that.
+type pinCheck struct {
+	// last is the route that was pinned last. The next list has to show it.
+	last           mirror.Key
+	passed, failed bool
+}
+
+// wantsPins reports whether the node's routes of a name should be pinned.
+func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
+	if len(record.Announcers) < 2 || view.ActiveSchema() < fsm.RouteWaitSchema || d.pinCheck.failed {
+		return false
+	}
+	if !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id }) {
+		return false
+	}
+	// Peers know a route by the id of its first subscription (E15).
+	group, known := view.Group(d.group)
+	return known && group.Present == 1 && !push.SiblingMayBeDead(view, d.id, d.peersAnswered)
+}
+
+// lacksPin reports whether a route that the node holds is to be pinned.
+func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameRecord) bool {
+	if len(record.Announcers) < 2 { // That is nearly every name of a pass.
+		return false
+	}
+	route, held := d.mirror.RoutesOver(link.ID)[record.Key]
+	return held && route.CanBePinned() && link.Status == fsm.LinkApplied && d.wantsPins(view, record)
+}
+
+// isPinning reports whether the node has yet to answer a command about a pinned route.
+func (d *routeDriver) isPinning(key mirror.Key) bool {
+	return d.mirror.Route(key).Pinned && d.slot.Taken() && slices.Contains(d.unanswered, key)
+}
+
+// pinsOf returns the routes of a name to pin, among those that the node holds and those that it is about to set.
+func (d *routeDriver) pinsOf(view *fsm.View, name desired.Name, wanted []*fsm.Link, sets []mirror.Key) (pins []mirror.Key) {
+	if !d.wantsPins(view, name.Record) {
+		return nil
+	}
+	for _, link := range wanted {
+		if key := (mirror.Key{LinkID: link.ID, Name: name.Key}); slices.Contains(sets, key) || d.lacksPin(view, link, name.Record) {
+			pins = append(pins, key)
+		}
+	}
+	return pins
+}
+
+// pinSize returns the bytes of the command that pins routes.
+func pinSize(routes []mirror.Key) int { return 2*commandSize(routes) + len(routes)*pinnedBytes }
+
+// pinCall counts the routes as pinned from now on. If its answer is lost, a second pin would leave a route behind.
+func (d *routeDriver) pinCall(routes []mirror.Key) southbound.Call {
+	command := make([]byte, 0, pinSize(routes))
+	for _, route := range routes {
+		command = appendRoute(command, push.RoutesToSet, route, true)
+		d.mirror.NotePin(route, false)
+	}
+	for _, route := range routes {
+		command = appendRoute(command, push.RoutesToDelete, route, false)
+	}
+	return southbound.Call{Encoded: command, Brief: true}
+}
+
+// appendRoute adds a route to an encoded command, under one of its two texts.
+func appendRoute(command []byte, section push.Section, route mirror.Key, pinned bool) []byte {
+	if !pinned {
+		return push.AppendRoute(command, section, route.Name, route.LinkID)
+	}
+	marked := []*controllerpb.Route{push.Route(route.Name.Name(), route.LinkID)}
+	marked[0].Name.StrName.StrComponent_2 += pin.Mark
+	part := &controllerpb.ConfigurationCommand{RoutesToSet: marked}
+	if section == push.RoutesToDelete {
+		part = &controllerpb.ConfigurationCommand{RoutesToDelete: marked}
+	}
+	encoded, _ := proto.Marshal(part) // Only a text that is not UTF-8 fails, and the state has none.
+	return append(command, encoded...)
+}
+
+// pinned takes the answer to a pinCall. After a failure the node may have a route under both texts, or under none.
+func (d *routeDriver) pinned(routes []mirror.Key, answer southbound.Answer) {
+	acks := answer.Ack.GetRoutesStatus()
+	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
+	allDone := answer.AllRoutesDone || len(acks) == 2*len(routes) && !slices.ContainsFunc(acks, hasFailed)
+	for _, route := range routes {
+		d.mirror.NotePin(route, allDone)
+	}
+	if d.pinCheck.last = routes[0]; !allDone || !d.pinCheck.passed {
+		d.readAfter(resync.PinUnproven, pinCheckDelay)
+	}
+}
+
+// repeatsAsPinned says under which text a full state repeats a route. Under the other one, the node would delete the
+// route and set it anew. A route that an earlier leader has set is probably pinned if this one would pin it, and
+// surely is after the full state.
+func (d *routeDriver) repeatsAsPinned(view *fsm.View, key mirror.Key) bool {
+	route := d.mirror.Route(key)
+	if !route.Found || route.Pinned {
+		return route.Pinned
+	}
+	record, announced := view.NameRecord(key.Name.Name())
+	if !announced || !d.wantsPins(view, record) {
+		return false
+	}
+	d.mirror.NotePin(key, false)
+	return true
+}
+
+// deleteByOtherText tries the refused deletions again whose route the node may know by its other text. It then hands
+// on the last answer about each deletion.
+func (d *routeDriver) deleteByOtherText(c changes, first ackOf, handle func(ackOf) slot.Next) slot.Next {
+	if d.l.view().ActiveSchema() < fsm.RouteWaitSchema {
+		return handle(first)
+	}
+	var again []mirror.Key
+	var command []byte
+	for _, key := range c.deletes {
+		if ack := first(key); ack == nil || ack.GetSuccess() || connectionMissing(ack.GetErrorMsg()) {
+			continue
+		}
+		if route := d.mirror.Route(key); route.Found || route.Repeated {
+			again, command = append(again, key), appendRoute(command, push.RoutesToDelete, key, !route.Pinned)
+		}
+	}
+	if len(again) == 0 {
+		return handle(first)
+	}
+	calls := []southbound.Call{{Encoded: command, Brief: true}}
+	return d.ask(slot.Request{Calls: calls, Sets: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
+		second, acks := d.readAcks(push.RoutesToDelete, again, answers[0]), map[mirror.Key]*controllerpb.RouteAck{}
+		for _, key := range again {
+			acks[key] = second(key)
+		}
+		return handle(func(key mirror.Key) *controllerpb.RouteAck { return cmp.Or(acks[key], first(key)) })
+	}})
+}
+
+// checkPins looks for the last pin in a list that is about to replace the mirror. If the node has lost that route or
+// made another name of it, its pinned routes are set anew, and it gets no further pins.
+func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
+	check := &d.pinCheck
+	before, _ := d.mirror.Link(check.last.LinkID)
+	after := fresh[check.last.LinkID]
+	if check.passed || check.failed || before == nil || after == nil {
+		return
+	}
+	isMarked := func(entry *controllerpb.RouteEntry) bool { return pin.IsMarked(entry.GetName()) }
+	if check.passed = after.Routes[check.last.Name].Pinned && !slices.ContainsFunc(list.Routes, isMarked); check.passed {
+		return
+	}
+	route := before.Routes[check.last.Name]
+	isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision // The number is 0 after a dial.
+	if check.failed = route.Pinned && !route.Repeated && !route.Doubtful && isSameConnection; !check.failed {
+		return
+	}
+	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", check.last.Name.Name())
+	for _, link := range fresh {
+		maps.DeleteFunc(link.Routes, func(_ fsm.NameKey, route mirror.Route) bool { return route.Pinned })
+	}
+}

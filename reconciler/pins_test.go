@@ -1,0 +1,180 @@
+package reconciler_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// The tests of this file are about pinned routes (protocol N14). As in a broadcast of agntcy-app-sdk, the channel has
+// the name of an agent, so a route that stayed would mislead that agent's calls.
+
+func withAgentAndChannel(t *testing.T, test func(*testing.T, *sites), changes ...func(*dataplane.NodeOptions)) {
+	withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, changes...)
+		s.addGroups("a", "b", "c")
+		s.Network.Node("c/n").Announce(world.NewChannel("room", "agent")[0])
+		s.Settle()
+		test(t, s)
+	})
+}
+
+func (s *sites) expectNoRoomRoute() {
+	s.t.Helper()
+	for _, id := range []string{"a/n", "b/n", "c/n"} {
+		for route := range world.Routes(s.Network.Node(id)) {
+			if strings.HasPrefix(route, world.Key(room[0]).String()) || strings.HasPrefix(route, world.Key(room[1]).String()) {
+				s.t.Errorf("%s keeps %s", id, route)
+			}
+		}
+	}
+}
+
+func TestChannelLeavesNoRoute(t *testing.T) {
+	elect := func(s *sites) {
+		s.Resign()
+		s.Lead()
+	}
+	for name, meanwhile := range map[string]func(*sites){
+		"nothing happens":           func(*sites) {},
+		"a member comes and goes":   func(s *sites) { s.visit("a/n", "b/n", "c/n") },
+		"another replica leads":     elect,
+		"a site leaves and returns": func(s *sites) { s.each(room.Leave, "c/n"); s.each(room.Join, "c/n") },
+	} {
+		for kind, changes := range map[string][]func(*dataplane.NodeOptions){"plain": nil, "with sidecars": {world.WithSidecar}} {
+			t.Run(name+"/"+kind, func(t *testing.T) {
+				withAgentAndChannel(t, func(t *testing.T, s *sites) {
+					before := s.Network.Links()
+					for range 2 { // The same moderator gives the same topic the same ids.
+						s.each(room.Join, "a/n", "b/n", "c/n")
+						meanwhile(s)
+						if s.Settle(); arrivals(t, s.World, "a/n", room[0], "c/n") != 1 {
+							t.Error("the member in c does not hear the moderator")
+						}
+						s.each(room.Leave, "c/n", "a/n", "b/n")
+						pass(5 * time.Second)
+						s.expectNoRoomRoute()
+					}
+					if pass(time.Minute); s.replaced(before) > 0 {
+						t.Errorf("%d links are replaced", s.replaced(before))
+					}
+				}, changes...)
+			})
+		}
+	}
+}
+
+// pinsSent counts the pinned routes that a node was sent since Record, in increments and in full states.
+func (s *sites) pinsSent(nodeID string) (increments, fullStates int) {
+	for _, command := range s.Taps.Commands(nodeID) {
+		for _, route := range command.GetRoutesToSet() {
+			if pin.IsMarked(route.GetName()) && command.GetReconcile() {
+				fullStates++
+			} else if pin.IsMarked(route.GetName()) {
+				increments++
+			}
+		}
+	}
+	return increments, fullStates
+}
+
+func TestOnlyALoneNodeWithAMemberGetsPins(t *testing.T) {
+	withSites(t, world.Options{Schema: fsm.RouteWaitSchema - 1}, chain, func(t *testing.T, s *sites) {
+		s.addGroups("a", "b", "c")
+		s.add("c", "sibling")
+		s.Settle()
+		s.Taps.Record()
+		expect := func(want ...int) {
+			t.Helper()
+			s.Settle()
+			for i, id := range []string{"a/n", "b/n", "c/n"} {
+				if got, _ := s.pinsSent(id); got != want[i] {
+					t.Errorf("%s has got %d pins, want %d", id, got, want[i])
+				}
+			}
+		}
+		s.each(room.Join, "a/n", "c/n")
+		expect(0, 0, 0)
+		s.FinalizeUpgrade()
+		s.SetTopology(world.Segment("all", "a~b", "b~c", "a~d"))
+		s.addGroups("d") // Any pass over all names finds the routes of older channels.
+		expect(2, 0, 0)
+	})
+}
+
+func TestFullStateKeepsPins(t *testing.T) {
+	for _, election := range []bool{false, true} {
+		withSites(t, world.Options{}, []string{"a~*"}, func(t *testing.T, s *sites) {
+			s.changes = append(s.changes, withTLS)
+			a := s.add("a", "n", world.NoExternal)
+			s.addGroups("b")
+			if s.each(room.Join, "a/n", "b/n"); election {
+				s.Resign()
+				s.Lead()
+			}
+			s.Settle()
+			s.Taps.Record()
+			s.addGroups("c")
+			if _, repeated := s.pinsSent("a/n"); repeated != 2 || a.RoutesRemovedByDials() > 0 {
+				t.Errorf("election: %t; the dial has repeated %d pins, and removed %d routes", election, repeated, a.RoutesRemovedByDials())
+			}
+			s.each(room.Leave, "a/n", "b/n")
+			s.Settle()
+			s.expectNoRoomRoute()
+		})
+	}
+}
+
+func TestLinkIsReplacedWherePinsAreOfNoUse(t *testing.T) {
+	withAgentAndChannel(t, func(t *testing.T, s *sites) {
+		link := s.Link("b", "c").ID
+		s.each(room.Join, "a/n", "c/n")
+		s.each(room.Leave, "c/n", "a/n")
+		pass(15 * time.Second)
+		if former, _ := s.View().Link(link); s.routesRoom("c", "b") || !strings.Contains(fmt.Sprint(former), `deleted: "org/channel/room/`) {
+			t.Errorf("the route stays, or the link's record does not name it: %v", former)
+		}
+	}, forgetsByHashes)
+}
+
+// A later release could take the set of a pin for one that changes nothing, or for another name.
+func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
+	for name, mistake := range map[string]func(*controllerpb.ConfigurationCommand){
+		"nothing": func(command *controllerpb.ConfigurationCommand) { command.RoutesToSet = nil },
+		"another name": func(command *controllerpb.ConfigurationCommand) {
+			for _, route := range slices.Concat(command.GetRoutesToSet(), command.GetRoutesToDelete()) {
+				route.Name.Name.Component_2 = fsm.HashComponent(route.GetName().GetStrName().GetStrComponent_2())
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgentAndChannel(t, func(t *testing.T, s *sites) {
+				s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+					if bytes.Contains(call.Encoded, []byte(pin.Mark)) {
+						command := push.FirstRoutes(call.Encoded, 100)
+						mistake(command)
+						call.Encoded, _ = proto.Marshal(command)
+					}
+					return nil
+				})
+				s.each(room.Join, "a/n", "c/n")
+				if pass(3 * time.Second); arrivals(t, s.World, "a/n", room[0], "c/n")+arrivals(t, s.World, "c/n", room[1], "a/n") != 2 {
+					t.Error("the members do not hear each other")
+				}
+			})
+		})
+	}
+}

@@ -20,8 +20,8 @@ func TestChannelWithMLSBetweenSites(t *testing.T) {
 		r.talk(t)
 		r.invite(t, late)
 		r.talk(t)
-		// Once a member has left the moderator's node, that node cannot delete its routes of the
-		// channel. The next removal makes one of them surplus.
+		// Once a member has left the moderator's node, that node can delete only the pinned routes of the
+		// channel. The next removal has it delete one.
 		r.remove(t, near)
 		r.talk(t)
 		r.remove(t, far)
@@ -29,6 +29,9 @@ func TestChannelWithMLSBetweenSites(t *testing.T) {
 		r.invite(t, far)
 		r.talk(t)
 		r.end(t)
+		for _, n := range []*node{s.a, s.b, s.c} {
+			s.WaitUnlisted(t, n.fullID(), "org/ns/room")
+		}
 
 		for member, want := range r.due {
 			if got := member.texts("message"); !slices.Equal(got, want) {

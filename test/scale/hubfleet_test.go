@@ -84,6 +84,25 @@ func (f *hubFleet) restartSpare() {
 	f.awaitWhole()
 }
 
+// churn starts ten agents a second for some time, and ends each after two seconds.
+func (f *hubFleet) churn(length time.Duration) {
+	const pause, living = 50 * time.Millisecond, 20
+	agent := func(i int) (*dataplane.Node, *dataplanepb.Name) {
+		return f.sites[i%len(f.sites)].node, dataplane.InstanceName("churn", "agents", fmt.Sprint(i))
+	}
+	count, ticks := int(length/pause/2), time.Tick(pause)
+	for i := range count + living {
+		if <-ticks; i < count {
+			node, name := agent(i)
+			node.Announce(name)
+		}
+		if <-ticks; i >= living {
+			node, name := agent(i - living)
+			node.Withdraw(name)
+		}
+	}
+}
+
 // moveBy runs a step, and waits until the sites have set all their routes anew.
 func (f *hubFleet) moveBy(step func()) {
 	want := f.set.Load() + f.routes

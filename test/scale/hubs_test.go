@@ -42,6 +42,7 @@ func (r *run) measureHubs(binaries process.Binaries) {
 		f.awaitWhole()
 	})
 	_, r.coldPeak = f.members[0].Megabytes(r)
+	r.hubEvent(f, "20 changes a second", func() { f.churn(*churnTime) })
 	r.hubEvent(f, "stepping aside", func() {
 		f.moveBy(func() {
 			set := f.set.Load()

@@ -256,8 +256,8 @@ func TestSettings(t *testing.T) {
 		{MTLS: true}:                          "",
 		{true, "", ":443", "[::1]:1", nil}:    "",
 		{Listen: ":443"}:                      "need mtls",
-		{true, "", "443", nodeListener}:       "listen",
-		{true, "", ":0", nodeListener}:        "listen",
+		{true, "", "443", nodeListener, nil}:  "listen",
+		{true, "", ":0", nodeListener, nil}:   "listen",
 		{true, "", ":443", "", nil}:           "node",
 		{true, "", ":443", "10.0.0.1:1", nil}: "loopback",
 	} {
@@ -266,4 +266,11 @@ func TestSettings(t *testing.T) {
 		}
 	}
 	expect(t, "mtls needs a secret", Settings{MTLS: true}.Check("spire") != nil)
+}
+
+func TestASidecarThatAcceptsLinksWaitsUnlessItIsTurnedOff(t *testing.T) {
+	expect(t, "a hub waits", Settings{Listen: ":443"}.Waits() && Settings{Listen: ":443", WaitForRoutes: new(true)}.Waits())
+	expect(t, "the switch works", !Settings{Listen: ":443", WaitForRoutes: new(false)}.Waits())
+	site := Settings{WaitForRoutes: new(true)}
+	expect(t, "a site may have the key, and does not wait", site.Check("") == nil && !site.Waits())
 }

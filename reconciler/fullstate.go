@@ -106,7 +106,7 @@ func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, de
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
 	view := d.l.view()
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, d.repeatsAsPinned(view, route))
+		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.repeatsAsPinned(view, route)))
 		if len(longer) > maxFullState {
 			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
 		}

@@ -102,7 +102,7 @@ func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
 }
 
 // callRoutes sends changes as increments, or as one full state. In either case handle gets an answer for the
-// deletions, one for the sets and one for the pins, if there are any.
+// deletions, one for the sets and those for the pins, if there are any.
 func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler) slot.Next {
 	var state fullState
 	if len(c.pins) == 0 && (c.bulk || d.mayMeetDeadPeer(c)) {
@@ -128,7 +128,7 @@ func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets))
 	}
 	if len(c.pins) > 0 {
-		calls = append(calls, d.pinCall(c.pins))
+		calls = append(calls, d.pinCalls(c.pins)...)
 	}
 	sent := time.Now()
 	return d.ask(slot.Request{Calls: calls, Sets: c.sets, Handle: func(answers []southbound.Answer) slot.Next {

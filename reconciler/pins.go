@@ -27,6 +27,23 @@ import (
 //
 // The node does the sets of a command first, so it is never without the route. It lists a name by the text of its
 // first route, so the plain one must have been there, and no list shows a pin.
+//
+// So a route that an earlier driver has set may have either text. To set that text again would leave a route behind
+// (E4). A command ahead therefore moves such a route to a third text, and deletes both others.
+
+// These are what the last component of a route's name can end in.
+const (
+	plainText   = ""
+	pinnedText  = pin.Mark
+	interimText = pin.Mark + pin.Mark
+)
+
+func textOf(isPinned bool) string {
+	if isPinned {
+		return pinnedText
+	}
+	return plainText
+}
 
 const (
 	// pinnedBytes is the most that a pin adds to a route in a command: the mark, and a byte for each of four lengths.
@@ -61,7 +78,12 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 		return false
 	}
 	route, held := d.mirror.RoutesOver(link.ID)[record.Key]
-	return held && route.CanBePinned() && link.Status == fsm.LinkApplied && d.wantsPins(view, record)
+	if !held || route.Pinned || route.Undeletable || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
+		return false
+	}
+	// An earlier leader has pinned the routes of the members that it had confirmed, so an election costs no command.
+	own, _ := desired.AnnouncerOf(view, d.id, record.Name)
+	return !route.Found || own.SaidAt > d.ackedAtStart
 }
 
 // isPinning reports whether the node has yet to answer a command about a pinned route.
@@ -82,29 +104,37 @@ func (d *routeDriver) pinsOf(view *fsm.View, name desired.Name, wanted []*fsm.Li
 	return pins
 }
 
-// pinSize returns the bytes of the command that pins routes.
-func pinSize(routes []mirror.Key) int { return 2*commandSize(routes) + len(routes)*pinnedBytes }
+// pinSize returns the most bytes of a command that pins routes.
+func pinSize(routes []mirror.Key) int { return 3 * (commandSize(routes) + len(routes)*pinnedBytes) }
 
-// pinCall counts the routes as pinned from now on. If its answer is lost, a second pin would leave a route behind.
-func (d *routeDriver) pinCall(routes []mirror.Key) southbound.Call {
-	command := make([]byte, 0, pinSize(routes))
+// pinCalls counts the routes as pinned from now on. If the answer is lost, a second pin would leave a route behind.
+func (d *routeDriver) pinCalls(routes []mirror.Key) (calls []southbound.Call) {
+	var ahead, sets, deletes []byte
 	for _, route := range routes {
-		command = appendRoute(command, push.RoutesToSet, route, true)
+		former := plainText
+		if d.mirror.Route(route).Found {
+			former = interimText
+			ahead = appendRoute(ahead, push.RoutesToSet, route, interimText)
+			ahead = appendRoute(ahead, push.RoutesToDelete, route, plainText)
+			ahead = appendRoute(ahead, push.RoutesToDelete, route, pinnedText)
+		}
+		sets = appendRoute(sets, push.RoutesToSet, route, pinnedText)
+		deletes = appendRoute(deletes, push.RoutesToDelete, route, former)
 		d.mirror.NotePin(route, false)
 	}
-	for _, route := range routes {
-		command = appendRoute(command, push.RoutesToDelete, route, false)
+	if len(ahead) > 0 {
+		calls = append(calls, southbound.Call{Encoded: ahead})
 	}
-	return southbound.Call{Encoded: command, Brief: true}
+	return append(calls, southbound.Call{Encoded: slices.Concat(sets, deletes), Brief: true})
 }
 
-// appendRoute adds a route to an encoded command, under one of its two texts.
-func appendRoute(command []byte, section push.Section, route mirror.Key, pinned bool) []byte {
-	if !pinned {
+// appendRoute adds a route to an encoded command, under one of its texts.
+func appendRoute(command []byte, section push.Section, route mirror.Key, text string) []byte {
+	if text == plainText {
 		return push.AppendRoute(command, section, route.Name, route.LinkID)
 	}
 	marked := []*controllerpb.Route{push.Route(route.Name.Name(), route.LinkID)}
-	marked[0].Name.StrName.StrComponent_2 += pin.Mark
+	marked[0].Name.StrName.StrComponent_2 += text
 	part := &controllerpb.ConfigurationCommand{RoutesToSet: marked}
 	if section == push.RoutesToDelete {
 		part = &controllerpb.ConfigurationCommand{RoutesToDelete: marked}
@@ -113,17 +143,33 @@ func appendRoute(command []byte, section push.Section, route mirror.Key, pinned 
 	return append(command, encoded...)
 }
 
-// pinned takes the answer to a pinCall. After a failure the node may have a route under both texts, or under none.
-func (d *routeDriver) pinned(routes []mirror.Key, answer southbound.Answer) {
+// takePinAnswer takes the answer to the last of the pinCalls.
+func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answer) {
 	acks := answer.Ack.GetRoutesStatus()
 	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
 	allDone := answer.AllRoutesDone || len(acks) == 2*len(routes) && !slices.ContainsFunc(acks, hasFailed)
 	for _, route := range routes {
-		d.mirror.NotePin(route, allDone)
+		// A found route may also have been one that the node had forgotten.
+		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
 	}
-	if d.pinCheck.last = routes[0]; !allDone || !d.pinCheck.passed {
+	isRefusedSet := func(ack *controllerpb.RouteAck) bool { return hasFailed(ack) && !connectionMissing(ack.GetErrorMsg()) }
+	switch {
+	case slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
+		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
+		if !d.pinCheck.passed {
+			d.stopPinning(routes[0])
+		}
+	case !allDone:
+		d.readAfter(resync.PinUnproven, pinCheckDelay)
+	case !d.pinCheck.passed:
+		d.pinCheck.last = routes[0]
 		d.readAfter(resync.PinUnproven, pinCheckDelay)
 	}
+}
+
+func (d *target) stopPinning(route mirror.Key) {
+	d.pinCheck.failed = true
+	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", route.Name.Name())
 }
 
 // repeatsAsPinned says under which text a full state repeats a route. Under the other one, the node would delete the
@@ -145,9 +191,6 @@ func (d *routeDriver) repeatsAsPinned(view *fsm.View, key mirror.Key) bool {
 // deleteByOtherText tries the refused deletions again whose route the node may know by its other text. It then hands
 // on the last answer about each deletion.
 func (d *routeDriver) deleteByOtherText(c changes, first ackOf, handle func(ackOf) slot.Next) slot.Next {
-	if d.l.view().ActiveSchema() < fsm.RouteWaitSchema {
-		return handle(first)
-	}
 	var again []mirror.Key
 	var command []byte
 	for _, key := range c.deletes {
@@ -155,7 +198,7 @@ func (d *routeDriver) deleteByOtherText(c changes, first ackOf, handle func(ackO
 			continue
 		}
 		if route := d.mirror.Route(key); route.Found || route.Repeated {
-			again, command = append(again, key), appendRoute(command, push.RoutesToDelete, key, !route.Pinned)
+			again, command = append(again, key), appendRoute(command, push.RoutesToDelete, key, textOf(!route.Pinned))
 		}
 	}
 	if len(again) == 0 {
@@ -171,26 +214,39 @@ func (d *routeDriver) deleteByOtherText(c changes, first ackOf, handle func(ackO
 	}})
 }
 
-// checkPins looks for the last pin in a list that is about to replace the mirror. If the node has lost that route or
-// made another name of it, its pinned routes are set anew, and it gets no further pins.
+// checkPins looks at a list that is about to replace the mirror. If the node has lost the last pin or made another
+// name of it, its pinned routes are set anew, and it gets no further pins.
 func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
 	check := &d.pinCheck
+	if check.passed || check.last == (mirror.Key{}) {
+		return
+	}
+	marked := markedNames(list.Routes)
 	before, _ := d.mirror.Link(check.last.LinkID)
-	after := fresh[check.last.LinkID]
-	if check.passed || check.failed || before == nil || after == nil {
+	if after := fresh[check.last.LinkID]; !check.failed && before != nil && after != nil {
+		check.passed = after.Routes[check.last.Name].Pinned && !marked[check.last.Name]
+		// The number is 0 after a dial.
+		isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision
+		if route := before.Routes[check.last.Name]; !check.passed && route.Pinned && !route.Doubtful && isSameConnection {
+			d.stopPinning(check.last)
+		}
+	}
+	if !check.failed || list.Digest != nil {
 		return
 	}
-	isMarked := func(entry *controllerpb.RouteEntry) bool { return pin.IsMarked(entry.GetName()) }
-	if check.passed = after.Routes[check.last.Name].Pinned && !slices.ContainsFunc(list.Routes, isMarked); check.passed {
-		return
+	for id, link := range fresh { // An entry with the mark does not show that the plain route is there.
+		maps.DeleteFunc(link.Routes, func(name fsm.NameKey, route mirror.Route) bool {
+			return marked[name] && (route.Pinned || !d.mirror.Holds(id, name))
+		})
 	}
-	route := before.Routes[check.last.Name]
-	isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision // The number is 0 after a dial.
-	if check.failed = route.Pinned && !route.Repeated && !route.Doubtful && isSameConnection; !check.failed {
-		return
+}
+
+func markedNames(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
+	marked := map[fsm.NameKey]bool{}
+	for _, entry := range entries {
+		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsMarked(entry.GetName()) {
+			marked[name.Key()] = true
+		}
 	}
-	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", check.last.Name.Name())
-	for _, link := range fresh {
-		maps.DeleteFunc(link.Routes, func(_ fsm.NameKey, route mirror.Route) bool { return route.Pinned })
-	}
+	return marked
 }

@@ -1,10 +1,10 @@
 package reconciler_test
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -15,7 +15,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -150,31 +149,77 @@ func TestLinkIsReplacedWherePinsAreOfNoUse(t *testing.T) {
 	}, forgetsByHashes)
 }
 
-// A later release could take the set of a pin for one that changes nothing, or for another name.
+// A later release could refuse the set of a pin, take it for one that changes nothing, or take it for another name.
 func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
-	for name, mistake := range map[string]func(*controllerpb.ConfigurationCommand){
-		"nothing": func(command *controllerpb.ConfigurationCommand) { command.RoutesToSet = nil },
-		"another name": func(command *controllerpb.ConfigurationCommand) {
-			for _, route := range slices.Concat(command.GetRoutesToSet(), command.GetRoutesToDelete()) {
+	drop := func(command *controllerpb.ConfigurationCommand) { command.RoutesToSet = nil }
+	for name, c := range map[string]struct {
+		mistake func(*controllerpb.ConfigurationCommand)
+		success bool
+	}{
+		"it refuses":      {drop, false},
+		"it does nothing": {drop, true},
+		"it makes another name": {func(command *controllerpb.ConfigurationCommand) {
+			for _, route := range command.GetRoutesToSet() {
 				route.Name.Name.Component_2 = fsm.HashComponent(route.GetName().GetStrName().GetStrComponent_2())
 			}
-		},
+		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgentAndChannel(t, func(t *testing.T, s *sites) {
+				var mistakes atomic.Int64
 				s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-					if bytes.Contains(call.Encoded, []byte(pin.Mark)) {
-						command := push.FirstRoutes(call.Encoded, 100)
-						mistake(command)
-						call.Encoded, _ = proto.Marshal(command)
+					sets, deletes := call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete()
+					if len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) {
+						return nil
 					}
-					return nil
+					mistakes.Add(1)
+					call.Command = proto.CloneOf(call.Command)
+					c.mistake(call.Command)
+					return func(answer *southbound.Answer) {
+						answer.AllRoutesDone, answer.Ack = false, &controllerpb.ConfigurationCommandAck{}
+						for i, route := range slices.Concat(sets, deletes) {
+							answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: c.success || i >= len(sets)})
+						}
+					}
 				})
 				s.each(room.Join, "a/n", "c/n")
-				if pass(3 * time.Second); arrivals(t, s.World, "a/n", room[0], "c/n")+arrivals(t, s.World, "c/n", room[1], "a/n") != 2 {
-					t.Error("the members do not hear each other")
+				for _, after := range []time.Duration{3 * time.Second, time.Minute} {
+					if pass(after); arrivals(t, s.World, "a/n", room[0], "c/n")+arrivals(t, s.World, "c/n", room[1], "a/n") != 2 {
+						t.Errorf("the members do not hear each other after %v", after)
+					}
+				}
+				if count := mistakes.Load(); count < 2 || count > 4 {
+					t.Errorf("the two nodes have got %d commands with pins", count)
 				}
 			})
 		})
+	}
+}
+
+// The new driver does not know whether an earlier member has had the routes pinned.
+func TestMemberThatJoinsUnderANewDriverLeavesNoRoute(t *testing.T) {
+	for name, change := range map[string]func(*sites){
+		"an election": func(s *sites) { s.Resign(); s.Lead() },
+		"a sidecar's move": func(s *sites) {
+			s.Isolate(s.Network.Node("c/n"), true)
+			pass(time.Second)
+			s.Isolate(s.Network.Node("c/n"), false)
+		},
+	} {
+		for _, earlier := range [][]string{nil, {"c/n"}} {
+			t.Run(fmt.Sprint(name, earlier), func(t *testing.T) {
+				withAgentAndChannel(t, func(_ *testing.T, s *sites) {
+					s.each(room.Join, "a/n")
+					s.visit(earlier...)
+					s.Settle()
+					change(s)
+					s.Settle()
+					s.visit("c/n")
+					s.each(room.Leave, "a/n")
+					pass(3 * time.Second)
+					s.expectNoRoomRoute()
+				}, world.WithSidecar)
+			})
+		}
 	}
 }

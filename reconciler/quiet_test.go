@@ -61,7 +61,7 @@ func (f *hubFleet) expectNever(reason slimcppb.Reason, period time.Duration) {
 func TestElectionLogsNoLineForEachLeftoverRoute(t *testing.T) {
 	const channels = 20
 	var log lockedLog
-	withSites(t, world.Options{Log: &log}, []string{"a~b"}, func(_ *testing.T, s *sites) {
+	withoutPins(t, world.Options{Log: &log}, []string{"a~b"}, func(_ *testing.T, s *sites) {
 		s.addGroups("a", "b")
 		for i := range channels {
 			channel := world.NewChannel(fmt.Sprint("call-", i), "caller")

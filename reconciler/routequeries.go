@@ -28,9 +28,15 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.routes.lacksPin(view, link, record) {
+		// Pins can become possible without a change of the name, as when an upgrade is finalized.
+		d.routes.batch.Mark(record.Key)
+		l.routes.Add(nodeID)
+		return true
+	}
 	key := mirror.Key{LinkID: link.ID, Name: record.Key}
 	_, refused := d.routes.failures[key]
-	return !refused && (d.routes.lacks(link, record.Key) || d.routes.lacksPin(view, link, record) || d.routes.isPinning(key))
+	return !refused && (d.routes.lacks(link, record.Key) || d.routes.isPinning(key))
 }
 
 // answerQueries goes past the node's driver, since the node never sees the note.

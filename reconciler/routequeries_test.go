@@ -204,3 +204,51 @@ func TestHubReleasesWhatWaitsBeforeItStops(t *testing.T) {
 		h.expectWait(0, 0)
 	})
 }
+
+func TestNobodyWaitsForARouteThatASiteHasRefused(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		refuse(h.World, "c/n", world.Name("client-0"), "datapath says no")
+		h.newClient("a/n")
+		h.expectWait(0, 2*roundTrip)
+		h.Taps.Set(nil)
+	})
+}
+
+func TestInvitationToAChannelThatWasJustLeftWaitsForTheNextAnnouncement(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		h.each(room.Join, "a/n", "c/n")
+		h.Settle()
+		h.slowDown("a/n", 700*time.Millisecond) // The check of the withdrawal takes that long.
+		h.each(room.Leave, "a/n")
+		h.in.Send(linkwire.Message{Kind: linkwire.JoinRequest, From: world.Name("a/n"), To: world.Name("b/n"), Channel: room[1], Interval: time.Minute})
+		pass(time.Second)
+		h.in.Expect()
+		room.Join(h.Network.Node("a/n"))
+		h.expectWait(0, 3*time.Second)
+		h.expectExpired(0)
+	})
+}
+
+func TestWaitGoesOnWhenTheAwaitedSiteLosesItsLink(t *testing.T) {
+	for leaves, stays := range map[string]string{"b": "c", "c": "b"} {
+		withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+			h.Network.Node(leaves + "/n").Stall(true)
+			h.slowDown(stays+"/n", 2*time.Second)
+			h.newClient("a/n")
+			pass(time.Second)
+			h.SetTopology(world.Segment("all", "h~a", "h~"+stays))
+			h.expectWait(900*time.Millisecond, 1100*time.Millisecond)
+			h.Network.Node(leaves + "/n").Stall(false)
+		})
+	}
+}
+
+func TestInvitationToAChannelFromBeforeTheUpgradeHasItsRoutesPinned(t *testing.T) {
+	withWaitingHub(t, world.Options{Schema: fsm.RouteWaitSchema - 1}, func(_ *testing.T, h *waitingHub) {
+		h.each(room.Join, "a/n", "c/n")
+		h.FinalizeUpgrade()
+		h.Settle()
+		h.in.Send(linkwire.Message{Kind: linkwire.JoinRequest, From: world.Name("a/n"), To: world.Name("b/n"), Channel: room[1]})
+		h.expectWait(roundTrip, 3*roundTrip)
+	})
+}

@@ -33,6 +33,8 @@ type routeDriver struct {
 	unanswered []mirror.Key
 	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
 	peersAnswered uint64
+	// ackedAtStart is the index that the node had confirmed when the driver began.
+	ackedAtStart uint64
 }
 
 // atRest reports whether no route waits or has failed.
@@ -305,7 +307,7 @@ func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) s
 			}
 			next := handle(ofSets)
 			if len(c.pins) > 0 { // The mirror has the new routes only now.
-				d.pinned(c.pins, answers[0])
+				d.takePinAnswer(c.pins, answers[len(answers)-1])
 			}
 			return next
 		})
@@ -316,7 +318,7 @@ func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) s
 func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		command = appendRoute(command, section, route, section == push.RoutesToDelete && d.mirror.Route(route).Pinned)
+		command = appendRoute(command, section, route, textOf(section == push.RoutesToDelete && d.mirror.Route(route).Pinned))
 	}
 	return southbound.Call{Encoded: command, Brief: true}
 }

@@ -88,7 +88,7 @@ func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
 		before := next
 		d.compare(with, d.batch.Current(with.view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinSize(next.pins[len(before.pins):])
-		full := size > most.bytes || max(len(next.deletes), len(next.sets), 2*len(next.pins), len(next.replaced)) > most.routes || next.swaps > most.swaps
+		full := size > most.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.replaced)) > most.routes || next.swaps > most.swaps
 		if full && !before.isEmpty() {
 			before.reviews = next.reviews // The registry of channels names the other nodes only once.
 			return before

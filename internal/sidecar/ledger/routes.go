@@ -1,8 +1,9 @@
 package ledger
 
 import (
-	"google.golang.org/protobuf/proto"
 	"slices"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"

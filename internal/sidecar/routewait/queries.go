@@ -16,8 +16,11 @@ import (
 )
 
 const (
-	// manyRoutes in one command are those of a new link or a restarted site, and not of new clients.
-	manyRoutes = 128
+	// manyRoutes in one command are mostly those of a new link or a restarted site. So the leader is asked only about
+	// those whose application calls within unaskedTime, after which it would wait for no node anyway.
+	manyRoutes  = 128
+	unaskedTime = 3 * time.Second
+	maxUnasked  = 1 << 15
 	// maxQueries bounds the open ones. Only half of them may be about names for which no message waits yet.
 	maxQueries = 2048
 	// maxUnrouted bounds the names that are remembered as having no route. Beyond it all are forgotten.
@@ -34,26 +37,47 @@ type query struct {
 	expiry *time.Timer
 	ended  chan struct{}
 	waits  map[*wait]struct{}
-	// wasAwaited says that some message has waited for it.
-	wasAwaited bool
+	// awaitedBy is the link whose message has waited for it first, or nil. It counts towards that link's bound.
+	awaitedBy *conn
 }
+
+// bytes estimates the memory of a query, which has its name twice.
+func (q *query) bytes() int { return recordBytes + 2*len(q.wire.GetName()) + len(q.wire.GetChannel()) }
 
 // NoteRoutes must see each command to the node and each notice of it, before the Node knows of them.
 func (s *Stage) NoteRoutes(command *controllerpb.ConfigurationCommand) {
 	routes := command.GetRoutesToSet()
-	if len(routes) == 0 || len(routes) >= manyRoutes || command.GetReconcile() {
+	if len(routes) == 0 || command.GetReconcile() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	var unasked []uint64
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
 		if err != nil || pin.IsMarked(route.GetName()) {
 			continue
 		}
-		delete(s.unrouted, s.hash(name))
-		if s.isOn() && len(s.queries) < maxQueries/2 {
+		hash := s.hash(name)
+		delete(s.unrouted, hash)
+		switch {
+		case !s.isOn():
+		case len(routes) < manyRoutes && len(s.queries) < maxQueries/2:
 			s.askAbout(name)
+		case len(s.unasked) < maxUnasked:
+			s.unasked[hash]++
+			unasked = append(unasked, hash)
+		}
+	}
+	if len(unasked) > 0 {
+		s.after(unaskedTime, func() { s.forgetUnasked(unasked) })
+	}
+}
+
+func (s *Stage) forgetUnasked(hashes []uint64) {
+	for _, hash := range hashes {
+		if s.unasked[hash]--; s.unasked[hash] <= 0 {
+			delete(s.unasked, hash)
 		}
 	}
 }
@@ -64,7 +88,7 @@ func (s *Stage) NoteRoutes(command *controllerpb.ConfigurationCommand) {
 // take another way. And what leaves a node with peers may come from one of these, whose names are not known.
 func (s *Stage) isNew(name fsm.Name, leavesNode bool) bool {
 	hash := s.hash(name)
-	if s.newNames[hash] != nil {
+	if s.newNames[hash] != nil || s.unasked[hash] > 0 {
 		return true
 	}
 	mayBeOfPeer := leavesNode && s.node.HasPeers()
@@ -127,6 +151,9 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 	delete(s.queries, id)
 	q.expiry.Stop()
 	close(q.ended)
+	if q.awaitedBy != nil {
+		q.awaitedBy.keptBytes -= q.bytes()
+	}
 	for w := range q.waits {
 		s.release(w, confirmed)
 	}
@@ -135,7 +162,8 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 		return
 	}
 	delete(s.newNames, hash)
-	if q.wasAwaited && s.node.Lacks(q.name) {
+	delete(s.unasked, hash)
+	if q.awaitedBy != nil && s.node.Lacks(q.name) {
 		if len(s.unrouted) == maxUnrouted {
 			clear(s.unrouted)
 		}

@@ -16,13 +16,15 @@ import (
 // The last one answers the welcome, and ends the invitation. So the moderator's first message finds its routes.
 //
 // A retry ends the wait, or a hasty client would use up all its retries. But a second reply ends the client's session.
-// So a retry is blanked if its original still waits, and so is the reply to one that has crossed the first reply.
+// So an original that still waits is blanked, and so are the replies to the retries that have crossed the first reply.
 
 const (
 	// maxKeptBytes bounds what one direction of a link keeps. It is a quarter of the sender's credit.
 	maxKeptBytes = 256 << 10
-	// recordBytes is about what the record of a wait or of an invitation takes. It counts towards that bound.
+	// recordBytes is about what the record of a wait, a query or an invitation takes. It counts towards that bound.
 	recordBytes = 256
+	// maxRecordsBytes is what all records of one message take, if its names are as long as they can be.
+	maxRecordsBytes = 14 << 10
 	// retryMemory is how long the retries of a message are expected after its wait.
 	retryMemory = 5 * time.Second
 	// invitationMemory is how long a member may take to acknowledge its welcome.
@@ -42,6 +44,9 @@ type exchange struct {
 type invitation struct {
 	channel []byte
 	limit   time.Duration
+	// conn is the link towards whose bound it counts.
+	conn   *conn
+	expiry *time.Timer
 }
 
 // wait is a message that waits, or has waited a moment ago.
@@ -53,8 +58,8 @@ type wait struct {
 	query   *query
 	limit   *time.Timer
 
-	confirmed bool
-	replies   int
+	// retries counts those that have passed between its release and its first reply.
+	retries, replies int
 }
 
 // keep reports whether it has kept a copy of a message. It may blank one that it leaves.
@@ -73,65 +78,58 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 		s.takeRepetition(c, w, h, message)
 		return false
 	}
-	if !s.isOn() {
-		return false
+	expected := s.invitations[sender]
+	if h.kind == groupAck {
+		s.forget(sender, expected)
 	}
-	wanted, isEarly := s.wantedBy(c, h, sender)
-	if !isEarly {
+	switch {
+	case !s.isOn(), h.kind == groupAck && expected == nil, h.kind == discoveryRequest && !s.isNew(h.source, c.leavesNode):
 		return false
-	}
-	if !c.hasRoom(len(message)+len(wanted.channel)+2*recordBytes) || len(s.queries) == maxQueries {
+	case !c.hasRoom(len(message) + maxRecordsBytes), len(s.queries) == maxQueries:
 		s.counts.Skipped++
 		return false
 	}
 	w := &wait{key: key, conn: c, message: slices.Clone(message)}
 	switch h.kind {
 	case discoveryRequest:
-		w.query = s.askAbout(h.source)
+		s.begin(w, s.askAbout(h.source), maxWait)
 	case joinRequest:
-		w.query = s.ask(h.source, wanted.channel)
-		s.expect(c, receiver, wanted)
+		// An invitation goes on before its moderator retries, since a member may not answer a retry.
+		i := &invitation{channel: encode(h.channel), limit: min(h.interval/4*3, maxWait), conn: c}
+		s.expect(receiver, i)
+		s.begin(w, s.ask(h.source, i.channel), i.limit)
 	case groupAck:
-		w.query, w.replies = s.ask(h.source, wanted.channel), 1
+		w.replies = 1 // It is itself the first reply to the welcome.
+		s.begin(w, s.ask(h.source, expected.channel), expected.limit)
 	}
-	s.begin(w, wanted.limit)
 	return true
 }
 
-// wantedBy returns the channel for which a message waits, if any, and for how long. It is false if the message need
-// not wait. An invitation goes on before its moderator retries, since a member may not answer a retry.
-func (s *Stage) wantedBy(c *conn, h *handshake, sender member) (_ invitation, isEarly bool) {
-	switch h.kind {
-	case discoveryRequest:
-		return invitation{limit: maxWait}, s.isNew(h.source, c.leavesNode)
-	case joinRequest:
-		return invitation{encode(h.channel), min(h.interval/4*3, maxWait)}, true
-	}
-	expected, isInvited := s.invitations[sender]
-	delete(s.invitations, sender)
-	if !isInvited {
-		return invitation{}, false
-	}
-	return *expected, true
-}
-
 // expect has the next acknowledgement of an invited member wait.
-func (s *Stage) expect(c *conn, invited member, i invitation) {
-	size := recordBytes + len(i.channel)
-	s.invitations[invited] = &i
-	c.keptBytes += size
-	s.after(invitationMemory, func() {
-		if c.keptBytes -= size; s.invitations[invited] == &i {
-			delete(s.invitations, invited)
-		}
-	})
+func (s *Stage) expect(invited member, i *invitation) {
+	s.forget(invited, s.invitations[invited])
+	s.invitations[invited] = i
+	i.conn.keptBytes += recordBytes + len(i.channel)
+	i.expiry = s.after(invitationMemory, func() { s.forget(invited, i) })
 }
 
-func (s *Stage) begin(w *wait, limit time.Duration) {
+// forget does nothing for an invitation that is nil or gone.
+func (s *Stage) forget(invited member, i *invitation) {
+	if i != nil && s.invitations[invited] == i {
+		delete(s.invitations, invited)
+		i.conn.keptBytes -= recordBytes + len(i.channel)
+		i.expiry.Stop()
+	}
+}
+
+func (s *Stage) begin(w *wait, q *query, limit time.Duration) {
 	s.counts.Waits++
 	s.waits[w.key] = w
-	w.query.waits[w] = struct{}{}
-	w.query.wasAwaited = true
+	w.query, q.waits[w] = q, struct{}{}
+	if q.awaitedBy == nil {
+		q.awaitedBy = w.conn
+		w.conn.keptBytes += q.bytes()
+	}
 	w.conn.keptBytes += recordBytes + len(w.message)
 	w.limit = s.after(limit, func() { s.release(w, false) })
 }
@@ -141,7 +139,7 @@ func (s *Stage) release(w *wait, confirmed bool) {
 	if w.message == nil {
 		return
 	}
-	if w.confirmed = confirmed; !confirmed {
+	if !confirmed {
 		s.counts.Expired++
 	}
 	w.limit.Stop()
@@ -169,17 +167,20 @@ func (s *Stage) releaseAllOf(c *conn) {
 func (s *Stage) takeRepetition(c *conn, w *wait, h *handshake, message []byte) {
 	switch {
 	case w.message != nil:
+		messages.Blank(w.message) // The retry is the one to pass, since the original's link may have died.
 		s.release(w, false)
-		messages.Blank(message)
-	case h.kind == groupAck && c == w.conn:
+	case c != w.conn:
+	case h.kind == groupAck:
 		w.takeReply(message)
+	case w.replies == 0:
+		w.retries++
 	}
 }
 
-// takeReply lets the first reply pass. Without a confirmation that one may still be lost, so then only the
-// second is blanked.
+// takeReply lets the first reply pass. It blanks those to the retries before that, and to one more that may have been
+// under way. A client that goes on retrying has not got the first reply.
 func (w *wait) takeReply(message []byte) {
-	if w.replies++; w.replies == 2 || w.replies > 2 && w.confirmed {
+	if w.replies++; w.replies > 1 && w.replies <= 2+w.retries {
 		messages.Blank(message)
 	}
 }

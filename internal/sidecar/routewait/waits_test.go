@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/pin"
@@ -39,12 +40,11 @@ func TestANameIsNewFromItsRouteToItsConfirmation(t *testing.T) {
 	})
 }
 
-func TestRoutesOfANewLinkAndPinsMakeNoNameNew(t *testing.T) {
+func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 	withStage(t, func(r *rig) {
 		fullState := routes("old")
 		fullState.Reconcile = true
 		r.NoteRoutes(fullState)
-		r.NoteRoutes(routes(slices.Repeat([]string{"old"}, 128)...))
 		r.NoteRoutes(routes("old" + pin.Mark))
 		r.passes(r.in, request("old", 1))
 	})
@@ -91,12 +91,12 @@ func TestOnlyTheFirstReplyToADelayedRequestArrives(t *testing.T) {
 			fromServer, toServer := linkwire.Open(r.t, r.Wrap)
 			reply := c.request.Reply(c.reply)
 			r.waits(r.in, c.request, about)
-			r.passes(toServer, c.request)
+			r.passes(r.in, c.request) // A second retry crosses the reply.
+			r.passes(toServer, c.request, c.request)
 			r.passes(fromServer, reply, reply, reply)
 			r.out.Send(reply, reply, reply)
 			r.out.Expect(reply)
-			<-time.After(6 * time.Second)
-			r.passes(r.out, reply)
+			r.passes(r.out, reply) // The client still retries, so the first one was lost.
 		})
 	}
 }
@@ -163,7 +163,7 @@ func TestEachLinkKeepsAQuarterMegabyteAtMost(t *testing.T) {
 			passed := len(r.in.Take())
 			r.confirm()
 			kept := r.in.Take()
-			if passed == 0 || passed+len(kept) != 400 || len(kept) < 200 || len(slices.Concat(kept...)) > 256<<10 || len(other.Take()) != 1 {
+			if passed == 0 || passed+len(kept) != 400 || len(kept) < 150 || len(slices.Concat(kept...)) > 256<<10 || len(other.Take()) != 1 {
 				r.t.Fatalf("%d messages have passed, and %d have waited", passed, len(kept))
 			}
 			rounds = append(rounds, passed)
@@ -181,9 +181,9 @@ func TestOpenQueriesAreBounded(t *testing.T) {
 			r.NoteRoutes(routes(fmt.Sprint(i)))
 		}
 		early := len(r.queries())
-		for link := range 3 {
+		for link := range 6 {
 			in, _ := linkwire.Open(r.t, r.Wrap)
-			for i := range 400 {
+			for i := range 200 {
 				in.Send(request(fmt.Sprint("new-", link, "-", i), 1))
 			}
 		}
@@ -247,5 +247,38 @@ func TestAStoppingHubReleasesWhatWaits(t *testing.T) {
 		r.Reset(node{}) // Only the node has restarted.
 		r.queries()
 		r.waits(r.in, request("new-4", 1), "new-4")
+	})
+}
+
+func TestNamesOfALargeCommandAreAskedAboutOnlyWhenTheyCall(t *testing.T) {
+	withStage(t, func(r *rig) {
+		r.NoteRoutes(routes(slices.Repeat([]string{"hasty", "patient"}, 64)...))
+		r.waits(r.in, request("hasty", 1), "hasty")
+		r.passes(r.in, request("hasty", 2))
+		<-time.After(3001 * time.Millisecond)
+		r.passes(r.in, request("patient", 1))
+	})
+}
+
+// The first link may have ended without a word.
+func TestARetryPassesOverItsOwnLink(t *testing.T) {
+	withStage(t, func(r *rig) {
+		redialled, _ := linkwire.Open(r.t, r.Wrap)
+		r.in.Send(request("new", 1))
+		r.passes(redialled, request("new", 1))
+		r.in.Expect()
+	})
+}
+
+func TestQueriesCountTowardsTheBoundOfTheirLink(t *testing.T) {
+	withStage(t, func(r *rig) {
+		for i := range 500 {
+			m := request(fmt.Sprintf("new-%01000d", i), 1)
+			r.in.Send(m, m)
+			synctest.Wait()
+		}
+		if open := len(r.queries()); open == 0 || open > 128 {
+			r.t.Errorf("%d queries of 2 KB each are open", open)
+		}
 	})
 }

@@ -79,9 +79,6 @@ type Route struct {
 	Pinned bool
 }
 
-// CanBePinned is false for a route that may be pinned already, since the node could delete only one of two pins.
-func (r Route) CanBePinned() bool { return !r.Pinned && !r.Found && !r.Undeletable }
-
 // Names yields the names whose routes the node has refused to delete, or all others.
 func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
 	return func(yield func(fsm.NameKey) bool) {

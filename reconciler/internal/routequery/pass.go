@@ -1,6 +1,7 @@
 package routequery
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -63,17 +64,17 @@ func (t *Tracker) answer(open []*query) (waiting []*query) {
 
 // advance goes on from the route at which a query has stopped, so that each route is looked at about once.
 func (t *Tracker) advance(p *pass, q *query) outcome {
-	if !q.announced && q.isAnnounced(p.view) {
-		q.announced, q.deadline = true, p.now.Add(routesLimit)
+	if q.progress == nil && q.isAnnounced(p.view) {
+		q.deadline = p.now.Add(routesLimit)
 		for _, name := range q.names {
 			record, _ := p.view.NameRecord(name)
-			q.left = append(q.left, p.hopsOf(record))
+			q.progress = append(q.progress, t.progressOf(p, record))
 		}
 	}
 	switch {
-	case !q.announced && p.now.Before(q.deadline):
+	case q.progress == nil && p.now.Before(q.deadline):
 		return waits
-	case !q.announced:
+	case q.progress == nil:
 		return givenUp
 	}
 	for i, name := range q.names {
@@ -81,27 +82,40 @@ func (t *Tracker) advance(p *pass, q *query) outcome {
 		if !ok {
 			return givenUp
 		}
-		left, isOutdated := t.firstAwaited(p, q, record, q.left[i])
-		if isOutdated {
-			left, _ = t.firstAwaited(p, q, record, p.hopsOf(record))
+		seen, isOver := q.progress[i], !p.now.Before(q.deadline)
+		if isOutdated := t.skipSet(p, record, seen, isOver); isOutdated {
+			seen.left = p.hopsOf(record)
+			t.skipSet(p, record, seen, isOver)
 		}
-		if q.left[i] = left; len(left) > 0 {
+		if len(seen.left) > 0 {
 			return waits
 		}
 	}
-	if q.missesLateNode {
+	if slices.ContainsFunc(q.progress, func(seen *progress) bool { return seen.missesLateNode }) {
 		return givenUp
 	}
 	return confirmed
 }
 
-// firstAwaited returns the hops from the first one on that is worth a wait. They are outdated if a missing route is no
-// longer wanted, since the name has then got other paths.
-func (t *Tracker) firstAwaited(p *pass, q *query, record *fsm.NameRecord, hops []hop) (left []hop, isOutdated bool) {
+func (t *Tracker) progressOf(p *pass, record *fsm.NameRecord) *progress {
+	if p.now.Sub(t.sharedSince) >= sharingTime {
+		t.shared, t.sharedSince = map[*fsm.NameRecord]*progress{}, p.now
+	}
+	if t.shared[record] == nil {
+		t.shared[record] = &progress{left: p.hopsOf(record)}
+	}
+	return t.shared[record]
+}
+
+// skipSet goes on to the first hop that is worth a wait. It drops all hops as outdated if a missing route is no longer
+// wanted, since the name has then got other paths.
+func (t *Tracker) skipSet(p *pass, record *fsm.NameRecord, seen *progress, isOver bool) (isOutdated bool) {
+	hops := seen.left
+	seen.left = nil
 	for i, h := range hops {
 		link, ok := p.view.Link(h.linkID)
 		if !ok {
-			return nil, true
+			return true
 		}
 		isUp := link.Status == fsm.LinkApplied
 		if isUp && !t.options.Awaits(p.view, h.nodeID, link, record) {
@@ -110,16 +124,17 @@ func (t *Tracker) firstAwaited(p *pass, q *query, record *fsm.NameRecord, hops [
 		node, ok := p.view.Node(h.nodeID)
 		switch {
 		case !ok || !link.Live() || link.End(node.Group) != node.ID || !p.view.Forwards(link, node.Group, record):
-			return nil, true
+			return true
 		case !isUp || !mayAnswer(node):
 		case !t.watch(node.ID):
-			q.missesLateNode = true
-		case !p.now.Before(q.deadline):
-			q.missesLateNode = true
+			seen.missesLateNode = true
+		case isOver:
+			seen.missesLateNode = true
 			t.markLate(node.ID)
 		case t.options.Awaits(p.view, node.ID, link, record): // An answer may have come just before the node was watched.
-			return hops[i:], false
+			seen.left = hops[i:]
+			return false
 		}
 	}
-	return nil, false
+	return false
 }

@@ -31,10 +31,16 @@ type query struct {
 	bytes    int
 	deadline time.Time
 
-	announced bool
-	// left has, for each name, the routes that have yet to be seen. Queries share the inner slices.
-	left [][]hop
-	// missesLateNode says that the query has passed over a route that a late node lacks.
+	// progress has that of each name. It is nil until the names are announced.
+	progress []*progress
+}
+
+// progress is shared by the queries about one announcement. In a mesh every site asks, and each of them would
+// otherwise look at the routes of all.
+type progress struct {
+	// left has the routes that have yet to be seen. Nobody changes its elements.
+	left []hop
+	// missesLateNode says that a route was passed over which a late node lacks.
 	missesLateNode bool
 }
 

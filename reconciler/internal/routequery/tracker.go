@@ -19,6 +19,8 @@ const (
 	announcementLimit = 5 * time.Second
 	// routesLimit counts from the announcement. It outlasts a long route list, during which a node takes no command.
 	routesLimit = 3 * time.Second
+	// sharingTime is how long a query may rely on what another has seen of the same announcement.
+	sharingTime = 500 * time.Millisecond
 	// maxAskerBytes and maxBytes bound the open queries of one sidecar, and of all. Further ones are given up.
 	maxAskerBytes, maxBytes = 1 << 20, 16 << 20
 	// restPerQuery is some twenty times what a pass spends on a query that has to wait on. So thousands of
@@ -41,6 +43,9 @@ type Options struct {
 type Tracker struct {
 	options Options
 	wake    chan struct{}
+	// shared is for the goroutine of Run.
+	shared      map[*fsm.NameRecord]*progress
+	sharedSince time.Time
 
 	// mu may be taken while a driver's lock is held.
 	mu      sync.Mutex

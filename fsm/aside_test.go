@@ -163,3 +163,13 @@ func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
 		}
 	}
 }
+
+func TestHoldThatEndsDuringAnOutageIsNotTakenOver(t *testing.T) {
+	for _, successor := range []string{"n", "next"} {
+		h := newHistoryOf(t, lastingHoldSchema)
+		h.clock = h.holdAndLose("a")
+		h.registerHeld("a", successor, false)
+		back, _ := h.view().Node("a/" + successor)
+		equal(t, "the node is held down", back.IsHeldDown(), false)
+	}
+}

@@ -136,3 +136,14 @@ func TestNewNodesOfAHealthyHubAreNoFailures(t *testing.T) {
 		}
 	})
 }
+
+func TestHubThatGrowsNodeByNodeIsNotHeldDown(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		for i := range 3 {
+			f.Join("a", fmt.Sprint("pod-", i), world.WithSidecar, withTLS, withServerKeepalive)
+			if pass(10 * time.Second); f.View().AnyMember("a", (*fsm.Node).IsHeldDown) {
+				t.Fatalf("the hub is held down with %d nodes", i+2)
+			}
+		}
+	})
+}

@@ -1,0 +1,45 @@
+package reconciler_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/pin"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+func TestPinWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
+	withAgentAndChannel(t, func(t *testing.T, s *sites) {
+		s.each(room.Join, "a/n") // So c has its routes before it needs pins.
+		var lost atomic.Bool
+		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			sets := call.Command.GetRoutesToSet()
+			if call.NodeID != "c/n" || len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) || lost.Swap(true) {
+				return nil
+			}
+			return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrTimeout} }
+		})
+		s.Taps.Record()
+		s.each(room.Join, "c/n")
+		pass(time.Minute)
+		if got, _ := s.pinsSent("c/n"); got != len(room) || !lost.Load() {
+			t.Errorf("the node has got %d pins for %d routes; an answer was lost: %t", got, len(room), lost.Load())
+		}
+	})
+}
+
+func TestNodeWithASiblingGetsNoPinsForANewChannel(t *testing.T) {
+	withAgentAndChannel(t, func(t *testing.T, s *sites) {
+		s.add("c", "sibling")
+		s.Settle()
+		s.Taps.Record()
+		s.each(room.Join, "a/n", "c/n", "c/sibling")
+		s.Settle()
+		for id, want := range map[string]int{"a/n": 2, "c/n": 0, "c/sibling": 0} {
+			if got, _ := s.pinsSent(id); got != want {
+				t.Errorf("%s has got %d pins, want %d", id, got, want)
+			}
+		}
+	})
+}

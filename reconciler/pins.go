@@ -147,14 +147,15 @@ func appendRoute(command []byte, section push.Section, route mirror.Key, text st
 func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answer) {
 	acks := answer.Ack.GetRoutesStatus()
 	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
-	allDone := answer.AllRoutesDone || len(acks) == 2*len(routes) && !slices.ContainsFunc(acks, hasFailed)
+	isWhole := answer.AllRoutesDone || len(acks) == 2*len(routes)
+	allDone := isWhole && !slices.ContainsFunc(acks, hasFailed)
 	for _, route := range routes {
 		// A found route may also have been one that the node had forgotten.
 		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
 	}
 	isRefusedSet := func(ack *controllerpb.RouteAck) bool { return hasFailed(ack) && !connectionMissing(ack.GetErrorMsg()) }
 	switch {
-	case slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
+	case !isWhole, slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
 		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
 		if !d.pinCheck.passed {
 			d.stopPinning(routes[0])

@@ -154,15 +154,17 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 	drop := func(command *controllerpb.ConfigurationCommand) { command.RoutesToSet = nil }
 	for name, c := range map[string]struct {
 		mistake func(*controllerpb.ConfigurationCommand)
-		success bool
+		// success is what the node says of the set, or nil.
+		success *bool
 	}{
-		"it refuses":      {drop, false},
-		"it does nothing": {drop, true},
+		"it refuses":      {drop, new(false)},
+		"it says nothing": {drop, nil},
+		"it does nothing": {drop, new(true)},
 		"it makes another name": {func(command *controllerpb.ConfigurationCommand) {
 			for _, route := range command.GetRoutesToSet() {
 				route.Name.Name.Component_2 = fsm.HashComponent(route.GetName().GetStrName().GetStrComponent_2())
 			}
-		}, true},
+		}, new(true)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgentAndChannel(t, func(t *testing.T, s *sites) {
@@ -175,10 +177,13 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 					mistakes.Add(1)
 					call.Command = proto.CloneOf(call.Command)
 					c.mistake(call.Command)
+					if c.success == nil {
+						return nil
+					}
 					return func(answer *southbound.Answer) {
 						answer.AllRoutesDone, answer.Ack = false, &controllerpb.ConfigurationCommandAck{}
 						for i, route := range slices.Concat(sets, deletes) {
-							answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: c.success || i >= len(sets)})
+							answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: *c.success || i >= len(sets)})
 						}
 					}
 				})
@@ -222,4 +227,16 @@ func TestMemberThatJoinsUnderANewDriverLeavesNoRoute(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestLinkThatEndsJustAfterTheFirstPinTurnsNoPinsOff(t *testing.T) {
+	withAgentAndChannel(t, func(_ *testing.T, s *sites) {
+		s.each(room.Join, "a/n", "c/n")
+		s.Network.Node("b/n").Kill()
+		s.Start(s.Network.Node("b/n"))
+		s.Settle()
+		s.each(room.Leave, "c/n", "a/n")
+		pass(3 * time.Second)
+		s.expectNoRoomRoute()
+	})
 }

@@ -153,6 +153,30 @@ class Application:
             await channel.call_unary_async("drills", "roll", self.name.encode(), CALL_TIMEOUT, None)
             await channel.close_async(CALL_TIMEOUT)
 
+    async def time_first_call(self, server: str) -> str:
+        """Starts, makes a SlimRPC call at once, and returns the seconds from its start to the answer."""
+        began = time.monotonic()
+        await self.start()
+        channel = slim.Channel.new_with_connection(self.app, full_name(server), self.connection)
+        await channel.call_unary_async("drills", "roll", self.name.encode(), CALL_TIMEOUT, None)
+        took = time.monotonic() - began
+        await channel.close_async(CALL_TIMEOUT)
+        return f"{took:.3f}"
+
+    async def time_first_session(self, host: str) -> str:
+        """Does the same with a session that has the retries of the examples."""
+        began = time.monotonic()
+        await self.start()
+        await self.app.set_route_async(full_name(host), self.connection)
+        session = await open_session(self.app, host, ORDER_TIMEOUT, repeat=timedelta(seconds=1), retries=10)
+        if session is None:
+            raise RuntimeError("no session")
+        await post(session, QUESTIONS[0])
+        await session.get_message_async(None)
+        took = time.monotonic() - began
+        await self.app.delete_session_and_wait_async(session)
+        return f"{took:.3f}"
+
     async def flood(self, server: str, seconds: str) -> None:
         channel = slim.Channel.new_with_connection(self.app, full_name(server), self.connection)
         end = time.monotonic() + float(seconds)

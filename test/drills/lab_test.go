@@ -111,8 +111,12 @@ func startLab(t testing.TB, v variant) *lab {
 }
 
 func (l *lab) startReplicas() {
-	for site := range 3 {
-		r := &machine{host: l.net.add(site), name: fmt.Sprint("cp-", site+1)}
+	for number := range 3 {
+		site := number
+		if l.farReplicas {
+			site = farSite
+		}
+		r := &machine{host: l.net.add(site), name: fmt.Sprint("cp-", number+1)}
 		r.args = []string{cmp.Or(l.origin, binaries).Path("slim-cp"), "serve", "-c", l.write(r.name+".yaml", l.replicaConfig(r))}
 		l.replicas = append(l.replicas, r)
 		l.start(r)

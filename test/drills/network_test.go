@@ -20,10 +20,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// delays are the times that a packet takes from one site to another. The last is that of a slow host.
-var delays = [...]time.Duration{25 * time.Millisecond, 30 * time.Millisecond, 35 * time.Millisecond, 150 * time.Millisecond}
+// delays are the times that a packet takes from one site to another. The last two are those of a slow
+// host and of farSite.
+var delays = [...]time.Duration{25 * time.Millisecond, 30 * time.Millisecond, 35 * time.Millisecond, 150 * time.Millisecond, 40 * time.Millisecond}
 
-const slowClass = len(delays) - 1
+const slowClass, farClass = len(delays) - 2, len(delays) - 1
+
+// farSite is a round trip of 80 ms from every other site.
+const farSite = 200
 
 // network passes IP packets between hosts, with the delay between their sites. It does
 // in the test what netem and a firewall would do, since not every kernel has those.
@@ -159,7 +163,11 @@ func (h *host) dial(to netip.AddrPort) (conn net.Conn, err error) {
 
 // command returns a command line that runs a program on the host.
 func (h *host) command(args ...string) []string {
-	return append([]string{"nsenter", fmt.Sprintf("--net=/proc/%d/fd/%d", os.Getpid(), h.namespace.Fd())}, args...)
+	return append([]string{"nsenter", "--net=" + h.namespacePath()}, args...)
+}
+
+func (h *host) namespacePath() string {
+	return fmt.Sprintf("/proc/%d/fd/%d", os.Getpid(), h.namespace.Fd())
 }
 
 // run runs a short command on the host.
@@ -193,6 +201,9 @@ func (n *network) forward(from *host, data []byte) {
 		return
 	}
 	class := (from.site + to.site) % slowClass
+	if from.site == farSite || to.site == farSite {
+		class = farClass
+	}
 	if from.slow.Load() || to.slow.Load() {
 		class = slowClass
 	}

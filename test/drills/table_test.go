@@ -48,6 +48,8 @@ type layout struct {
 	sidecars  string        // groups whose nodes have sidecars
 	haproxy   bool          // nodes connect through deploy/proxy/haproxy.cfg
 	profiled  bool          // the admin listeners are sockets, and so may serve profiles
+	// farReplicas puts all replicas at farSite.
+	farReplicas bool
 }
 
 type transport string

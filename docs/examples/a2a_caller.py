@@ -15,7 +15,6 @@ async def main(first: str, *others: str) -> None:
     _, app, _, connection = await setup_slim_client(
         "demo", "agents", "caller", slim_url=BERLIN, secret=SECRET, log_level="error"
     )
-    await asyncio.sleep(1)  # Paris needs a route for its reply.
     config = client_transport.ClientConfig(
         supported_protocol_bindings=["slimrpc"],
         slimrpc_channel_factory=client_transport.slimrpc_channel_factory(app, connection),

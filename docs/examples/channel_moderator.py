@@ -40,7 +40,7 @@ async def main(members: list[slim.Name], speech: list[str]) -> None:
     news = Renewing(open_channel, close_channel)
     async for text in texts(speech):
         channel = await news.current()
-        # A new member's routes may still be on their way, so wait for each acknowledgement.
+        # One message is under way at a time, so no queue fills, and the last one arrives before the channel closes.
         await channel.publish_and_wait_async(text.encode(), None, None)
     await news.close()
 

@@ -40,12 +40,11 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
         sys.exit(f"No node answers at {node}. Start two_sites.py first.")
     app = service.create_app_with_secret(name_of(name), SECRET)
     await app.subscribe_async(name_of(name), connection)  # The node announces the name to slim-cp.
-    await asyncio.sleep(1)  # Other sites need a route for their replies.
     return app, connection
 
 
 async def first_call(call: Callable[[], Awaitable[Result]]) -> Result:
-    """Repeats a call until it succeeds. A longer deadline would not help while a route is missing."""
+    """Repeats a call until it succeeds. The agent may not run yet, and a longer deadline would not help then."""
     while True:
         try:
             return await call()

@@ -3,6 +3,6 @@
 // (requirements.txt). The tests have the build tag "interop"; "make interop"
 // installs what they need and runs them: with both releases in one fleet, then the
 // scenarios of one replica with the nodes on the followers of three
-// ("-args -followers -releases 3"). "make a2a" runs the example of
-// docs/applications.md, with the packages of a2a/requirements.txt.
+// ("-args -followers -releases 3"). "make a2a" and "make sdk" run the examples of
+// docs/applications.md that need a2a/requirements.txt and sdk/requirements.txt.
 package interop

@@ -11,7 +11,10 @@ import (
 	"github.com/slim-cp/slim-cp/test/page"
 )
 
-var a2a = flag.Bool("a2a", false, "run the example that needs the packages of a2a/requirements.txt")
+var (
+	a2a = flag.Bool("a2a", false, "run the example that needs the packages of a2a/requirements.txt")
+	sdk = flag.Bool("sdk", false, "run the example that needs the packages of sdk/requirements.txt")
+)
 
 const ownAgent = "Try your own agent"
 
@@ -34,6 +37,19 @@ func TestA2AExample(t *testing.T) {
 	}
 	t.Parallel()
 	pasteBesideTwoSites(t, "test/interop/a2a/venv", page.Section(t, "applications.md", "Call an A2A agent at another site"))
+}
+
+func TestSDKExample(t *testing.T) {
+	if !*sdk {
+		t.Skip(`"make sdk" installs agntcy-app-sdk and runs this test`)
+	}
+	t.Parallel()
+	// Offline, uv succeeds only if the page names the version that is installed.
+	const installed = `mkdir sdk; ln -s "$VENV/../sdk/venv" sdk/venv; export UV_OFFLINE=1 UV_NO_CACHE=1`
+	blocks := page.Section(t, "applications.md", "Use agntcy-app-sdk")
+	blocks[0].Text = strings.Replace(blocks[0].Text, "python3.12 -m venv sdk/venv", installed, 1)
+	blocks[0].Text += "rm -f \"$TMPDIR\"/uv-*.lock\n" // It would count as a file that the fleet has left.
+	pasteBesideTwoSites(t, "test/interop/venv", blocks)
 }
 
 // pasteBesideTwoSites starts the fleet as the README does, and pastes the blocks while it runs.

@@ -16,6 +16,7 @@ apidiff := $(tools)/apidiff/$(apidiff_version)/apidiff
 venv := test/interop/venv
 venv2 := test/interop/v2/venv
 venv_a2a := test/interop/a2a/venv
+venv_sdk := test/interop/sdk/venv
 
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
@@ -44,7 +45,7 @@ demo: build ## three replicas and a simulated fleet: the leader, all replicas an
 	scripts/demo.sh
 
 clean: ## removes what the other targets have made in this checkout
-	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) scripts/lint/{node_modules,venv} scripts/site/venv
+	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) $(venv_sdk) scripts/lint/{node_modules,venv} scripts/site/venv
 
 ##@ Test with Go alone
 .PHONY: test test-short test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
@@ -125,7 +126,7 @@ alerts: ## the alert rules over time, and rules and dashboard in a real Promethe
 	go test -count=1 -tags e2e ./deploy/monitoring
 
 ##@ Test with real SLIM nodes
-.PHONY: interop interop-ci interop-followers a2a drills drills-ci long-run nemesis nemesis-ci traffic spire venv venv2
+.PHONY: interop interop-ci interop-followers a2a sdk drills drills-ci long-run nemesis nemesis-ci traffic spire venv venv2
 
 interop: interop-ci interop-followers ## real SLIM nodes and applications: both of the following
 
@@ -138,12 +139,16 @@ interop-followers: venv venv2 ## the scenarios of one replica again on followers
 a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
 	go test -count=1 -timeout 10m -tags interop -v -run '^TestA2AExample$$' ./test/interop -args -a2a -releases 3
 
-not_drills = Nemesis|Traffic
+sdk: venv $(venv_sdk)/.installed ## agntcy-app-sdk between sites: its example, then new clients and broadcasts with far replicas; as root: DRILLS="-sdk.clients 20 -sdk.broadcasts 8"
+	go test -count=1 -timeout 10m -tags interop -v -run '^TestSDKExample$$' ./test/interop -args -sdk -releases 3
+	go test -count=1 -timeout 30m -tags drills -v -run '^TestSDK$$' ./test/drills -args $(DRILLS)
+
+not_drills = Nemesis|Traffic|SDK
 drills: venv venv2 ## what faults, patch day and an upgrade cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
 	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test($(not_drills))' ./test/drills -args $(DRILLS)
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain,held-accepting-sidecar-killed/mtls
-drills-ci: not_drills = Nemesis|Traffic|PatchDay|UpgradeGuide|Guard
+drills-ci: not_drills = Nemesis|Traffic|SDK|PatchDay|UpgradeGuide|Guard
 drills-ci: drills ## five of the worst faults, three with sidecars, and a fleet whose clocks are set ahead
 
 long-run: venv ## the fleet of the guides in real time, with agents that come and go and with maintenance; as root: TIME=130m DRILLS="-drills.slim PATH"
@@ -167,6 +172,14 @@ venv2: $(venv2)/.installed
 %/venv/.installed: %/requirements.txt
 	python3 -m venv $(@D)
 	$(@D)/bin/pip install --disable-pip-version-check -r $<
+	touch $@
+
+# The SDK needs a newer Python than many machines have, and pip searches for many minutes for versions that fit it.
+$(venv_sdk)/.installed: test/interop/sdk/requirements.txt
+	rm -rf $(@D)
+	micromamba create -q -y -p $(abspath $(@D)) -c conda-forge python=3.12 pip
+	$(@D)/bin/pip install --quiet --disable-pip-version-check uv
+	$(@D)/bin/uv pip install --quiet --compile-bytecode --python $(@D) -r $<
 	touch $@
 
 ##@ Check and generate
@@ -209,7 +222,7 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-long soak
+.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
@@ -225,6 +238,9 @@ bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader
 
 bench-clients: venv ## how long new real clients wait when the leader goes; as root: DRILLS="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench NewClients -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
+
+bench-first: venv ## a new real client's time to its first answer, with replicas 80 ms away; as root: DRILLS="-before DIR_WITH_BINARIES"
+	go test -run '^$$' -bench FirstAnswer -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
 
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m

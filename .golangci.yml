@@ -163,9 +163,9 @@ linters:
         fsm:
           list-mode: lax
           files: ["**/fsm/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/unicode15]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/pin, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/unicode15]
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules, internal/shorten and internal/unicode15 only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules, internal/pin, internal/shorten and internal/unicode15 only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
         keyring:
@@ -211,8 +211,8 @@ linters:
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, internal/sleep and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, internal/sidecar/note, internal/sleep and proto only"}]
         push:
           list-mode: lax
           files: ["**/southbound/push/*.go", "**/southbound/brief/*.go", "!$test"]
@@ -248,11 +248,12 @@ linters:
             - github.com/slim-cp/slim-cp/internal/input
             - github.com/slim-cp/slim-cp/internal/linkkey
             - github.com/slim-cp/slim-cp/internal/nearest
+            - github.com/slim-cp/slim-cp/internal/pin
             - github.com/slim-cp/slim-cp/internal/redact
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/input, internal/linkkey, internal/nearest, internal/redact, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/input, internal/linkkey, internal/nearest, internal/pin, internal/redact, internal/shorten and proto only"}]
         diagnose:
           list-mode: lax
           files: ["**/internal/diagnose/*.go", "!$test"]

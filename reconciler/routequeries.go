@@ -16,7 +16,13 @@ import (
 const routeAnswerTimeout = 5 * time.Second
 
 func (l *leadership) newQueryTracker() *routequery.Tracker {
-	return routequery.New(routequery.Options{View: l.view, Awaits: l.awaitsRoute, Answer: l.answerQueries, Logger: l.Logger})
+	return routequery.New(routequery.Options{
+		View: l.view, Awaits: l.awaitsRoute, Answer: l.answerQueries, Logger: l.Logger,
+		CanDelete: func(nodeID string, name fsm.NameKey) (can bool) {
+			l.withMirror(nodeID, func(m *mirror.Mirror) { can = m.CanDelete(name) })
+			return can
+		},
+	})
 }
 
 // awaitsRoute reports whether a node has yet to set a route. One that it has refused will not come in time.

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/linkwire"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -250,5 +251,40 @@ func TestInvitationToAChannelFromBeforeTheUpgradeHasItsRoutesPinned(t *testing.T
 		h.Settle()
 		h.in.Send(linkwire.Message{Kind: linkwire.JoinRequest, From: world.Name("a/n"), To: world.Name("b/n"), Channel: room[1]})
 		h.expectWait(roundTrip, 3*roundTrip)
+	})
+}
+
+// callAfterClose sends a request to the room's name right behind the message by which a node's application closes it.
+func (h *waitingHub) callAfterClose(nodeID string) {
+	service := world.Key(room[1])
+	service.ID = fsm.NoInstance
+	h.serial++
+	h.in.Send(linkwire.Message{Kind: linkwire.GroupClose, InChannel: true, From: world.Name(nodeID), To: room[1]})
+	h.in.Take()
+	h.in.Send(linkwire.Message{Kind: linkwire.DiscoveryRequest, From: world.Name("a/n"), To: service.Wire(), ID: h.serial})
+}
+
+func TestCallRightAfterABroadcastWaitsUntilItsRoutesAreGone(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
+		h.each(room.Join, "a/n", "b/n", "c/n")
+		h.slowDown("h/n", 400*time.Millisecond)
+		h.callAfterClose("a/n")
+		h.each(room.Leave, "a/n", "b/n")
+		room.Leave(h.Network.Node("c/n"))
+		if h.expectWait(400*time.Millisecond, 1500*time.Millisecond); h.routesRoom("h", "c") {
+			t.Error("the request could still go to a former member")
+		}
+		h.expectExpired(0)
+	})
+}
+
+func TestOnlyAGroupThatMayAnnounceANameDelaysItsCalls(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		h.SetRules(&slimcppb.NameRule{Match: "org/channel/*", Announce: &slimcppb.GroupList{Groups: []string{"b"}}})
+		h.each(room.Join, "b/n")
+		h.callAfterClose("c/n")
+		h.expectWait(0, 0)
+		h.callAfterClose("b/n")
+		h.expectWait(3*time.Second, 3*time.Second)
 	})
 }

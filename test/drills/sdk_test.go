@@ -19,7 +19,7 @@ var (
 	sdkClients    = flag.Int("sdk.clients", 100, "new clients in TestSDK")
 	sdkBroadcasts = flag.Int("sdk.broadcasts", 50, "broadcasts in TestSDK")
 	// An open channel draws calls to the agent whose name it has, also at one node without a control plane.
-	sdkApart = flag.Bool("sdk.apart", false, "the new clients of TestSDK call only the agents after which no channel is named")
+	sdkNamesakes = flag.Bool("sdk.namesakes", false, "the new clients of TestSDK also call the agents after which open channels are named")
 )
 
 const (
@@ -78,6 +78,7 @@ func TestSDK(t *testing.T) {
 		l.startNewClients()
 		l.expectAnswers("new", *sdkClients, sdkPercent)
 		l.expectAnswers("broadcaster", *sdkBroadcasts, sdkPercent)
+		l.expectAnswersAfterBroadcasts()
 
 		// A leftover route costs a link only when its name has not counted as a channel for some time.
 		poll(2*aftermath, func() bool { return len(l.replacements()) > 0 })
@@ -167,9 +168,9 @@ func (l *sdkLab) startNewClients() {
 	for number := range *sdkClients {
 		<-tick
 		way, round := ways[number%len(ways)], number/len(ways)
-		call := requestTo(agentsAt(way.to)[round/2%2])
-		if *sdkApart {
-			call = requestTo(agentsAt(way.to)[1])
+		call := requestTo(agentsAt(way.to)[1])
+		if *sdkNamesakes {
+			call = requestTo(agentsAt(way.to)[round/2%2])
 		}
 		if round%2 == 1 {
 			call.Kind, call.LimitSeconds = "stream", otherLimit.Seconds()
@@ -180,6 +181,16 @@ func (l *sdkLab) startNewClients() {
 
 func requestTo(agent string) sdkCall {
 	return sdkCall{Kind: "request", Agents: []string{agent}, LimitSeconds: requestLimit.Seconds()}
+}
+
+// expectAnswersAfterBroadcasts calls an agent as soon as a channel with its name has closed. That channel has had a
+// member at another site, to which the hub must not send the call.
+func (l *sdkLab) expectAnswersAfterBroadcasts() {
+	agents := []string{agentsAt("h")[0], agentsAt("b")[1]}
+	broadcast := sdkCall{Kind: "broadcast", Agents: agents, LimitSeconds: otherLimit.Seconds()}
+	calls := slices.Repeat([]sdkCall{broadcast, broadcast, requestTo(agents[0])}, 2)
+	l.fork("a", "org/hasty/at-a", calls...)
+	l.expectAnswers("hasty", len(calls), 100)
 }
 
 // expectAnswersAtHome finds a leftover route of a channel, which would lead these calls away from their node.

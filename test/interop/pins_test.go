@@ -15,9 +15,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -134,12 +132,12 @@ func TestNodeKeepsAPinnedRouteDeletable(t *testing.T) {
 				plain = append(plain, &controllerpb.Route{Name: notice.GetConfigCommand().GetRoutesToSet()[0].GetName(), LinkId: &linkID})
 			}
 			pinned := []*controllerpb.Route{proto.CloneOf(plain[0])}
-			pinned[0].Name.StrName.StrComponent_2 += pin.Mark
+			pinned[0].Name.StrName.StrComponent_2 += " (pinned by slim-cp)"
 
 			d.obeys("two routes", &nodeCommand{RoutesToSet: plain}, true, true)
 			d.obeys("the pin of the first", &nodeCommand{RoutesToSet: pinned, RoutesToDelete: plain[:1]}, true, true)
 			d.wantRouted(linkID, alice, bob)
-			kept := []*controllerpb.Connection{{LinkId: linkID, ConfigData: push.KeepConfig}}
+			kept := []*controllerpb.Connection{{LinkId: linkID, ConfigData: "{}"}}
 			d.obeys("a full state", &nodeCommand{Reconcile: true, ConnectionsToCreate: kept, RoutesToSet: slices.Concat(pinned, plain[1:])}, true, true)
 			for _, a := range apps {
 				a.leave(t)

@@ -18,6 +18,7 @@ const (
 	DiscoveryReply   = 6
 	JoinRequest      = 7
 	JoinReply        = 8
+	GroupClose       = 13
 	GroupAck         = 15
 )
 
@@ -26,6 +27,8 @@ type Message struct {
 	Kind        uint64
 	From, To    *dataplanepb.Name
 	Session, ID uint64
+	// InChannel says that the session is not one of two applications.
+	InChannel bool
 	// Channel and Interval are of a join request.
 	Channel  *dataplanepb.Name
 	Interval time.Duration
@@ -44,7 +47,11 @@ func (m Message) Encode() []byte {
 	if m.Kind == JoinRequest {
 		content = nested(2, nested(3, nested(1, number(1, uint64(m.Interval.Milliseconds()))), name(3, m.Channel)))
 	}
-	session := nested(2, number(2, m.Kind), number(3, m.Session), number(4, m.ID))
+	sessionType := uint64(1)
+	if m.InChannel {
+		sessionType = 2
+	}
+	session := nested(2, number(1, sessionType), number(2, m.Kind), number(3, m.Session), number(4, m.ID))
 	return Prefixed(nested(3, nested(1, name(1, m.From), name(2, m.To)), session, nested(3, content)))
 }
 

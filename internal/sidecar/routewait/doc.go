@@ -17,5 +17,6 @@
 //	queries.go    which names are new, and what the leader has yet to answer
 //	handshake.go  reads the messages that begin a session
 //	waits.go      decides which of them wait, and what becomes of retries
+//	closing.go    which closed channels could still mislead a request
 //	conn.go       takes them out of a link, and puts them back
 package routewait

@@ -18,14 +18,19 @@ const (
 	discoveryReply   = 6
 	joinRequest      = 7
 	joinReply        = 8
+	groupClose       = 13
 	groupAck         = 15
 )
+
+// multicast is the SessionType of a channel.
+const multicast = 2
 
 // These are fields of SLIM's messages.
 const (
 	fieldHeader, fieldSession, fieldContent   = 1, 2, 3 // Publish
 	fieldSource, fieldDestination             = 1, 2    // SLIMHeader
 	fieldType, fieldSessionID, fieldMessageID = 2, 3, 4 // SessionHeader
+	fieldSessionType                          = 1       // SessionHeader
 	fieldCommand                              = 2       // Content
 	fieldJoin                                 = 3       // CommandPayload
 	fieldTimers, fieldControl                 = 1, 3    // JoinRequestPayload
@@ -35,7 +40,7 @@ const (
 // defaultInterval is the time between the retries of a moderator whose session has no timer settings.
 const defaultInterval = time.Second
 
-// handshake is a message that begins a session, or answers one that does.
+// handshake is a message that begins a session, answers one that does, or closes a channel.
 type handshake struct {
 	kind                 uint64
 	sessionID, messageID uint64
@@ -47,12 +52,16 @@ type handshake struct {
 }
 
 // readHandshake takes a publication with its prefix. It is false for any other message, and for the join request
-// of a session between two applications.
+// and the end of a session between two applications.
 func readHandshake(message []byte) (h handshake, ok bool) {
 	publication := fieldAt(message[messages.PrefixBytes:], messages.Publish)
 	session := fieldAt(publication, fieldSession)
 	switch h.kind = numberIn(session, fieldType); h.kind {
 	case discoveryRequest, discoveryReply, joinReply, groupAck:
+	case groupClose:
+		if numberIn(session, fieldSessionType) != multicast {
+			return h, false
+		}
 	case joinRequest:
 		join := fieldAt(publication, fieldContent, fieldCommand, fieldJoin)
 		if h.channel, ok = nameAt(join, fieldControl); !ok {

@@ -2,6 +2,7 @@ package routewait
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -37,8 +38,17 @@ type query struct {
 	expiry *time.Timer
 	ended  chan struct{}
 	waits  map[*wait]struct{}
-	// awaitedBy is the link whose message has waited for it first, or nil. It counts towards that link's bound.
-	awaitedBy *conn
+	// conn is the link whose message has needed it first, or nil. It counts towards that link's bound.
+	conn *conn
+	// service is its key in Stage.closing, if it is about a closed channel.
+	service uint64
+}
+
+func (q *query) chargeTo(c *conn) {
+	if q.conn == nil {
+		q.conn = c
+		c.keptBytes += q.bytes()
+	}
 }
 
 // bytes estimates the memory of a query, which has its name twice.
@@ -151,11 +161,17 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 	delete(s.queries, id)
 	q.expiry.Stop()
 	close(q.ended)
-	if q.awaitedBy != nil {
-		q.awaitedBy.keptBytes -= q.bytes()
+	if q.conn != nil {
+		q.conn.keptBytes -= q.bytes()
 	}
 	for w := range q.waits {
-		s.release(w, confirmed)
+		w.queries = slices.DeleteFunc(w.queries, func(other *query) bool { return other == q })
+		if w.hasExpired = w.hasExpired || !confirmed; len(w.queries) == 0 {
+			s.release(w)
+		}
+	}
+	if s.closing[q.service] == q {
+		delete(s.closing, q.service)
 	}
 	hash := s.hash(q.name)
 	if s.newNames[hash] != q {
@@ -163,7 +179,7 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 	}
 	delete(s.newNames, hash)
 	delete(s.unasked, hash)
-	if q.awaitedBy != nil && s.node.Lacks(q.name) {
+	if q.conn != nil && s.node.Lacks(q.name) {
 		if len(s.unrouted) == maxUnrouted {
 			clear(s.unrouted)
 		}

@@ -47,6 +47,8 @@ type Stage struct {
 	queries map[uint64]*query
 	// newNames has the open query about each name, by its hash.
 	newNames map[uint64]*query
+	// closing has the open query about the channel that was closed last under each name, by hashOfService.
+	closing map[uint64]*query
 	// unasked counts the large commands of the last seconds that had a name, by its hash.
 	unasked map[uint64]int
 	// unrouted has the hashes of the names that the node still lacked when their query ended.
@@ -70,7 +72,7 @@ func New() *Stage {
 	return &Stage{
 		seed: maphash.MakeSeed(), asked: make(chan struct{}, 1), lastID: rand.Uint64(),
 		queries: map[uint64]*query{}, newNames: map[uint64]*query{}, unasked: map[uint64]int{}, unrouted: map[uint64]bool{},
-		waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
+		closing: map[uint64]*query{}, waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
 	}
 }
 

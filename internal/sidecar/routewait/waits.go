@@ -53,10 +53,12 @@ type invitation struct {
 type wait struct {
 	key  exchange
 	conn *conn
-	// message, query and limit are nil once it has been released.
+	// message, the open queries and limit are nil once it has been released.
 	message []byte
-	query   *query
+	queries []*query
 	limit   *time.Timer
+	// hasExpired says that one of its queries has ended without a confirmation.
+	hasExpired bool
 
 	// retries counts those that have passed between its release and its first reply.
 	retries, replies int
@@ -67,42 +69,66 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sender, receiver := member{s.hash(h.source), h.sessionID}, member{s.hash(h.destination), h.sessionID}
-	if h.kind == discoveryReply || h.kind == joinReply {
-		if w := s.waits[exchange{receiver, h.messageID}]; w != nil && w.conn == c.reverse {
-			w.takeReply(message)
+	w := &wait{key: exchange{sender, h.messageID}, conn: c, message: message}
+	switch earlier := s.waits[w.key]; {
+	case h.kind == groupClose:
+		s.noteClose(c, h)
+	case h.kind == discoveryReply, h.kind == joinReply:
+		if request := s.waits[exchange{receiver, h.messageID}]; request != nil && request.conn == c.reverse {
+			request.takeReply(message)
 		}
-		return false
+	case earlier != nil:
+		s.takeRepetition(c, earlier, h, message)
+	case !s.isOn():
+	case h.kind == discoveryRequest:
+		s.delayRequest(w, h)
+	case h.kind == joinRequest:
+		s.delayJoin(w, h, receiver)
+	case h.kind == groupAck:
+		s.delayAck(w, h)
 	}
-	key := exchange{sender, h.messageID}
-	if w := s.waits[key]; w != nil {
-		s.takeRepetition(c, w, h, message)
-		return false
+	return s.waits[w.key] == w
+}
+
+func (s *Stage) delayRequest(w *wait, h *handshake) {
+	isNew, closing := s.isNew(h.source, w.conn.leavesNode), s.closingAhead(h.destination)
+	if !isNew && closing == nil || !s.admit(w) {
+		return
 	}
-	expected := s.invitations[sender]
-	if h.kind == groupAck {
-		s.forget(sender, expected)
+	var queries []*query
+	if isNew {
+		queries = append(queries, s.askAbout(h.source))
 	}
-	switch {
-	case !s.isOn(), h.kind == groupAck && expected == nil, h.kind == discoveryRequest && !s.isNew(h.source, c.leavesNode):
-		return false
-	case !c.hasRoom(len(message) + maxRecordsBytes), len(s.queries) == maxQueries:
-		s.counts.Skipped++
-		return false
+	if closing != nil {
+		queries = append(queries, closing)
 	}
-	w := &wait{key: key, conn: c, message: slices.Clone(message)}
-	switch h.kind {
-	case discoveryRequest:
-		s.begin(w, s.askAbout(h.source), maxWait)
-	case joinRequest:
-		// An invitation goes on before its moderator retries, since a member may not answer a retry.
-		i := &invitation{channel: encode(h.channel), limit: min(h.interval/4*3, maxWait), conn: c}
-		s.expect(receiver, i)
-		s.begin(w, s.ask(h.source, i.channel), i.limit)
-	case groupAck:
+	s.begin(w, maxWait, queries...)
+}
+
+// delayJoin lets an invitation go on before its moderator retries, since a member may not answer a retry.
+func (s *Stage) delayJoin(w *wait, h *handshake, invited member) {
+	if s.admit(w) {
+		i := &invitation{channel: encode(h.channel), limit: min(h.interval/4*3, maxWait), conn: w.conn}
+		s.expect(invited, i)
+		s.begin(w, i.limit, s.ask(h.source, i.channel))
+	}
+}
+
+func (s *Stage) delayAck(w *wait, h *handshake) {
+	i := s.invitations[w.key.sender]
+	if s.forget(w.key.sender, i); i != nil && s.admit(w) {
 		w.replies = 1 // It is itself the first reply to the welcome.
-		s.begin(w, s.ask(h.source, expected.channel), expected.limit)
+		s.begin(w, i.limit, s.ask(h.source, i.channel))
 	}
-	return true
+}
+
+// admit reports whether there is room for a wait, and counts one that finds none.
+func (s *Stage) admit(w *wait) bool {
+	fits := w.conn.hasRoom(len(w.message)+maxRecordsBytes) && len(s.queries) < maxQueries
+	if !fits {
+		s.counts.Skipped++
+	}
+	return fits
 }
 
 // expect has the next acknowledgement of an invited member wait.
@@ -122,30 +148,32 @@ func (s *Stage) forget(invited member, i *invitation) {
 	}
 }
 
-func (s *Stage) begin(w *wait, q *query, limit time.Duration) {
+func (s *Stage) begin(w *wait, limit time.Duration, queries ...*query) {
 	s.counts.Waits++
 	s.waits[w.key] = w
-	w.query, q.waits[w] = q, struct{}{}
-	if q.awaitedBy == nil {
-		q.awaitedBy = w.conn
-		w.conn.keptBytes += q.bytes()
+	w.message, w.queries = slices.Clone(w.message), queries
+	for _, q := range queries {
+		q.waits[w] = struct{}{}
+		q.chargeTo(w.conn)
 	}
 	w.conn.keptBytes += recordBytes + len(w.message)
-	w.limit = s.after(limit, func() { s.release(w, false) })
+	w.limit = s.after(limit, func() { s.release(w) })
 }
 
 // release gives a message back to its link, unless that has been done.
-func (s *Stage) release(w *wait, confirmed bool) {
+func (s *Stage) release(w *wait) {
 	if w.message == nil {
 		return
 	}
-	if !confirmed {
+	if w.hasExpired || len(w.queries) > 0 {
 		s.counts.Expired++
 	}
 	w.limit.Stop()
-	delete(w.query.waits, w)
+	for _, q := range w.queries {
+		delete(q.waits, w)
+	}
 	w.conn.passLater(w.message)
-	w.message, w.query, w.limit = nil, nil, nil
+	w.message, w.queries, w.limit = nil, nil, nil
 	s.after(retryMemory, func() {
 		delete(s.waits, w.key)
 		w.conn.keptBytes -= recordBytes
@@ -158,7 +186,7 @@ func (s *Stage) releaseAllOf(c *conn) {
 	defer s.mu.Unlock()
 	for _, w := range s.waits {
 		if w.conn == c {
-			s.release(w, false)
+			s.release(w)
 		}
 	}
 }
@@ -168,7 +196,7 @@ func (s *Stage) takeRepetition(c *conn, w *wait, h *handshake, message []byte) {
 	switch {
 	case w.message != nil:
 		messages.Blank(w.message) // The retry is the one to pass, since the original's link may have died.
-		s.release(w, false)
+		s.release(w)
 	case c != w.conn:
 	case h.kind == groupAck:
 		w.takeReply(message)

@@ -282,3 +282,27 @@ func TestQueriesCountTowardsTheBoundOfTheirLink(t *testing.T) {
 		}
 	})
 }
+
+func TestARequestWaitsForTheRoutesOfAClosedChannelWithItsAgentsName(t *testing.T) {
+	withStage(t, func(r *rig) {
+		toAnyInstance := func(m linkwire.Message) linkwire.Message { m.To.Name.NameId = nil; return m }
+		end := linkwire.Message{Kind: linkwire.GroupClose, From: name("host"), To: name("server")}
+		r.passes(r.in, end, toAnyInstance(request("old", 1))) // That has closed a session with the agent itself.
+		end.InChannel = true
+		r.passes(r.in, end, request("old", 2))
+		r.passes(r.out, end)
+		closed := r.queries()
+		if len(closed) != 1 || !closed[0].GetIsClosed() {
+			r.t.Fatalf("the queries are %v", closed)
+		}
+		ofOld, ofNew := toAnyInstance(request("old", 3)), toAnyInstance(request("new", 1))
+		r.in.Send(ofOld, ofNew)
+		r.in.Expect()
+		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: []uint64{closed[0].GetId()}})
+		r.in.Expect(ofOld)
+		r.confirm()
+		r.in.Expect(ofNew)
+		r.passes(r.in, toAnyInstance(request("old", 4)))
+		r.wantCounts(routewait.Counts{Waits: 2})
+	})
+}

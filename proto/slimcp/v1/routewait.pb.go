@@ -29,7 +29,9 @@ type RouteQuery struct {
 	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`   // A repeated query keeps it.
 	Name  []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // an encoded Name of the data plane
 	// If this is set, a node that announces the name must announce this one too, and its routes count as well.
-	Channel       []byte `protobuf:"bytes,3,opt,name=channel,proto3" json:"channel,omitempty"`
+	Channel []byte `protobuf:"bytes,3,opt,name=channel,proto3" json:"channel,omitempty"`
+	// The name's application has closed that channel. The confirmation then says that its routes are gone.
+	IsClosed      bool `protobuf:"varint,4,opt,name=is_closed,json=isClosed,proto3" json:"is_closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -83,6 +85,13 @@ func (x *RouteQuery) GetChannel() []byte {
 		return x.Channel
 	}
 	return nil
+}
+
+func (x *RouteQuery) GetIsClosed() bool {
+	if x != nil {
+		return x.IsClosed
+	}
+	return false
 }
 
 type RouteQueries struct {
@@ -186,12 +195,13 @@ var File_proto_slimcp_v1_routewait_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_routewait_proto_rawDesc = "" +
 	"\n" +
-	"\x1fproto/slimcp/v1/routewait.proto\x12\tslimcp.v1\"J\n" +
+	"\x1fproto/slimcp/v1/routewait.proto\x12\tslimcp.v1\"g\n" +
 	"\n" +
 	"RouteQuery\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\fR\x04name\x12\x18\n" +
-	"\achannel\x18\x03 \x01(\fR\achannel\"?\n" +
+	"\achannel\x18\x03 \x01(\fR\achannel\x12\x1b\n" +
+	"\tis_closed\x18\x04 \x01(\bR\bisClosed\"?\n" +
 	"\fRouteQueries\x12/\n" +
 	"\aqueries\x18\x01 \x03(\v2\x15.slimcp.v1.RouteQueryR\aqueries\"G\n" +
 	"\fRouteAnswers\x12\x1c\n" +

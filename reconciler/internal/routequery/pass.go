@@ -64,6 +64,9 @@ func (t *Tracker) answer(open []*query) (waiting []*query) {
 
 // advance goes on from the route at which a query has stopped, so that each route is looked at about once.
 func (t *Tracker) advance(p *pass, q *query) outcome {
+	if q.isClosed {
+		return t.advanceClosed(p, q)
+	}
 	if q.progress == nil && q.isAnnounced(p.view) {
 		q.deadline = p.now.Add(routesLimit)
 		for _, name := range q.names {

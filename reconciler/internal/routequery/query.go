@@ -33,6 +33,10 @@ type query struct {
 
 	// progress has that of each name. It is nil until the names are announced.
 	progress []*progress
+
+	// isClosed says that it waits for the end of its channel. relays is nil until the first look at such a query.
+	isClosed bool
+	relays   []string
 }
 
 // progress is shared by the queries about one announcement. In a mesh every site asks, and each of them would
@@ -54,7 +58,7 @@ const queryBytes = 400
 func parse(from Asker, asked *slimcppb.RouteQuery) *query {
 	q := &query{key: key{from, asked.GetId()}, bytes: queryBytes + proto.Size(asked), deadline: time.Now().Add(announcementLimit)}
 	names := [][]byte{asked.GetName()}
-	if len(asked.GetChannel()) > 0 {
+	if q.isClosed = asked.GetIsClosed(); q.isClosed || len(asked.GetChannel()) > 0 {
 		names = append(names, asked.GetChannel())
 	}
 	for _, encoded := range names {

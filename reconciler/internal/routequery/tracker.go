@@ -34,6 +34,8 @@ type Options struct {
 	View func() *fsm.View
 	// Awaits reports whether a node has yet to set a route. It may take a driver's lock.
 	Awaits func(view *fsm.View, nodeID string, link *fsm.Link, record *fsm.NameRecord) bool
+	// CanDelete reports whether a node has a route of a name that it has not refused to delete.
+	CanDelete func(nodeID string, name fsm.NameKey) bool
 	// Answer must not block.
 	Answer func(Asker, *slimcppb.RouteAnswers)
 	Logger hclog.Logger

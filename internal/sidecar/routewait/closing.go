@@ -1,0 +1,42 @@
+package routewait
+
+import (
+	"bytes"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// A discovery request names no instance, so it takes the route of any id under its name. A channel may have the name
+// of an agent, and its routes outlast it by some round trips to the leader.
+//
+// Say that Berlin broadcasts to north in Paris and south in Rome, in a channel that is named north. It closes the
+// channel, and calls north at once. The hub would send every second such request to Rome. So it waits until the
+// channel's routes are gone.
+
+// noteClose takes the message by which a moderator closes a channel. It passes once for each link.
+func (s *Stage) noteClose(c *conn, h *handshake) {
+	service, channel := s.hashOfService(h.destination), encode(h.destination)
+	if q := s.closing[service]; q != nil && bytes.Equal(q.wire.GetChannel(), channel) {
+		return
+	}
+	if !s.isOn() || !c.hasRoom(maxRecordsBytes) || len(s.queries) >= maxQueries/2 {
+		return
+	}
+	q := s.ask(h.source, channel)
+	q.wire.IsClosed, q.service = true, service
+	q.chargeTo(c)
+	s.closing[service] = q
+}
+
+// closingAhead returns the query about a closed channel whose routes a request to a name could take, or nil.
+func (s *Stage) closingAhead(destination fsm.Name) *query {
+	if destination.ID != fsm.NoInstance {
+		return nil
+	}
+	return s.closing[s.hashOfService(destination)]
+}
+
+func (s *Stage) hashOfService(name fsm.Name) uint64 {
+	name.ID = fsm.NoInstance
+	return s.hash(name)
+}

@@ -19,8 +19,9 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// A member that leaves a channel makes its node forget how to delete the channel's routes (protocol N6). So a
-// route of an id that the node announces itself is pinned (protocol N14). One command does that:
+// A member that leaves a channel makes its node forget how to delete the channel's routes, and so does the end of
+// any link that has one of them (protocol N6). So the routes of an id are pinned if the node announces it itself, or
+// routes it over several links (protocol N14). One command does that:
 //
 //	set     shop/rooms/r1 (pinned by slim-cp)    over link 7
 //	delete  shop/rooms/r1                        over link 7
@@ -64,7 +65,8 @@ func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
 	if len(record.Announcers) < 2 || view.ActiveSchema() < fsm.RouteWaitSchema || d.pinCheck.failed {
 		return false
 	}
-	if !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id }) {
+	isOwn := slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id })
+	if !isOwn && len(view.Paths(view.ClassOf(record)).Hops(d.group)) < 2 {
 		return false
 	}
 	// Peers know a route by the id of its first subscription (E15).
@@ -81,9 +83,8 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 	if !held || route.Pinned || route.Undeletable || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
 		return false
 	}
-	// An earlier leader has pinned the routes of the members that it had confirmed, so an election costs no command.
-	own, _ := desired.AnnouncerOf(view, d.id, record.Name)
-	return !route.Found || own.SaidAt > d.ackedAtStart
+	// An earlier leader has pinned the routes that the node had confirmed, so an election costs no command.
+	return !route.Found || record.Revision > d.ackedAtStart
 }
 
 // isPinning reports whether the node has yet to answer a command about a pinned route.

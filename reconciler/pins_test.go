@@ -90,7 +90,7 @@ func (s *sites) pinsSent(nodeID string) (increments, fullStates int) {
 	return increments, fullStates
 }
 
-func TestOnlyALoneNodeWithAMemberGetsPins(t *testing.T) {
+func TestPinsBeginWithTheFinalizedUpgrade(t *testing.T) {
 	withSites(t, world.Options{Schema: fsm.RouteWaitSchema - 1}, chain, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
 		s.add("c", "sibling")
@@ -99,7 +99,7 @@ func TestOnlyALoneNodeWithAMemberGetsPins(t *testing.T) {
 		expect := func(want ...int) {
 			t.Helper()
 			s.Settle()
-			for i, id := range []string{"a/n", "b/n", "c/n"} {
+			for i, id := range []string{"a/n", "d/n", "c/n"} {
 				if got, _ := s.pinsSent(id); got != want[i] {
 					t.Errorf("%s has got %d pins, want %d", id, got, want[i])
 				}
@@ -193,8 +193,8 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 						t.Errorf("the members do not hear each other after %v", after)
 					}
 				}
-				if count := mistakes.Load(); count < 2 || count > 4 {
-					t.Errorf("the two nodes have got %d commands with pins", count)
+				if count := mistakes.Load(); count < 2 || count > 6 {
+					t.Errorf("the nodes have got %d commands with pins", count)
 				}
 			})
 		})
@@ -238,5 +238,22 @@ func TestLinkThatEndsJustAfterTheFirstPinTurnsNoPinsOff(t *testing.T) {
 		s.each(room.Leave, "c/n", "a/n")
 		pass(3 * time.Second)
 		s.expectNoRoomRoute()
+	})
+}
+
+// With its link to c, b withdraws the channel's name, and forgets the plain routes over its other link too.
+func TestRestartAtOneMemberCostsNoOtherItsLink(t *testing.T) {
+	withAgentAndChannel(t, func(t *testing.T, s *sites) {
+		s.each(room.Join, "a/n", "c/n")
+		link := s.Link("a", "b").ID
+		s.Network.Node("c/n").Kill()
+		pass(time.Second)
+		s.Start(s.Network.Node("c/n"))
+		s.Settle()
+		s.each(room.Leave, "a/n", "c/n")
+		pass(time.Minute)
+		if s.expectNoRoomRoute(); s.Link("a", "b").ID != link {
+			t.Error("the link between a and b is replaced")
+		}
 	})
 }

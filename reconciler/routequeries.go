@@ -42,6 +42,9 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	}
 	key := mirror.Key{LinkID: link.ID, Name: record.Key}
 	_, refused := d.routes.failures[key]
+	if state, known := d.linkStates[link.ID]; known && time.Now().Before(state.RouteBackoff.Until) {
+		refused = true // The node has no connection of that link.
+	}
 	return !refused && (d.routes.lacks(link, record.Key) || d.routes.isPinning(key))
 }
 

@@ -70,6 +70,9 @@ func (w *Watcher) countFailure(before, view *fsm.View, node *fsm.Node) (failed b
 		if isEnrolled {
 			h.failures = failures{}
 		}
+	case known && old.Aside.State == fsm.Unreachable && !node.GoesDown():
+		// The leader that has counted this failure may have gone before the hub's return.
+		failed = node.Connected() && group.Present == 1 && (!isEnrolled || h.failures.last.IsZero())
 	case known && old.GoesDown(), isEnrolled && h.failures.index == view.Index():
 	case node.Aside.State == fsm.Unreachable: // The nodes of a hub are marked one by one, and the last one counts.
 		failed = isEnrolled && len(inService(view, node.Group)) == 0

@@ -143,7 +143,8 @@ func (c *controller) removeUnlistedLinks(listed []*controllerpb.Connection, ack 
 }
 
 // removeUnlistedRoutes ends the routes that are tracked and not wanted. It
-// cannot see any others. The acknowledgements name no link. It returns the connection of each route.
+// cannot see any others. The acknowledgements name no link. It returns the connection of each route that was there:
+// a pin is still tracked when its route has ended with its connection.
 func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controllerpb.ConfigurationCommandAck) (connections []uint64) {
 	c.mu.Lock()
 	stale := make(map[nameKey][]subscription)
@@ -160,8 +161,11 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 		slices.SortStableFunc(stale[key], func(a, b subscription) int { return cmp.Compare(a.connection, b.connection) })
 		for _, s := range stale[key] {
 			name, connection := s.name, s.connection
-			connections = append(connections, connection)
-			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.removeTracked(wait, name, connection)))
+			existed, err := c.removeTracked(wait, name, connection)
+			if existed {
+				connections = append(connections, connection)
+			}
+			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, err))
 		}
 	}
 	if len(stale) > 0 {
@@ -172,7 +176,7 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 
 // removeTracked is unsubscribe in a full state. That succeeds if the connection has ended, and goes on tracking a
 // route that it has failed to remove.
-func (c *controller) removeTracked(wait time.Time, name *dataplanepb.Name, connection uint64) error {
+func (c *controller) removeTracked(wait time.Time, name *dataplanepb.Name, connection uint64) (existed bool, _ error) {
 	var tracked []subscription
 	c.mu.Lock()
 	if at := c.trackedAt(name, connection); at >= 0 {
@@ -181,14 +185,14 @@ func (c *controller) removeTracked(wait time.Time, name *dataplanepb.Name, conne
 	c.mu.Unlock()
 	err := c.unsubscribe(wait, name, connection)
 	if err == nil || !slices.ContainsFunc(c.datapath.Connections(), func(held Connection) bool { return held.ID == connection }) {
-		return nil
+		return err == nil, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(tracked) > 0 {
 		c.tracked[keyOf(name)] = append(c.tracked[keyOf(name)], tracked...)
 	}
-	return err
+	return false, err
 }
 
 // deleteLink ends a link. The accepting end says yes, forgets the link's routes

@@ -2,9 +2,7 @@ package reconciler
 
 import (
 	"cmp"
-	"maps"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -13,7 +11,6 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
-	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -46,19 +43,8 @@ func textOf(isPinned bool) string {
 	return plainText
 }
 
-const (
-	// pinnedBytes is the most that a pin adds to a route in a command: the mark, and a byte for each of four lengths.
-	pinnedBytes = len(pin.Mark) + 4
-	// pinCheckDelay keeps the list that checks a pin out of the way of the channel's next invitations.
-	pinCheckDelay = 2 * time.Second
-)
-
-// pinCheck says whether the node takes pins as known releases do. SLIM does not promise that.
-type pinCheck struct {
-	// last is the route that was pinned last. The next list has to show it.
-	last           mirror.Key
-	passed, failed bool
-}
+// pinnedBytes is the most that a pin adds to a route in a command: the mark, and a byte for each of four lengths.
+const pinnedBytes = len(pin.Mark) + 4
 
 // wantsPins reports whether the node's routes of a name should be pinned.
 func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
@@ -144,36 +130,6 @@ func appendRoute(command []byte, section push.Section, route mirror.Key, text st
 	return append(command, encoded...)
 }
 
-// takePinAnswer takes the answer to the last of the pinCalls.
-func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answer) {
-	acks := answer.Ack.GetRoutesStatus()
-	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
-	isWhole := answer.AllRoutesDone || len(acks) == 2*len(routes)
-	allDone := isWhole && !slices.ContainsFunc(acks, hasFailed)
-	for _, route := range routes {
-		// A found route may also have been one that the node had forgotten.
-		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
-	}
-	isRefusedSet := func(ack *controllerpb.RouteAck) bool { return hasFailed(ack) && !connectionMissing(ack.GetErrorMsg()) }
-	switch {
-	case !isWhole, slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
-		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
-		if !d.pinCheck.passed {
-			d.stopPinning(routes[0])
-		}
-	case !allDone:
-		d.readAfter(resync.PinUnproven, pinCheckDelay)
-	case !d.pinCheck.passed:
-		d.pinCheck.last = routes[0]
-		d.readAfter(resync.PinUnproven, pinCheckDelay)
-	}
-}
-
-func (d *target) stopPinning(route mirror.Key) {
-	d.pinCheck.failed = true
-	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", route.Name.Name())
-}
-
 // repeatsAsPinned says under which text a full state repeats a route. Under the other one, the node would delete the
 // route and set it anew. A route that an earlier leader has set is probably pinned if this one would pin it, and
 // surely is after the full state.
@@ -214,41 +170,4 @@ func (d *routeDriver) deleteByOtherText(c changes, first ackOf, handle func(ackO
 		}
 		return handle(func(key mirror.Key) *controllerpb.RouteAck { return cmp.Or(acks[key], first(key)) })
 	}})
-}
-
-// checkPins looks at a list that is about to replace the mirror. If the node has lost the last pin or made another
-// name of it, its pinned routes are set anew, and it gets no further pins.
-func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
-	check := &d.pinCheck
-	if check.passed || check.last == (mirror.Key{}) {
-		return
-	}
-	marked := markedNames(list.Routes)
-	before, _ := d.mirror.Link(check.last.LinkID)
-	if after := fresh[check.last.LinkID]; !check.failed && before != nil && after != nil {
-		check.passed = after.Routes[check.last.Name].Pinned && !marked[check.last.Name]
-		// The number is 0 after a dial.
-		isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision
-		if route := before.Routes[check.last.Name]; !check.passed && route.Pinned && !route.Doubtful && isSameConnection {
-			d.stopPinning(check.last)
-		}
-	}
-	if !check.failed || list.Digest != nil {
-		return
-	}
-	for id, link := range fresh { // An entry with the mark does not show that the plain route is there.
-		maps.DeleteFunc(link.Routes, func(name fsm.NameKey, route mirror.Route) bool {
-			return marked[name] && (route.Pinned || !d.mirror.Holds(id, name))
-		})
-	}
-}
-
-func markedNames(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
-	marked := map[fsm.NameKey]bool{}
-	for _, entry := range entries {
-		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsMarked(entry.GetName()) {
-			marked[name.Key()] = true
-		}
-	}
-	return marked
 }

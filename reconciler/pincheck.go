@@ -1,0 +1,91 @@
+package reconciler
+
+import (
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+// pinCheckDelay keeps the list that checks a pin out of the way of the channel's next invitations.
+const pinCheckDelay = 2 * time.Second
+
+// pinCheck says whether the node takes pins as known releases do. SLIM does not promise that.
+type pinCheck struct {
+	// last is the route that was pinned last. The next list has to show it.
+	last           mirror.Key
+	passed, failed bool
+}
+
+// takePinAnswer takes the answer to the last of the pinCalls.
+func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answer) {
+	acks := answer.Ack.GetRoutesStatus()
+	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
+	isWhole := answer.AllRoutesDone || len(acks) == 2*len(routes)
+	allDone := isWhole && !slices.ContainsFunc(acks, hasFailed)
+	for _, route := range routes {
+		// A found route may also have been one that the node had forgotten.
+		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
+	}
+	isRefusedSet := func(ack *controllerpb.RouteAck) bool { return hasFailed(ack) && !connectionMissing(ack.GetErrorMsg()) }
+	switch {
+	case !isWhole, slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
+		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
+		if !d.pinCheck.passed {
+			d.stopPinning(routes[0])
+		}
+	case !allDone:
+		d.readAfter(resync.PinUnproven, pinCheckDelay)
+	case !d.pinCheck.passed:
+		d.pinCheck.last = routes[0]
+		d.readAfter(resync.PinUnproven, pinCheckDelay)
+	}
+}
+
+func (d *target) stopPinning(route mirror.Key) {
+	d.pinCheck.failed = true
+	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", route.Name.Name())
+}
+
+// checkPins looks at a list that is about to replace the mirror. If the node has lost the last pin or made another
+// name of it, its pinned routes are set anew, and it gets no further pins.
+func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
+	check := &d.pinCheck
+	if check.passed || check.last == (mirror.Key{}) {
+		return
+	}
+	marked := markedNames(list.Routes)
+	before, _ := d.mirror.Link(check.last.LinkID)
+	if after := fresh[check.last.LinkID]; !check.failed && before != nil && after != nil {
+		check.passed = after.Routes[check.last.Name].Pinned && !marked[check.last.Name]
+		// The number is 0 after a dial.
+		isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision
+		if route := before.Routes[check.last.Name]; !check.passed && route.Pinned && !route.Doubtful && isSameConnection {
+			d.stopPinning(check.last)
+		}
+	}
+	if !check.failed || list.Digest != nil {
+		return
+	}
+	for id, link := range fresh { // An entry with the mark does not show that the plain route is there.
+		maps.DeleteFunc(link.Routes, func(name fsm.NameKey, route mirror.Route) bool {
+			return marked[name] && (route.Pinned || !d.mirror.Holds(id, name))
+		})
+	}
+}
+
+func markedNames(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
+	marked := map[fsm.NameKey]bool{}
+	for _, entry := range entries {
+		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsMarked(entry.GetName()) {
+			marked[name.Key()] = true
+		}
+	}
+	return marked
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 var cuts = flag.Int("cuts", 8, "how many cuts are drawn")
@@ -253,6 +254,7 @@ func (e *ensemble) formBesideFormer(members []string) {
 // not arrive, each term has one leader, no side without a majority acknowledges a
 // change, and what was acknowledged is there when all calls arrive again.
 func TestCutsBesideAReusedAddress(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	e := newEnsemble(t)
 	members := []string{"a", "b", "c", "d", "e"}

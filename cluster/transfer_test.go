@@ -35,6 +35,7 @@ func fill(t *testing.T, replica *cluster.Replica, megabytes int) {
 // behind it, and it holds nobody up.
 // See hashicorp/consul#9609, rqlite/rqlite#2687.
 func TestSnapshotThatTakesLong(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	const megabytes, bandwidth = 20, 8 << 20

@@ -23,11 +23,13 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // TestAllReadersAgree builds a state for each reason. It compares status, --strict, the metric, the map,
 // "node show" and explain.
 func TestAllReadersAgree(t *testing.T) {
+	suite.Long(t)
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	socket := filepath.Join(t.TempDir(), "api") // The folder of a subtest has too long a path.
 	// No view shows these. They are in TestReplicaProblemsHaveReasons, TestPingAsksForPeers and

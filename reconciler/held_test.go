@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -83,6 +84,7 @@ func (s *sites) steady(fault func(), ids ...string) {
 }
 
 func TestFaultsOfTheClusterCostHeldNodesNothing(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	isolate := func(groups ...string) func(*sites) {
 		return func(s *sites) {
@@ -143,6 +145,7 @@ func TestResumedNodeIsSentNoRouteThatItHas(t *testing.T) {
 }
 
 func TestNamesOfAnHourWithoutReplicasAreRightWithinFiveSeconds(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	withHeldSites(t, chain, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")

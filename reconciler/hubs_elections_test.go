@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -16,6 +17,7 @@ func (f *hubFleet) startNextPod() {
 }
 
 func TestElectionNeverShortensAHold(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	var (
 		elect    = (*hubFleet).elect
@@ -64,6 +66,18 @@ func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
 	})
 }
 
+func TestHoldGrowsIfTheLeaderChangesWhileTheHubIsDown(t *testing.T) {
+	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
+		f.PowerOff(f.a)
+		pass(15 * time.Second)
+		f.elect()
+		pass(5 * time.Second)
+		f.Start(f.a)
+		pass(3 * time.Second)
+		f.expectHold(8 * time.Minute)
+	})
+}
+
 // The first pod has stepped aside, and its record stays.
 func TestKilledPodsOfAHubAreASeriesOfFailures(t *testing.T) {
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
@@ -94,6 +108,7 @@ func TestNewLeaderGoesOnWithASeriesOfFailures(t *testing.T) {
 }
 
 func TestKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		down   time.Duration

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -99,6 +100,7 @@ func TestAFewNewNamesCostAPodNoFullState(t *testing.T) {
 }
 
 func TestASiteOfPodsLosesNothingWhenEachHubReboots(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.losesNothing(func() {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -102,6 +103,7 @@ func (f *hubFleet) elect() {
 // TestModelOfFailovers gives a fleet a past of reboots, elections and failures. Unlike TestModel it bounds what
 // each failure of the hub in use costs, so it notices a failover that has only become slow.
 func TestModelOfFailovers(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, seed := range modelSeeds(1) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

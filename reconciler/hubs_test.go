@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -222,6 +223,7 @@ func TestDrainOfAHubWaitsForASiteThatIsCutOff(t *testing.T) {
 }
 
 func TestHubsStopAndStartWithoutALoss(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	reboot := func(f *hubFleet, hub *dataplane.Node, down time.Duration) {
 		f.ShutDown(hub)

@@ -71,6 +71,7 @@ func repairDeadline() time.Duration {
 // TestModelWithoutSweeps is TestModel with a deadline: after the last of some events, every
 // session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	seeds, counts := modelSeeds(modelRounds), map[string]int{}

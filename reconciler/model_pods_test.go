@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -14,6 +15,7 @@ import (
 // happens at a time, so that each has a bound on what it may cost. No event of a hub may cost the site its link
 // with the other hub, and no dial a route.
 func TestModelOfPods(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, seed := range modelSeeds(2) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {

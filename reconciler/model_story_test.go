@@ -52,6 +52,7 @@ func (m *model) printStory() {
 // The second world gives its links other ids and other ends, and its dials are slow. So it differs
 // from the first far more than two runs of one world do.
 func TestSeedRepeatsItsSteps(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	const seed = 3

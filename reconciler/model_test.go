@@ -41,6 +41,7 @@ const (
 // that fails names its seed, and leaves its journal in a file. -model.seed plays the same steps
 // again, but goroutines may take other turns, so a rare failure needs -count.
 func TestModel(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	seeds := modelSeeds(sweptRounds)

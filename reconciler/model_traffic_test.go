@@ -159,6 +159,7 @@ func (m *model) endClients(keep int) {
 // TestModelWithoutFaults has only channels and short-lived clients. They cost no link and no message
 // of other applications, each member hears each other one once, and "status" finds nothing new.
 func TestModelWithoutFaults(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	seeds, counts := modelSeeds(calmRounds), map[string]int{}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -77,6 +78,7 @@ func TestRemovedLinkEndsBeforeItsNamesGetOtherRoutes(t *testing.T) {
 // A link may be removed while its routes are being set, or while a sibling of its end gets the same names.
 // The group of three dials with even seeds, and accepts with odd ones.
 func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	choices := [][]string{{"a~b", "d~a"}, {"a~b", "a~c", "d~a"}, {"d~a"}, {"a~b"}}
 	for seed := range uint64(70) {

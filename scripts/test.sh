@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
 # Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
 #
-#   test.sh plain          all of them, once
+#   test.sh plain          all but the long ones, once
+#   test.sh long           the random searches, and the tests with many variants
 #   test.sh pairs          those of hub failover, with sites of two pods
 #   test.sh race           all but the heavy ones, with the race detector
 #   test.sh race-sample    the concurrent packages with the race detector, the slow ones by a sample
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: test.sh plain|pairs|race|race-sample [FLAGS OF GO TEST]"
+usage="usage: test.sh plain|long|pairs|race|race-sample [FLAGS OF GO TEST]"
 mode=${1:?$usage}
 shift
 flags=("$@")
@@ -69,17 +70,26 @@ sample() {
   grep -h -m 1 -oE '^func Test[A-Za-z0-9_]+' "$@" | cut -d ' ' -f 2 | paste -sd '|' -
 }
 
+# calling PATTERN FILE... prints a pattern for the tests that have a matching line.
+calling() {
+  awk -F '[ (]' -v call="$1" '/^func / { name = $2 } $0 ~ call && name ~ /^Test/ { print name }' "${@:2}" | paste -sd '|' -
+}
+
 case $mode in
 plain | race)
-  [[ $mode == plain ]] || use_detector
+  if [[ $mode == plain ]]; then export SKIP_LONG_TESTS=1; else use_detector; fi
   # The slowest packages start first, or they would end alone.
   read -ra packages <<<"$(with_tests ./fsm ./test/ensemble ./cluster ./reconciler ./...)"
   compile "${packages[@]}"
   run "${packages[@]}"
   ;;
+long)
+  read -ra files <<<"$(grep -rlF --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'suite.Long(t)' . | xargs)"
+  read -ra packages <<<"$(printf '%s\n' "${files[@]%/*}" | sort -ru | xargs)"
+  run -run "^($(calling 'suite.Long[(]t' "${files[@]}"))\$" "${packages[@]}"
+  ;;
 pairs)
-  names=$(awk -F '[ (]' '/^func / { name = $2 } /withEachShape\(t,|withHeldHub\(t,/ && name ~ /^Test/ { print name }' reconciler/*_test.go | paste -sd '|' -)
-  run ./reconciler -run "^($names)\$" -pairs
+  run ./reconciler -run "^($(calling 'with(EachShape|HeldHub)[(]t,' reconciler/*_test.go))\$" -pairs
   ;;
 race-sample)
   use_detector

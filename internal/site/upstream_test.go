@@ -42,7 +42,7 @@ func TestStaticFilesAskForTheNodesRelease(t *testing.T) {
 		switch {
 		case err != nil:
 			return err
-		case entry.Name() == "node_modules" || entry.Name() == "testdata":
+		case entry.Name() == "node_modules" || entry.Name() == "venv" || entry.Name() == "testdata":
 			return fs.SkipDir
 		case !entry.Type().IsRegular() || strings.HasSuffix(path, "_test.go"):
 			return nil

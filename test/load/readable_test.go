@@ -35,6 +35,7 @@ func (r *replica) operate(t *testing.T, line string, code int) string {
 
 // What operators look at stays short with 300 groups and 2,100 nodes, also when all are lost.
 func TestLargeFleetStaysReadable(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	r := startReplica(t, hclog.NewNullLogger(), fmt.Sprintf(`topology: {links: [{group: %q, neighbors: ["*"]}]}`, hub))
 	defer r.stop(t)

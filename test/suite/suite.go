@@ -14,12 +14,23 @@ func Slow(tb testing.TB) {
 }
 
 // Heavy is for a test that fills a bound, which takes ten times as long with the race
-// detector. Only "make test" runs it.
+// detector. Only the runs without that detector have it.
 func Heavy(tb testing.TB) {
 	tb.Helper()
 	Slow(tb)
 	if race {
 		tb.Skip("too heavy for the race detector")
+	}
+}
+
+// Long is for a test that takes seconds of CPU time, such as a random search or one with many variants.
+// "make test" leaves it to "make test-long".
+// Call it in the test function itself, where scripts/test.sh looks for it.
+func Long(tb testing.TB) {
+	tb.Helper()
+	Slow(tb)
+	if os.Getenv("SKIP_LONG_TESTS") != "" {
+		tb.Skip(`"make test-long" runs this`)
 	}
 }
 

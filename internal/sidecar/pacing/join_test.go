@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/pacing"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 const (
@@ -199,6 +200,7 @@ func TestPingsOvertakeALargeMessageOnASlowLine(t *testing.T) {
 }
 
 func TestPacingCostsOnlyAFewRoundTrips(t *testing.T) {
+	suite.Long(t)
 	const message = 16 << 20
 	for _, roundTrip := range []time.Duration{100 * time.Millisecond, 700 * time.Millisecond} {
 		for _, x := range []transfer{{up: message}, {down: message}, {message, message}} {

@@ -48,13 +48,16 @@ clean: ## removes what the other targets have made in this checkout
 	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) $(venv_sdk) scripts/lint/{node_modules,venv} scripts/site/venv
 
 ##@ Test with Go alone
-.PHONY: test test-short test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
+.PHONY: test test-short test-long test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
 
-test: ## all tests but those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
+test: ## all tests but the long ones and those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
 	@scripts/test.sh plain $(TEST)
 
 test-short: ## the quick ones among them
 	@scripts/test.sh plain -short $(TEST)
+
+test-long: ## the random models with their first seeds, and the tests with many variants
+	@scripts/test.sh long $(TEST)
 
 test-pairs: ## the tests of hub failover again, in fleets whose sites all have two pods
 	@scripts/test.sh pairs $(TEST)
@@ -222,7 +225,7 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-long soak
+.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-upstream bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
@@ -241,6 +244,9 @@ bench-clients: venv ## how long new real clients wait when the leader goes; as r
 
 bench-first: venv ## a new real client's time to its first answer, with replicas 80 ms away; as root: DRILLS="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench FirstAnswer -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
+
+bench-upstream: venv ## a restart, a cold start and a new route, beside upstream's control plane, which is built once with Rust
+	program=$$(scripts/upstream.sh slim-control-plane); go test -run '^$$' -bench Upstream -benchtime 1x -timeout 60m -tags interop ./test/interop -args -releases 3 -upstream "$$program"
 
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m

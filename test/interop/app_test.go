@@ -45,13 +45,13 @@ type event struct {
 }
 
 // startApp runs an application on a node and returns when it has subscribed.
-func startApp(t *testing.T, on *node, name string, options ...string) *app {
+func startApp(t testing.TB, on *node, name string, options ...string) *app {
 	t.Helper()
 	return startScript(t, nextRelease(), "slim_app.py", on, name, options...)
 }
 
 // startScript is startApp for any script that takes commands as slim_app.py does.
-func startScript(t *testing.T, release int, script string, on *node, name string, options ...string) *app {
+func startScript(t testing.TB, release int, script string, on *node, name string, options ...string) *app {
 	t.Helper()
 	a := &app{name: name, Process: process.Start(t, process.Spec{
 		Name: "application " + name,
@@ -62,7 +62,7 @@ func startScript(t *testing.T, release int, script string, on *node, name string
 	return a
 }
 
-func (a *app) waitEvent(t *testing.T, what string, within time.Duration, match func(event) bool) event {
+func (a *app) waitEvent(t testing.TB, what string, within time.Duration, match func(event) bool) event {
 	t.Helper()
 	var found event
 	a.WaitFor(t, what, within, func(line process.Line) bool {
@@ -74,7 +74,7 @@ func (a *app) waitEvent(t *testing.T, what string, within time.Duration, match f
 }
 
 // waitCount waits until there have been so many events of a kind.
-func (a *app) waitCount(t *testing.T, kind string, want int) {
+func (a *app) waitCount(t testing.TB, kind string, want int) {
 	t.Helper()
 	count := 0
 	a.waitEvent(t, fmt.Sprintf("%s event %d", kind, want), appAnswer, func(e event) bool {
@@ -102,7 +102,7 @@ func parseEvent(line process.Line) (event, bool) {
 }
 
 // do gives the application a command and waits until it is done.
-func (a *app) do(t *testing.T, command string) {
+func (a *app) do(t testing.TB, command string) {
 	t.Helper()
 	if err := a.try(t, command, appAnswer); err != nil {
 		t.Fatal(err)
@@ -110,14 +110,14 @@ func (a *app) do(t *testing.T, command string) {
 }
 
 // try gives the application a command, which may fail.
-func (a *app) try(t *testing.T, command string, within time.Duration) error {
+func (a *app) try(t testing.TB, command string, within time.Duration) error {
 	t.Helper()
 	_, err := a.ask(t, command, within)
 	return err
 }
 
 // ask is try with the answer.
-func (a *app) ask(t *testing.T, command string, within time.Duration) (event, error) {
+func (a *app) ask(t testing.TB, command string, within time.Duration) (event, error) {
 	t.Helper()
 	a.commands++
 	id := strconv.Itoa(a.commands)
@@ -130,7 +130,7 @@ func (a *app) ask(t *testing.T, command string, within time.Duration) (event, er
 }
 
 // send opens a session to the name, and returns when the message was echoed.
-func (a *app) send(t *testing.T, to, text string) {
+func (a *app) send(t testing.TB, to, text string) {
 	t.Helper()
 	a.do(t, "send "+to+" "+text)
 }
@@ -148,7 +148,7 @@ func (a *app) received(text string) int {
 
 // wantOnce waits for a message with this text, and checks that it came in once. An
 // echo of it may be known before it.
-func (a *app) wantOnce(t *testing.T, text string) {
+func (a *app) wantOnce(t testing.TB, text string) {
 	t.Helper()
 	a.waitEvent(t, "message "+text, appAnswer, func(e event) bool { return e.Event == "message" && e.Text == text })
 	if got := a.received(text); got != 1 {
@@ -157,7 +157,7 @@ func (a *app) wantOnce(t *testing.T, text string) {
 }
 
 // leave ends the application as its user would.
-func (a *app) leave(t *testing.T) {
+func (a *app) leave(t testing.TB) {
 	t.Helper()
 	a.Terminate(t, appStart)
 }

@@ -26,7 +26,7 @@ type exchange struct {
 	word       string // in each of its messages
 }
 
-func startExchange(t *testing.T, one, other *app) *exchange {
+func startExchange(t testing.TB, one, other *app) *exchange {
 	t.Helper()
 	e := &exchange{one: one, other: other, word: strconv.Itoa(one.commands)}
 	for _, pair := range [][2]*app{{one, other}, {other, one}} {
@@ -37,7 +37,7 @@ func startExchange(t *testing.T, one, other *app) *exchange {
 
 // waitTicks waits until each has received so many further messages, whatever was
 // lost.
-func (e *exchange) waitTicks(t *testing.T, further int) {
+func (e *exchange) waitTicks(t testing.TB, further int) {
 	t.Helper()
 	for _, pair := range [][2]*app{{e.one, e.other}, {e.other, e.one}} {
 		want, count := len(e.ticks(pair[0], pair[1]))+further, 0
@@ -51,7 +51,7 @@ func (e *exchange) waitTicks(t *testing.T, further int) {
 }
 
 // waitSent waits until each has sent so many further messages.
-func (e *exchange) waitSent(t *testing.T, further int) {
+func (e *exchange) waitSent(t testing.TB, further int) {
 	t.Helper()
 	for _, a := range []*app{e.one, e.other} {
 		sent := func(got event) bool { return got.Event == "sent" && strings.HasPrefix(got.Text, e.word+" ") }
@@ -71,7 +71,7 @@ func (e *exchange) waitSent(t *testing.T, further int) {
 }
 
 // stop ends the exchange, and returns how it went in each direction.
-func (e *exchange) stop(t *testing.T) traffic {
+func (e *exchange) stop(t testing.TB) traffic {
 	t.Helper()
 	var all traffic
 	for _, pair := range [][2]*app{{e.one, e.other}, {e.other, e.one}} {

@@ -124,7 +124,7 @@ type node struct {
 
 // startNode returns when the node has opened its control stream, which is
 // before it is registered.
-func startNode(t *testing.T, spec nodeSpec) *node {
+func startNode(t testing.TB, spec nodeSpec) *node {
 	t.Helper()
 	n := launchNode(t, spec)
 	n.waitReady(t)
@@ -132,13 +132,13 @@ func startNode(t *testing.T, spec nodeSpec) *node {
 }
 
 // launchNode starts a node and does not wait: several start at once.
-func launchNode(t *testing.T, spec nodeSpec) *node {
+func launchNode(t testing.TB, spec nodeSpec) *node {
 	t.Helper()
 	return launchNodeWith(t, spec, spec.yaml())
 }
 
 // launchNodeWith is launchNode for a node with a configuration file of its own.
-func launchNodeWith(t *testing.T, spec nodeSpec, config string) *node {
+func launchNodeWith(t testing.TB, spec nodeSpec, config string) *node {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
 	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
@@ -152,7 +152,7 @@ func launchNodeWith(t *testing.T, spec nodeSpec, config string) *node {
 	})}
 }
 
-func (n *node) waitReady(t *testing.T) {
+func (n *node) waitReady(t testing.TB) {
 	t.Helper()
 	n.WaitFor(t, "ready line", nodeStart, func(line process.Line) bool {
 		return strings.HasPrefix(line.Text, "ready ")

@@ -81,15 +81,19 @@ func readHandshake(message []byte) (h handshake, ok bool) {
 
 // fieldAt returns the message at the end of a path of fields, or nil.
 func fieldAt(encoded []byte, path ...protowire.Number) []byte {
-	if len(path) == 0 {
-		return encoded
+	for _, field := range path {
+		encoded = bytesIn(encoded, field)
 	}
+	return encoded
+}
+
+func bytesIn(encoded []byte, field protowire.Number) []byte {
 	for f := messages.FieldsOf(encoded); f.Next(); {
-		if f.Number != path[0] {
+		if f.Number != field {
 			continue
 		}
 		if inner := f.Bytes(); !f.Failed() {
-			return fieldAt(inner, path[1:]...)
+			return inner
 		}
 	}
 	return nil

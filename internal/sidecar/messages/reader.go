@@ -1,6 +1,7 @@
 package messages
 
 import (
+	"encoding/binary"
 	"errors"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
@@ -29,7 +30,10 @@ const (
 
 // Hooks are how a Reader asks its caller. After a hook has failed, the Reader must not be used again.
 type Hooks struct {
-	// Judge sees each message that begins with its header.
+	// Ignores, if it is set, may get a message with its prefix that has come in one piece. If it returns true, the
+	// message passes unchecked, which saves most of what a small one costs. It is for a Reader that always filters.
+	Ignores func(message []byte) bool
+	// Judge sees each other message that begins with its header.
 	Judge func(Head) (Verdict, error)
 	// Unreadable learns of what a node would not have written. If it returns nil, those bytes pass.
 	Unreadable func(cause error) error
@@ -146,7 +150,7 @@ func (r *Reader) isOfStream(piece frames.Piece) bool {
 }
 
 func (r *Reader) followMessages(data []byte, out *Output) error {
-	for len(data) > 0 {
+	for data = r.passIgnored(data, out); len(data) > 0; data = r.passIgnored(data, out) {
 		n, hasHeader, err := r.messages.Next(data)
 		if r.filters && r.passing {
 			out.addData(r.stream, data[:n])
@@ -167,6 +171,22 @@ func (r *Reader) followMessages(data []byte, out *Output) error {
 		}
 	}
 	return nil
+}
+
+// passIgnored passes on the ignored messages with which some bytes begin, and returns the rest.
+func (r *Reader) passIgnored(data []byte, out *Output) (rest []byte) {
+	if r.hooks.Ignores == nil || r.passing || len(r.held) > 0 {
+		return data
+	}
+	for rest = data; len(rest) >= PrefixBytes; {
+		size := PrefixBytes + int64(binary.BigEndian.Uint32(rest[1:]))
+		if size > int64(len(rest)) || !r.hooks.Ignores(rest[:size]) {
+			break
+		}
+		rest = rest[size:]
+	}
+	out.addData(r.stream, data[:len(data)-len(rest)])
+	return rest
 }
 
 // judge carries out the verdict on a message whose header has just been completed.

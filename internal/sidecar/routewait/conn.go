@@ -45,6 +45,7 @@ func (s *Stage) Wrap(line, node net.Conn, contain func(run func())) (_, _ net.Co
 
 func (c *conn) hooks() messages.Hooks {
 	return messages.Hooks{
+		Ignores: isData,
 		Judge: func(head messages.Head) (messages.Verdict, error) {
 			if head.Kind == messages.Publish && head.Size <= maxHandshakeBytes {
 				return messages.Gathered, nil

@@ -51,6 +51,12 @@ type handshake struct {
 	interval time.Duration
 }
 
+// isData reports whether a message with its prefix is an application's, its acknowledgement or its retransmission, or
+// is of no session at all. Those types come before all that set a session up.
+func isData(message []byte) bool {
+	return numberIn(fieldAt(message[messages.PrefixBytes:], messages.Publish, fieldSession), fieldType) < discoveryRequest
+}
+
 // readHandshake takes a publication with its prefix. It is false for any other message, and for the join request
 // and the end of a session between two applications.
 func readHandshake(message []byte) (h handshake, ok bool) {

@@ -190,7 +190,7 @@ $(venv_sdk)/.installed: test/interop/sdk/requirements.txt
 
 lint: $(golangci) lint-scripts ## the linters of all languages, and that generated code is current
 	$(golangci) run ./...
-	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten ./internal/unicode15
+	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/pin ./internal/shorten ./internal/unicode15
 	go run ./scripts/outcomes ./reconciler/...
 	go mod tidy -diff
 	scripts/proto.sh check

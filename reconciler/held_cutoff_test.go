@@ -89,7 +89,8 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 
 // No new link can be made while the other group is cut off, and its return changes no link.
 func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	beforePins := world.Options{Schema: fsm.RouteWaitSchema - 1}
+	withHold(t, beforePins, func(t *testing.T, s *sites, a, b *dataplane.Node) {
 		s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))
 		c, d := s.add("c", "n"), s.add("d", "n")
 		c.Announce(world.Name("channel"))

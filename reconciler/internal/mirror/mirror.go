@@ -69,8 +69,8 @@ type Route struct {
 	// Found says that it was there before the driver was, or has outlived its deletion. The driver
 	// does not know whether the node can still delete it.
 	Found bool
-	// Repeated says that a full state set it although it was found, or that its pin is not acknowledged. There may
-	// be two, so an acknowledged deletion proves nothing.
+	// Repeated says that a full state set it although the node may have forgotten it, or that its pin is not
+	// acknowledged. There may be two, so an acknowledged deletion proves nothing.
 	Repeated bool
 	// SetUnread says that it was set before any list was read. There are two only if an earlier
 	// leader has left a route of that name behind.
@@ -226,7 +226,7 @@ func (m *Mirror) Repeat(linkID string, name fsm.NameKey) bool {
 		return true
 	}
 	route, ok := link.Routes[name]
-	if ok && route.Found {
+	if ok && (route.Found || route.Pinned && route.Doubtful) { // SLIM does not promise that a pin outlasts a withdrawal.
 		route.Repeated = true
 		link.Routes[name] = route
 	}

@@ -45,15 +45,16 @@ func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialf
 		enforced = push.AfterSlowTest(enforced)
 	}
 	dial := push.Connection(link, push.ServerConfig(link, enforced))
+	ahead := d.routes.pinFoundCalls(view, kept)
 	state := d.routes.fullState(kept, nil, sets, dial)
 	if state.cut > 0 {
 		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", state.cut)
 	}
 	return d.ask(slot.Request{
-		Calls: []southbound.Call{{Encoded: state.encoded, Brief: true}}, UnboundedDial: link.ID, Room: true,
+		Calls: append(ahead, southbound.Call{Encoded: state.encoded, Brief: true}), UnboundedDial: link.ID, Room: true,
 		Handle: func(answers []southbound.Answer) slot.Next {
 			d.reads.Request(resync.FullState) // The lists tell which links and routes the node has kept.
-			return d.report(d.dialled([]*fsm.Link{link}, connectionAcks(answers[0].Ack), meaning), nil)
+			return d.report(d.dialled([]*fsm.Link{link}, connectionAcks(answers[len(ahead)].Ack), meaning), nil)
 		},
 	})
 }
@@ -104,9 +105,8 @@ func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, de
 	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.Repeat(route.LinkID, route.Name) })
 	encoded, _ := proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
-	view := d.l.view()
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.repeatsAsPinned(view, route)))
+		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.mirror.Route(route).Pinned))
 		if len(longer) > maxFullState {
 			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
 		}

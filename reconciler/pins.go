@@ -48,11 +48,15 @@ const pinnedBytes = len(pin.Mark) + 4
 
 // wantsPins reports whether the node's routes of a name should be pinned.
 func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
-	if len(record.Announcers) < 2 || view.ActiveSchema() < fsm.RouteWaitSchema || d.pinCheck.failed {
+	if len(record.Announcers) < 2 {
 		return false
 	}
 	isOwn := slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id })
-	if !isOwn && len(view.Paths(view.ClassOf(record)).Hops(d.group)) < 2 {
+	return (isOwn || len(view.Paths(view.ClassOf(record)).Hops(d.group)) > 1) && d.takesPins(view)
+}
+
+func (d *routeDriver) takesPins(view *fsm.View) bool {
+	if view.ActiveSchema() < fsm.RouteWaitSchema || d.pinCheck.failed {
 		return false
 	}
 	// Peers know a route by the id of its first subscription (E15).
@@ -130,20 +134,38 @@ func appendRoute(command []byte, section push.Section, route mirror.Key, text st
 	return append(command, encoded...)
 }
 
-// repeatsAsPinned says under which text a full state repeats a route. Under the other one, the node would delete the
-// route and set it anew. A route that an earlier leader has set is probably pinned if this one would pin it, and
-// surely is after the full state.
-func (d *routeDriver) repeatsAsPinned(view *fsm.View, key mirror.Key) bool {
-	route := d.mirror.Route(key)
-	if !route.Found || route.Pinned {
-		return route.Pinned
+// pinFoundCalls returns what has to go ahead of a full state. That must repeat each route under its present text, or
+// the node deletes the route and sets it anew. So those are pinned that an earlier driver may have pinned, as far as
+// they fit into one command.
+func (d *routeDriver) pinFoundCalls(view *fsm.View, kept func(id string, held *mirror.Link) bool) []southbound.Call {
+	if !d.takesPins(view) {
+		return nil
 	}
-	record, announced := view.NameRecord(key.Name.Name())
-	if !announced || !d.wantsPins(view, record) {
-		return false
+	var routes []mirror.Key
+	room := push.MaxBytes
+	for id, held := range d.mirror.Links() {
+		if !kept(id, held) {
+			continue
+		}
+		for name, route := range d.mirror.RoutesOver(id) {
+			if !route.Found || route.Pinned || route.IsForgotten() || !hasBeenShared(desired.LookUp(view, name).Record) {
+				continue
+			}
+			key := mirror.Key{LinkID: id, Name: name}
+			if room -= pinSize([]mirror.Key{key}); room >= 0 && len(routes) < routesPerCommand(view) {
+				routes = append(routes, key)
+			}
+		}
 	}
-	d.mirror.NotePin(key, false)
-	return true
+	if len(routes) == 0 {
+		return nil
+	}
+	return d.pinCalls(routes)
+}
+
+// hasBeenShared reports whether a name may have had several announcers: it has changed since its oldest one came.
+func hasBeenShared(record *fsm.NameRecord) bool {
+	return record != nil && (len(record.Announcers) > 1 || record.Revision != record.Announcers[0].First.Index)
 }
 
 // deleteByOtherText tries the refused deletions again whose route the node may know by its other text. It then hands

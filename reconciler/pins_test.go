@@ -121,6 +121,7 @@ func TestFullStateKeepsPins(t *testing.T) {
 			a := s.add("a", "n", world.NoExternal)
 			s.addGroups("b")
 			if s.each(room.Join, "a/n", "b/n"); election {
+				s.each(room.Leave, "a/n") // Nothing then tells the next leader that the routes are pinned.
 				s.Resign()
 				s.Lead()
 			}

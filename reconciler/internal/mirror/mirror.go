@@ -79,6 +79,9 @@ type Route struct {
 	Pinned bool
 }
 
+// IsForgotten reports whether the node is taken to have forgotten the route. A mere withdrawal may be older than that.
+func (r Route) IsForgotten() bool { return r.Undeletable || r.Doubtful && !r.Withdrawn }
+
 // Names yields the names whose routes the node has refused to delete, or all others.
 func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
 	return func(yield func(fsm.NameKey) bool) {
@@ -230,7 +233,7 @@ func (m *Mirror) Repeat(linkID string, name fsm.NameKey) bool {
 		route.Repeated = true
 		link.Routes[name] = route
 	}
-	return !route.Undeletable && (!route.Doubtful || route.Withdrawn)
+	return !route.IsForgotten()
 }
 
 // OnWithdrawal notes that the node sent a withdrawal of a name: what it held of that name

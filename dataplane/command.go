@@ -370,8 +370,10 @@ func (n *Node) CanDelete(name *dataplanepb.Name, connection uint64) bool {
 		return false
 	}
 	process.mu.Lock()
-	defer process.mu.Unlock()
-	return slices.ContainsFunc(process.tracked[keyOf(name)], func(s subscription) bool { return s.connection == connection })
+	tracked := slices.Clone(process.tracked[keyOf(name)])
+	process.mu.Unlock()
+	// A pin is still tracked when its connection has ended, and another one may have got that number.
+	return slices.ContainsFunc(tracked, func(s subscription) bool { return s.connection == connection && n.datapath.has(s) })
 }
 
 func (c *controller) isTracked(name *dataplanepb.Name, connection uint64) bool {

@@ -160,6 +160,14 @@ func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error
 	return nil
 }
 
+// has reports whether the record of a tracked route is still there.
+func (d *memoryDatapath) has(s subscription) bool {
+	d.network.mu.RLock()
+	defer d.network.mu.RUnlock()
+	e := d.table.find(keyOf(s.name))
+	return e != nil && slices.Contains(e.records, record{port: d.ports[s.connection], id: s.id})
+}
+
 // strand leaves the peers their routes to the node for a name that it no longer reaches.
 func (d *memoryDatapath) strand(e *entry) {
 	if !e.upstream() {

@@ -70,7 +70,8 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 		return false
 	}
 	route, held := d.mirror.RoutesOver(link.ID)[record.Key]
-	if !held || route.Pinned || route.Undeletable || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
+	canBePinned := held && !route.Pinned && !route.Undeletable
+	if !canBePinned || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
 		return false
 	}
 	// An earlier leader has pinned the routes that the node had confirmed, so an election costs no command.

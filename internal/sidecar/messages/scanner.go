@@ -101,7 +101,9 @@ func (s *Scanner) Next(p []byte) (n int, hasHeader bool, err error) {
 	if hasHeader = s.stage == inHeader && s.at == s.valueEnd; hasHeader {
 		s.stage = inTail
 	}
-	if err == nil && s.stage != atPrefix && s.at == s.end && (s.stage != inTail || len(s.key) > 0) {
+	isOver := s.stage != atPrefix && s.at == s.end
+	lacksPart := s.stage != inTail || len(s.key) > 0
+	if err == nil && isOver && lacksPart {
 		err = errMalformed
 	}
 	if err != nil {

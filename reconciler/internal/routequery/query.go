@@ -105,5 +105,6 @@ func mayLearnOf(view *fsm.View, nodeID string, record *fsm.NameRecord) bool {
 // mayAnswer reports whether a node is worth a wait. A sidecar without a session may be moving to another replica.
 func mayAnswer(node *fsm.Node) bool {
 	isMoving := node.Held() && !node.LastSession.Away
-	return node.State == fsm.NodePresent && !node.Silent && node.Aside.State != fsm.Unreachable && (node.Connected() || isMoving)
+	seemsWell := node.State == fsm.NodePresent && !node.Silent && node.Aside.State != fsm.Unreachable
+	return seemsWell && (node.Connected() || isMoving)
 }

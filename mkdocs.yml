@@ -3,7 +3,7 @@ site_name: slim-cp
 site_dir: bin/site
 strict: true
 use_directory_urls: false
-hooks: [scripts/site/hooks.py]
+hooks: [scripts/site/hooks.py, scripts/site/search.py]
 extra_css: [site.css]
 exclude_docs: |
   *.go
@@ -21,8 +21,16 @@ validation:
 theme:
   name: material
   font: false
-  features: [content.code.copy, navigation.footer, navigation.sections, search.highlight]
+  # No search.highlight: it splits stems again by the separator, and an empty part matches everywhere.
+  features: [content.code.copy, navigation.footer, navigation.sections]
   palette: {primary: blue grey}
+
+plugins:
+  - search:
+      # scripts/site/search.py sets a separator that takes the place of the pipeline.
+      pipeline: []
+      # With the default of 1000, one word in a heading beats all words in a text.
+      fields: {title: {boost: 5.0}}
 
 markdown_extensions:
   - pymdownx.highlight

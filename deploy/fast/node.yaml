@@ -1,5 +1,6 @@
 # The fast profile of a node: ../node/node.yaml, which explains the keys, with shorter times.
 # Use it together with slim-cp.yaml of this folder.
+runtime: {n_cores: 1}
 services:
   slim/0:
     node_id: node-1

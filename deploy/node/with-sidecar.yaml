@@ -1,4 +1,7 @@
 # node.yaml for a node whose control plane is its sidecar. Start "slim-cp sidecar" first, with sidecar.yaml.
+
+# Peers with several threads can stall for 5 s on a busy machine. A node without peers does not need this line.
+runtime: {n_cores: 1}
 services:
   slim/0:
     node_id: node-1

@@ -126,6 +126,7 @@ func (l *lab) nodeConfig(n *machine) string {
 	at(service, "peers", "discovery")["peers"] = peers
 	if peers == nil {
 		delete(service, "peers")
+		delete(config, "runtime")
 	}
 	if strings.Contains(l.pods, n.group()) {
 		at(service, "peers")["discovery"] = object{"type": "kubernetes", "namespace": "slim", "service_name": "slim", "port": localPort}

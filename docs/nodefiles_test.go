@@ -42,27 +42,52 @@ func listenersIn(text string) (listeners []string) {
 	return listeners
 }
 
-// The test searches all that is shipped, so that a new template, page or message needs no entry here.
-func TestEveryNodeListenerKeepsOldConnections(t *testing.T) {
+// forShippedFiles visits all that is shipped, so that a new template, page or message needs no entry in a test.
+func forShippedFiles(t *testing.T, visit func(path, text string)) {
 	notShipped := []string{".git", "bin", "dist", "node_modules", "test", "testdata", "venv"}
-	count := 0
 	err := fs.WalkDir(os.DirFS(".."), ".", func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
 		case entry.IsDir() && slices.Contains(notShipped, entry.Name()):
 			return fs.SkipDir
-		case !entry.Type().IsRegular(), strings.HasSuffix(path, "_test.go"):
-			return nil
+		case entry.Type().IsRegular() && !strings.HasSuffix(path, "_test.go"):
+			visit(path, contentOf(t, filepath.Join("..", path)))
 		}
-		for _, listener := range listenersIn(contentOf(t, filepath.Join("..", path))) {
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestEveryNodeListenerKeepsOldConnections(t *testing.T) {
+	count := 0
+	forShippedFiles(t, func(path, text string) {
+		for _, listener := range listenersIn(text) {
 			if count++; !strings.Contains(listener, connectionAge) {
 				t.Errorf("%s: this listener lacks %q:\n%s", path, connectionAge, listener)
 			}
 		}
-		return nil
 	})
-	if err != nil || count < 18 {
-		t.Errorf("the search has found only %d listeners: %v", count, err)
+	if count < 18 {
+		t.Errorf("the search has found only %d listeners", count)
+	}
+}
+
+// A node sends a subscription to its peers before it prepares for their answers. With several threads it can miss
+// an answer, and then waits for 5 s.
+func TestEveryNodeWithPeersSetsItsThreads(t *testing.T) {
+	count := 0
+	forShippedFiles(t, func(path, text string) {
+		if !strings.Contains(text, "\n    peers:") {
+			return
+		}
+		if count++; !strings.Contains(text, "\nruntime: {n_cores: ") {
+			t.Errorf("%s: a node with peers lacks runtime.n_cores", path)
+		}
+	})
+	if count < 5 {
+		t.Errorf("the search has found only %d nodes with peers", count)
 	}
 }

@@ -75,7 +75,7 @@ func Keys() []Key {
 		{"topology.registration_auth", "`{type: none}`", "how nodes prove their group. With `{type: shared_secret, secrets: {GROUP: SECRET}}` they do by its secret. A byte order mark and newlines at the end of a secret are ignored, and [`keep`](config.md#in-git) stands for the active one. `[NEW, OLD]` gives a group [two secrets](sites.md#change-a-secret). Or [`{type: spire, socket_path: PATH}`](security.md#spire); with `match_node_id: true` the SPIFFE id must end in the id of the node"},
 		{"names.mode", "`enforce`", "or `report`, which shows what the [rules](tenants.md) would refuse and changes no route"},
 		{"names.rules", "none", "list of `{match, announce, export, prefer}`: [who may announce a name, and who gets routes to it](tenants.md#rules)"},
-		{"guard.trusted", "none", "the groups whose sidecars [judge what all others send them](tenants.md#the-guard). They need not exist yet"},
+		{"guard.trusted", "none", "the groups whose sidecars [check what all others send them](tenants.md#the-guard). They need not exist yet"},
 		{"guard.mode", "required", "`report`, which shows what would be refused and changes nothing, or `enforce`"},
 		{"sessions.failover_grace", "`1s`", "time from the end of a node's stream until another node of its group takes its links"},
 		{"sessions.departure_grace", "`10s`", "time from the end of the stream of a group's last node until its links and names are removed"},

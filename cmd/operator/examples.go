@@ -110,7 +110,7 @@ slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org --hub
 slim-cp config generate --kubernetes --image registry.example.org/slim-cp:0.7.0 --address cp.example.org
 slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
 slim-cp config generate --admin alice --reader bob
-slim-cp config generate --remove alice   # end her access
+slim-cp config generate --remove alice   # revoke her access
 slim-cp config generate --hubs hub,hub-b   # add a second hub
 slim-cp config generate --renew
 slim-cp config check slim-cp.yaml

@@ -59,7 +59,7 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringSliceVar(&request.Operators, "admin", nil, "add an administrator of this `name` (the first is admin by default)")
 	flags.Var(flags.Lookup("admin").Value, "operator", "the same as --admin: this `name` gets the role admin, not the role operator")
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
-	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or end the access of that operator")
+	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or revoke the access of that user")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
 	flags.BoolVar(&request.Kubernetes, "kubernetes", false, "write the files of a cluster in Kubernetes; later runs remember it")
 	flags.StringVar(&request.Place.Image, "image", "", "in Kubernetes: the `image` of slim-cp")

@@ -64,9 +64,9 @@ func (t *tree) addMembershipCommand(word noun) *cobra.Command {
 		}
 		return t.addMembership(command, word, args[0], secret, time.Duration(keepOld))
 	}, t.groupNames)
-	add.Flags().StringVar(&file, secretFileFlag, "", "read the secret from this `file` instead (\"-\": standard input), without the end of its last line")
+	add.Flags().StringVar(&file, secretFileFlag, "", "read the secret from this `file` instead (\"-\": standard input), without its trailing newline")
 	if t.vocabulary.ownTables {
-		add.Flags().Var(&keepOld, "keep-old", "let the secret before stay valid for this long, such as 24h")
+		add.Flags().Var(&keepOld, "keep-old", "let the previous secret stay valid for this long, such as 24h")
 	}
 	return add
 }

@@ -35,8 +35,9 @@ func (t *tree) topologyCommand() *cobra.Command {
 		Long: "Activate the fleet configuration of a file, for all replicas and without a restart: " +
 			"topology, rules for names, enforced connection settings, registration authentication, limits and the timers of sessions. " +
 			"What the file leaves out falls back to its default. The rest of a replica's file is checked and not used.\n\n" +
-			"It prints each key that will change first. Without --force it refuses a file that would end the authentication of a group with nodes, " +
-			"remove the whole topology, remove ten links or more and more than half of them, drop all rules for names or the guard, or refuse more than half of the announcements.",
+			"It prints each key that will change first. Without --force it refuses a file that would turn off the authentication of a group with nodes, " +
+			"remove the whole topology, remove ten links or more and more than half of them, drop all rules for names or the guard, " +
+			"separate groups by a guard whose trusted groups have no node, or refuse more than half of the announcements.",
 		RunE: func(command *cobra.Command, _ []string) error {
 			if flags.exitCode && !flags.dryRun {
 				return usageErrorf("--exit-code needs --dry-run")
@@ -45,7 +46,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 		},
 	}
 	takeFile(apply, &flags.file)
-	apply.Flags().BoolVar(&flags.force, "force", false, "also end authentication, remove the topology, most links or all rules, and refuse most announcements")
+	apply.Flags().BoolVar(&flags.force, "force", false, "also turn off authentication, remove the topology, most links or all rules, and refuse most announcements")
 	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
 	apply.Flags().Uint64Var(&flags.ifIndex, "if-index", 0, "refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")

@@ -66,12 +66,12 @@ const (
 	Reason_REASON_NAME_NOT_EXPORTED       Reason = 36 // a rule gives a group no route to a name
 	Reason_REASON_RULES_UNPROTECTED       Reason = 37 // there are rules for names, but nodes do not prove their group
 	Reason_REASON_NODE_DRAINED            Reason = 38 // a node is drained, or its links still move
-	Reason_REASON_LINK_UNSTABLE           Reason = 39 // a link is lost again and again while both its nodes are well
+	Reason_REASON_LINK_UNSTABLE           Reason = 39 // a link is lost repeatedly while both its nodes are healthy
 	Reason_REASON_SIBLING_ROUTES          Reason = 45 // a node lacks routes to a peer, or keeps some that lead nowhere
 	Reason_REASON_NODE_REFUSED            Reason = 60 // a replica has refused a node
-	Reason_REASON_NODE_HELD_BACK          Reason = 61 // a node waits for a limit, or until its credentials can be judged
+	Reason_REASON_NODE_HELD_BACK          Reason = 61 // a node waits for a limit, or until its credentials can be verified
 	Reason_REASON_CREDENTIALS_OUTDATED    Reason = 62 // a connected node could not register again
-	Reason_REASON_OLD_SECRET              Reason = 63 // a node uses a secret that is about to end
+	Reason_REASON_OLD_SECRET              Reason = 63 // a node uses a secret that is about to expire
 	Reason_REASON_SERVICE_LOST            Reason = 64 // the last instance of a service has departed with its node
 	Reason_REASON_PEER_MISSING            Reason = 65 // a ping has found that two nodes of a group are not connected
 	Reason_REASON_HOSTS_OVERLAP           Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
@@ -81,8 +81,8 @@ const (
 	Reason_REASON_SINGLE_POINT_OF_FAILURE Reason = 69 // the loss of one node would separate other groups; it is only a note
 	Reason_REASON_MESSAGES_STALLED        Reason = 79 // a group does not take its messages, and may hold up those of others
 	Reason_REASON_TENANT_REFUSED          Reason = 80 // the guard refuses messages of a tenant, or would
-	Reason_REASON_LINK_UNGUARDED          Reason = 81 // no sidecar judges what a tenant sends to a trusted group
-	Reason_REASON_HUB_HELD_DOWN           Reason = 82 // routes lead around a hub for a time, since it has failed again and again
+	Reason_REASON_LINK_UNGUARDED          Reason = 81 // no sidecar checks what a tenant sends to a trusted group
+	Reason_REASON_HUB_HELD_DOWN           Reason = 82 // routes lead around a hub for a time, since it has failed repeatedly
 	Reason_REASON_REPLICAS_UNREACHED      Reason = 83 // a sidecar reaches only one of several replicas
 )
 

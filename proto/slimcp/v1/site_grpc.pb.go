@@ -50,9 +50,9 @@ type SiteServiceClient interface {
 	ListEvictions(ctx context.Context, in *ListEvictionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Eviction], error)
 	// Invite opens an invitation. The caller draws the code, and sends only its hash.
 	Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error)
-	// ListInvitations returns them until a day after they have expired, the oldest first.
+	// ListInvitations returns the invitations until a day after they have expired, the oldest first.
 	ListInvitations(ctx context.Context, in *ListInvitationsRequest, opts ...grpc.CallOption) (*ListInvitationsResponse, error)
-	// RevokeInvitation closes one that is open.
+	// RevokeInvitation closes an open invitation.
 	RevokeInvitation(ctx context.Context, in *RevokeInvitationRequest, opts ...grpc.CallOption) (*SiteChange, error)
 	// Redeem gives the invited group a secret. The southbound port serves it to everybody. It can be
 	// repeated with the same code for as long as the group has that secret.
@@ -184,9 +184,9 @@ type SiteServiceServer interface {
 	ListEvictions(*ListEvictionsRequest, grpc.ServerStreamingServer[Eviction]) error
 	// Invite opens an invitation. The caller draws the code, and sends only its hash.
 	Invite(context.Context, *InviteRequest) (*InviteResponse, error)
-	// ListInvitations returns them until a day after they have expired, the oldest first.
+	// ListInvitations returns the invitations until a day after they have expired, the oldest first.
 	ListInvitations(context.Context, *ListInvitationsRequest) (*ListInvitationsResponse, error)
-	// RevokeInvitation closes one that is open.
+	// RevokeInvitation closes an open invitation.
 	RevokeInvitation(context.Context, *RevokeInvitationRequest) (*SiteChange, error)
 	// Redeem gives the invited group a secret. The southbound port serves it to everybody. It can be
 	// repeated with the same code for as long as the group has that secret.

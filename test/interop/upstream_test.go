@@ -6,13 +6,13 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
-	"text/tabwriter"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
@@ -27,6 +27,8 @@ const (
 	// Both control planes read this topology.
 	starOfGroups = "topology: {links: [{domain: group-1, neighbors: ['*']}]}\n"
 	fleetLimit   = 10 * time.Minute
+	// idleCores is more than a control plane needs for its keepalives.
+	idleCores = 0.2
 )
 
 // contender is a running control plane.
@@ -40,11 +42,27 @@ type contender struct {
 	sidecars bool
 }
 
-// startUpstream gives upstream's control plane its default database, which is in memory and its fastest.
-func startUpstream(b *testing.B) contender {
+// entrant is a control plane to compare.
+type entrant struct {
+	name  string
+	start func(*testing.B) contender
+}
+
+var (
+	// Upstream's default database is in memory, and is its fastest.
+	upstreamInMemory = entrant{"upstream", func(b *testing.B) contender { return startUpstream(b, "{type: in_memory}") }}
+	// With SQLite, as under its Helm chart, upstream keeps its state through a restart.
+	upstreamOnDisk = entrant{"upstream-sqlite", func(b *testing.B) contender {
+		return startUpstream(b, fmt.Sprintf("{type: sqlite, path: %q}", filepath.Join(b.TempDir(), "state.db")))
+	}}
+	singleReplica = entrant{"1-replica", func(b *testing.B) contender { return startReplicas(b, 1) }}
+	threeReplicas = entrant{"3-replicas", func(b *testing.B) contender { return startReplicas(b, 3) }}
+)
+
+func startUpstream(b *testing.B, database string) contender {
 	north, south := process.Loopback(process.FreePort(b)), process.Loopback(process.FreePort(b))
 	listeners := fmt.Sprintf("northbound: {endpoint: %q, tls: {insecure: true}}\nsouthbound: {endpoint: %q, tls: {insecure: true}}\n", north, south)
-	file := writeSettings(b, listeners+starOfGroups)
+	file := writeSettings(b, listeners+starOfGroups+"database: "+database+"\n")
 	var running *process.Process
 	start := func() {
 		running = process.Start(b, process.Spec{Name: "upstream", Path: *upstreamProgram, Args: []string{"--config", file}})
@@ -105,35 +123,30 @@ type measurement struct {
 	value float64
 }
 
-// BenchmarkUpstream compares slim-cp with upstream's control plane. Each figure is followed by its ratio to upstream's.
+// BenchmarkUpstream compares slim-cp with upstream's control plane.
 func BenchmarkUpstream(b *testing.B) {
 	if *upstreamProgram == "" {
 		b.Skip(`"make bench-upstream" builds upstream's control plane, and runs this`)
 	}
-	var columns [3][]measurement
-	for _, c := range []struct {
-		name    string
-		measure func(*testing.B, contender) []measurement
-	}{
-		{"restart", func(b *testing.B, c contender) []measurement { return c.measureRestarts(b) }},
-		{"20-groups", func(b *testing.B, c contender) []measurement { return c.measureFleet(b, 20, 1000) }},
-		{"100-groups", func(b *testing.B, c contender) []measurement { return c.measureFleet(b, 100, 2000) }},
-	} {
-		b.Run(c.name+"/upstream", func(b *testing.B) { columns[0] = append(columns[0], c.measure(b, startUpstream(b))...) })
-		b.Run(c.name+"/1-replica", func(b *testing.B) { columns[1] = append(columns[1], c.measure(b, startReplicas(b, 1))...) })
-		b.Run(c.name+"/3-replicas", func(b *testing.B) { columns[2] = append(columns[2], c.measure(b, startReplicas(b, 3))...) })
+	compare(b, "restart", contender.measureRestarts, upstreamInMemory, upstreamOnDisk, singleReplica, threeReplicas)
+	for _, size := range []struct{ groups, names int }{{5, 100}, {20, 1000}} {
+		measure := func(c contender, b *testing.B) []measurement { return c.measureFleet(b, size.groups, size.names) }
+		compare(b, fmt.Sprintf("%d-groups-%d-names", size.groups, size.names), measure, upstreamInMemory, singleReplica, threeReplicas)
 	}
-	if b.Failed() {
-		return // The columns may not match.
-	}
-	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "\tUPSTREAM\t1 REPLICA\t3 REPLICAS")
-	for i := range min(len(columns[0]), len(columns[1]), len(columns[2])) {
-		peer, one, three := columns[0][i].value, columns[1][i].value, columns[2][i].value
-		fmt.Fprintf(table, "%s\t%.2f\t%.2f (%.2f)\t%.2f (%.2f)\n", columns[0][i].what, peer, one, one/peer, three, three/peer)
-	}
-	if err := table.Flush(); err != nil {
-		b.Error(err)
+}
+
+// compare prints the figures of each entrant, and their ratios to those of the first.
+func compare(b *testing.B, name string, measure func(contender, *testing.B) []measurement, entrants ...entrant) {
+	figures := make([][]measurement, len(entrants))
+	for turn, e := range entrants {
+		b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(e.start(b), b) })
+		for i, figure := range figures[turn] {
+			fmt.Printf("  %-42s %10.2f", figure.what, figure.value)
+			if first := figures[0]; first != nil && first[i].value > 0 {
+				fmt.Printf("   ratio %.3f", figure.value/first[i].value)
+			}
+			fmt.Println()
+		}
 	}
 }
 
@@ -208,15 +221,22 @@ func (c contender) measureFleet(b *testing.B, groups, names int) []measurement {
 	poll("complete", time.Second, func() bool {
 		return len(fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything)) == 0
 	})
-	took, seconds, megabytes := time.Since(began), -fleetLimit.Seconds(), 0.0
-	poll("quiet", 3*time.Second, func() bool {
-		before := seconds
-		seconds, megabytes = c.usage(b)
-		return seconds-before < 0.6
-	})
+	took := time.Since(began)
+	// Work that outlasts the last route belongs to its cause, and must not delay the next route.
+	awaitQuiet := func(period time.Duration) {
+		used := math.Inf(-1)
+		poll("quiet", period, func() bool {
+			before := used
+			used, _ = c.usage(b)
+			return used-before < idleCores*period.Seconds()
+		})
+	}
+	awaitQuiet(3 * time.Second)
+	seconds, megabytes := c.usage(b)
 
 	var delays []time.Duration
-	poll("timed", 200*time.Millisecond, func() bool {
+	poll("timed", time.Millisecond, func() bool {
+		awaitQuiet(300 * time.Millisecond)
 		began := time.Now()
 		fleet.Nodes()[1+len(delays)%(groups-1)].Announce(dataplane.InstanceName("timed", "agents", fmt.Sprint(len(delays))))
 		for range groups - 1 {
@@ -227,13 +247,12 @@ func (c contender) measureFleet(b *testing.B, groups, names int) []measurement {
 			}
 		}
 		delays = append(delays, time.Since(began))
-		return len(delays) == 21
+		return len(delays) == 11
 	})
 	slices.Sort(delays)
-	of := fmt.Sprintf("%d groups, %d names: ", groups, names)
 	return []measurement{
-		{of + "cold start, s", took.Seconds()}, {of + "its CPU time, s", seconds - idle}, {of + "its peak memory, MB", megabytes},
-		{of + "a new route at all nodes, median, ms", delays[len(delays)/2].Seconds() * 1000},
+		{"cold start, s", took.Seconds()}, {"its CPU time, s", seconds - idle}, {"its peak memory, MB", megabytes},
+		{"a new route at all nodes, median, ms", delays[len(delays)/2].Seconds() * 1000},
 	}
 }
 

@@ -128,18 +128,18 @@ func BenchmarkUpstream(b *testing.B) {
 	if *upstreamProgram == "" {
 		b.Skip(`"make bench-upstream" builds upstream's control plane, and runs this`)
 	}
-	compare(b, "restart", contender.measureRestarts, upstreamInMemory, upstreamOnDisk, singleReplica, threeReplicas)
+	compare(b, "restart", measureRestarts, upstreamInMemory, upstreamOnDisk, singleReplica, threeReplicas)
 	for _, size := range []struct{ groups, names int }{{5, 100}, {20, 1000}} {
-		measure := func(c contender, b *testing.B) []measurement { return c.measureFleet(b, size.groups, size.names) }
+		measure := func(b *testing.B, c contender) []measurement { return measureFleet(b, c, size.groups, size.names) }
 		compare(b, fmt.Sprintf("%d-groups-%d-names", size.groups, size.names), measure, upstreamInMemory, singleReplica, threeReplicas)
 	}
 }
 
 // compare prints the figures of each entrant, and their ratios to those of the first.
-func compare(b *testing.B, name string, measure func(contender, *testing.B) []measurement, entrants ...entrant) {
+func compare(b *testing.B, name string, measure func(*testing.B, contender) []measurement, entrants ...entrant) {
 	figures := make([][]measurement, len(entrants))
 	for turn, e := range entrants {
-		b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(e.start(b), b) })
+		b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(b, e.start(b)) })
 		for i, figure := range figures[turn] {
 			fmt.Printf("  %-42s %10.2f", figure.what, figure.value)
 			if first := figures[0]; first != nil && first[i].value > 0 {
@@ -151,7 +151,7 @@ func compare(b *testing.B, name string, measure func(contender, *testing.B) []me
 }
 
 // measureRestarts has two real applications talk through a hub.
-func (c contender) measureRestarts(b *testing.B) []measurement {
+func measureRestarts(b *testing.B, c contender) []measurement {
 	const restarts = 5
 	c.startRealNode(b, "group-1")
 	a, z := c.startRealNode(b, "group-2"), c.startRealNode(b, "group-3")
@@ -183,7 +183,7 @@ func (c contender) startRealNode(b *testing.B, group string) *node {
 }
 
 // measureFleet starts simulated nodes without sidecars, and then gives them one new name after the other.
-func (c contender) measureFleet(b *testing.B, groups, names int) []measurement {
+func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	ctx, cancel := context.WithTimeout(b.Context(), fleetLimit)
 	defer cancel()
 	var set atomic.Int64

@@ -125,6 +125,7 @@ func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 		}
 		return
 	}
+	var joined []string // These groups have a changed node that is connected.
 	for _, id := range changes.Nodes {
 		node, ok := view.Node(id)
 		if !ok {
@@ -133,8 +134,14 @@ func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 		}
 		t.followNode(node, false)
 		if node.Connected() {
-			t.checkSiblingsOf(node, view)
+			joined = append(joined, node.Group)
 		}
+	}
+	// Each group is read once for a batch. If it were read for each node, a large batch would take so
+	// long that the next one is larger still, and no route would be set meanwhile.
+	slices.Sort(joined)
+	for _, group := range slices.Compact(joined) {
+		t.checkAbsentMembers(group, view)
 	}
 	if changes.Trees || changes.Fleet { // A path may now lead through an absent node, or its grace be shorter.
 		t.checkAll()
@@ -171,12 +178,12 @@ func (t *Tracker) followNode(node *fsm.Node, inherited bool) {
 	t.CheckAfter(node.ID, 0)
 }
 
-// checkSiblingsOf is for a node that has connected, and may be able to take links over.
-func (t *Tracker) checkSiblingsOf(connected *fsm.Node, view *fsm.View) {
-	if group, ok := view.Group(connected.Group); !ok || group.Present == group.Connected {
+// checkAbsentMembers is for a group in which a node has connected, which may be able to take links over.
+func (t *Tracker) checkAbsentMembers(name string, view *fsm.View) {
+	if group, ok := view.Group(name); !ok || group.Present == group.Connected {
 		return
 	}
-	for id := range view.Members(connected.Group) {
+	for id := range view.Members(name) {
 		if node, ok := view.Node(id); ok && !node.Connected() && node.State == fsm.NodePresent {
 			t.CheckAfter(id, 0)
 		}

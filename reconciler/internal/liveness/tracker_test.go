@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"maps"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -129,5 +130,25 @@ func TestALinkIsNotDownUntilItsOtherEndHasBeenListed(t *testing.T) {
 		if seen := tracker.seenByOtherEnd(link, link.SourceNode); seen.down != listed {
 			t.Errorf("the other end is listed: %v; the link is down: %v", listed, seen.down)
 		}
+	}
+}
+
+// A batch that takes long makes the next one larger, so a cost for each pair of nodes would stop all routing.
+func TestNodesThatConnectTogetherHaveAnAbsentSiblingCheckedOnce(t *testing.T) {
+	log, _ := statetest.Linked(t, nil)
+	checks := map[string]int{}
+	tracker := New(Options{View: log.View, CheckAfter: func(id string, _ time.Duration) { checks[id]++ }})
+	var changes fsm.Changes
+	for _, group := range []string{"a", "b"} {
+		log.Do(&slimcppb.SessionLost{Session: statetest.Session(group + "/n1")})
+		for _, node := range []string{"new-1", "new-2", "new-3"} {
+			id := group + "/" + node
+			log.Do(&slimcppb.RegisterNode{Session: statetest.Session(id), Group: group, Node: node})
+			changes.Nodes = append(changes.Nodes, id)
+		}
+	}
+	tracker.Follow(changes, log.View())
+	if want := map[string]int{"a/n1": 1, "b/n1": 1}; !maps.Equal(checks, want) {
+		t.Errorf("the checks are %v, want %v", checks, want)
 	}
 }

@@ -56,7 +56,7 @@ test: ## all tests but the long ones and those of running binaries: TEST="-count
 test-short: ## the quick ones among them
 	@scripts/test.sh plain -short $(TEST)
 
-test-long: ## the random models with their first seeds, and the tests with many variants
+test-long: ## the random models with their first seeds, and the other tests that take much CPU time
 	@scripts/test.sh long $(TEST)
 
 test-pairs: ## the tests of hub failover again, in fleets whose sites all have two pods

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/segments"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // chaos is an ensemble whose replicas come and go while callers use them.
@@ -211,6 +212,7 @@ func (o *operator) replica() *cluster.Replica { return o.chaos.seats[o.name].Loa
 // one copy of the state could have told them.
 // See etcd-io/etcd#20418, canonical/dqlite#258, Jepsen on Redis-Raft.
 func TestOperatorsSeeOneCopy(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := newChaos(t)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -339,6 +341,7 @@ func (k *keeper) lost(view *fsm.View) []string {
 // the replicas end with one state.
 // See Jepsen on NATS 2.12.1, Jepsen on Redis-Raft.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	c := newChaos(t)
 	groups := []string{"ga", "gb", "gc"}

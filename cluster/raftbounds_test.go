@@ -125,6 +125,7 @@ func TestStrangersRequestsAreShort(t *testing.T) {
 // Many long entries in one request are not sent, stored and answered in time, and
 // are sent again for ever.
 func TestReplicaThatLacksLongEntriesCatchesUp(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	e := newEnsemble(t)

@@ -11,6 +11,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func inUTF16(text string) string {
@@ -148,6 +149,7 @@ func TestMessagesAboutAFileAreBounded(t *testing.T) {
 }
 
 func TestUnknownKeysAreBounded(t *testing.T) {
+	suite.Long(t)
 	var text strings.Builder
 	for i := range 50_001 {
 		fmt.Fprintf(&text, "k%d: 1\n", i)

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // cut blocks the pair of two groups.
@@ -96,6 +97,7 @@ func TestFurtherTenantsAndTheirInstancesMoveNothing(t *testing.T) {
 
 // TestNoRouteMovesWithoutANewRevision draws topologies, and changes that open and close dead ends.
 func TestNoRouteMovesWithoutANewRevision(t *testing.T) {
+	suite.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawTopology(t)
 		if rapid.Bool().Draw(t, "tenants") {

@@ -8,6 +8,7 @@ import (
 	"pgregory.net/rapid"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestATenantsFirstEdgeLeavesTheRoutesOfOthersApplied(t *testing.T) {
@@ -49,6 +50,7 @@ func routeRevisions(v *View) map[string]uint64 {
 // TestANewRouteHasANewRevision changes groups, topology, instances and rules at random. A route that
 // came over an old link with an old revision would count as applied, and nobody would set it.
 func TestANewRouteHasANewRevision(t *testing.T) {
+	suite.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawTopology(t)
 		s := newSites(t, FlowSchema, d.groups[:1], d.segments[:rapid.IntRange(1, len(d.segments)).Draw(t, "first segments")]...)

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // guardCommand gives the active configuration another guard.
@@ -113,6 +114,7 @@ func TestGuardThatTrustsNobodyIsALossIfItSeparatesGroups(t *testing.T) {
 }
 
 func TestGuardHoldsUnderRandomCommands(t *testing.T) {
+	suite.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleetOf(t, GuardSchema)
 		trusted := rapid.SliceOfN(rapid.SampledFrom([]string{"hub", "a", "b"}), 1, 3).Draw(t, "trusted")

@@ -190,6 +190,7 @@ func (h *history) fillRequests(prefix string, count int) Result {
 // However many requests others make, a request that is delivered again is known until
 // the leader has it forgotten, and where there is no room for it one is refused.
 func TestNoRequestIsForgottenEarly(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	h := ofSchema2(t)
 	add := requested(segmentCommand("s"), "mine")

@@ -48,6 +48,7 @@ func (h *history) registrations(n int) []*slimcppb.Command {
 // Four hundred groups that come at once are 80,000 links: each entry makes a bounded
 // number of them, and in the end all are there.
 func TestLinksOfManyGroupsAreMadeOverManyEntries(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	const groups, shared, most = 400, 256, entryLinkBudget/linkCost + 1
 	h := newHistoryOf(t, 2)

@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -150,6 +151,7 @@ func TestChannelKeepsARouteThatNoMemberUses(t *testing.T) {
 }
 
 func TestChannelLosesARouteThatIsForbidden(t *testing.T) {
+	suite.Long(t)
 	only := func(groups ...string) *slimcppb.GroupList { return &slimcppb.GroupList{Groups: groups} }
 	rule := func(announce, export *slimcppb.GroupList) func(*sites) {
 		return func(s *sites) {
@@ -334,6 +336,7 @@ func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
 
 // The memory limit lowers the bound to 1,000 routes, which keeps the test short.
 func TestUndeletableRoutesAreBoundedOverAllLinksOfAHub(t *testing.T) {
+	suite.Long(t)
 	withoutPins(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
 		limit := &slimcppb.NameLimit{Allowed: 5000, Capacity: 5000, MemoryBytes: 64 << 20}
 		s.Apply(&slimcppb.Command{Term: s.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})

@@ -8,12 +8,14 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // The tests of this file are about nodes that work, but have no stream (protocol D2).
 
 func TestWorkingLinkOfACutOffSiteStays(t *testing.T) {
+	suite.Long(t)
 	for name, siblings := range map[string]int{"alone": 0, "with a sibling that cannot be dialled": 1} {
 		t.Run(name, func(t *testing.T) {
 			onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {
@@ -155,6 +157,7 @@ func TestWaitForADeadGatewayHasABound(t *testing.T) {
 // n1 cannot delete its route of d's name when that moves to a link which n1 dials. Later the name
 // moves to a sibling.
 func TestNameThatMovesTwiceLeavesNoRouteAtAThirdNode(t *testing.T) {
+	suite.Long(t)
 	links := []string{"a~b", "b~c", "c~d"}
 	withSites(t, world.Options{}, links, func(_ *testing.T, s *sites) {
 		first := s.add("a", "n1")

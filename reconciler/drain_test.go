@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -68,6 +69,7 @@ func (s *sites) watchDrain(spokes []string, gap time.Duration, halfway func()) {
 }
 
 func TestDrainMovesOneLinkAtATime(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, siblings := range []int{1, 2} {
 		for role, dials := range map[string]bool{"dialling": true, "accepting": false} {

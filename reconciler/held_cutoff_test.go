@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -89,6 +90,7 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 
 // No new link can be made while the other group is cut off, and its return changes no link.
 func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
+	suite.Long(t)
 	beforePins := world.Options{Schema: fsm.RouteWaitSchema - 1}
 	withHold(t, beforePins, func(t *testing.T, s *sites, a, b *dataplane.Node) {
 		s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -40,6 +41,7 @@ func TestCutOffGatewayKeepsTheLinksThatItDialled(t *testing.T) {
 }
 
 func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, change := range map[string]func(*sites){
 		"it is down":       func(s *sites) { s.Network.Break(s.Link("a", "b").ID) },
@@ -68,6 +70,7 @@ func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
 
 // The old connection ends while the sibling offers its names, so the third node would keep its routes to the gateway.
 func TestFormerGatewayLeavesNoStaleRouteWhenItsSidecarLetsGo(t *testing.T) {
+	suite.Long(t)
 	for name, end := range map[string]func(*sites, *dataplane.Node){
 		"the sidecar restarts": func(s *sites, node *dataplane.Node) { s.StopSidecar(node); s.StartSidecar(node) },
 		"the hold ends":        func(*sites, *dataplane.Node) { pass(5 * time.Minute) },
@@ -89,6 +92,7 @@ func TestFormerGatewayLeavesNoStaleRouteWhenItsSidecarLetsGo(t *testing.T) {
 
 // A static peer with a lower id also lists a sibling that is dead.
 func TestCutOffGatewayWithoutItsLinkStaysIfItLives(t *testing.T) {
+	suite.Long(t)
 	blip := func(after time.Duration) func(*sites, *dataplane.Node) {
 		return func(s *sites, gateway *dataplane.Node) {
 			s.Isolate(gateway, true)
@@ -130,6 +134,7 @@ func TestCutOffGatewayWithoutItsLinkStaysIfItLives(t *testing.T) {
 }
 
 func TestRestoreKeepsTheRoutesOfASiteThatReturnsLate(t *testing.T) {
+	suite.Long(t)
 	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
 		a, late, c := s.Join("a", "n", s.changes...), s.Join("b", "n", s.changes...), s.Join("c", "n", s.changes...)

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -47,6 +48,7 @@ func (s *sites) endNamesDuringCutOff(gateway *dataplane.Node) {
 }
 
 func TestCutOffGatewayLosesTheRouteToAnEndedInstanceThatMisleads(t *testing.T) {
+	suite.Long(t)
 	for _, restartsAt := range []string{"c/n", "a/n2"} {
 		t.Run(restartsAt, func(t *testing.T) {
 			withAcceptingGateway(t, func(t *testing.T, s *sites, gateway *dataplane.Node) {

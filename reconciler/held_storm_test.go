@@ -11,6 +11,7 @@ import (
 
 // The models judge a fleet at rest. Here only the control plane fails, so no message may be lost at any time.
 func TestStormInTheClusterCostsHeldNodesNothing(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	ids := []string{"a/n", "b/n", "c/n"}

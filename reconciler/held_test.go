@@ -184,6 +184,7 @@ func TestLinkThatEndedDuringAnOutageIsDialledAgain(t *testing.T) {
 }
 
 func TestDeadGatewayCostsNoMoreWithASidecar(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for name, c := range map[string]struct {
 		fault func(*sites, *dataplane.Node)
@@ -220,6 +221,7 @@ func TestRestartOfASidecarCostsOneDial(t *testing.T) {
 }
 
 func TestCutOffNodeDepartsWhenItsLinksAreDown(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)
@@ -234,6 +236,7 @@ func TestCutOffNodeDepartsWhenItsLinksAreDown(t *testing.T) {
 }
 
 func TestCutOffNodeWithoutLinksStaysWhileItsSiblingSeesIt(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
 		inner := s.add("a", "inner", world.NoExternal)
@@ -249,6 +252,7 @@ func TestCutOffNodeWithoutLinksStaysWhileItsSiblingSeesIt(t *testing.T) {
 }
 
 func TestLinkLeavesACutOffGatewayWhenItNeedsNewRoutes(t *testing.T) {
+	suite.Long(t)
 	withHeldSites(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		twoByTwo(s)
 		for _, groups := range [][2]string{{"a", "b"}, {"b", "a"}} {
@@ -307,6 +311,7 @@ func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
 }
 
 func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	// A firewall that drops the dials spares the test most of a day's attempts.
 	dropsDials := func(options *dataplane.NodeOptions) {
@@ -362,6 +367,7 @@ func TestAnotherClusterReplacesOrRemovesHeldLinks(t *testing.T) {
 }
 
 func TestRestoreKeepsACutOffNodeHeld(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.steady(func() {
@@ -390,6 +396,7 @@ func TestSidecarHoldsOnlyAfterTheUpgrade(t *testing.T) {
 }
 
 func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	withHold(t, holdFor(0), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)

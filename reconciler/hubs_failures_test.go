@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -42,6 +43,7 @@ func withHeldHub(t *testing.T, play func(*testing.T, *hubFleet)) {
 }
 
 func TestHubInACrashLoopIsHeldDownForLongerEachTime(t *testing.T) {
+	suite.Long(t)
 	withHeldHub(t, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			for _, minutes := range []time.Duration{8, 32, 32} {
@@ -71,6 +73,7 @@ func TestLogWarnsOfAHoldOnlyFromTheSecondFailure(t *testing.T) {
 }
 
 func TestHoldOfAHubEnds(t *testing.T) {
+	suite.Long(t)
 	for name, end := range map[string]func(*hubFleet){
 		"by an undrain":      func(f *hubFleet) { f.setDrained(f.a, false) },
 		"by a clean restart": func(f *hubFleet) { f.ShutDown(f.a); f.Start(f.a) },
@@ -91,6 +94,7 @@ func TestHoldOfAHubEnds(t *testing.T) {
 }
 
 func TestHeldHubCarriesWhatHasNoOtherWay(t *testing.T) {
+	suite.Long(t)
 	withHeldHub(t, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			f.stepAside(f.b, "has stepped aside", 5*time.Second)
@@ -105,6 +109,7 @@ func TestHeldHubCarriesWhatHasNoOtherWay(t *testing.T) {
 }
 
 func TestOnlyFailuresHoldAHubDown(t *testing.T) {
+	suite.Long(t)
 	for name, event := range map[string]func(*hubFleet){
 		"reboots":                  func(f *hubFleet) { f.ShutDown(f.a); f.Start(f.a) },
 		"moves to another replica": func(f *hubFleet) { f.CloseStream(f.a) },
@@ -220,6 +225,7 @@ func TestWitnessesAreNotAskedForEverAboutAHubThatIsCutOff(t *testing.T) {
 }
 
 func TestOnlyPodOfAHubIsReplacedWithoutALoss(t *testing.T) {
+	suite.Long(t)
 	for _, pause := range []time.Duration{100 * time.Millisecond, 3 * time.Second, 20 * time.Second} {
 		withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			f.losesNothing(func() {

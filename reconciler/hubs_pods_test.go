@@ -64,6 +64,7 @@ func (f *hubFleet) fullStates(nodeID string) (count int) {
 }
 
 func TestABusyPodWithBothLinksMovesItsNamesAtOnce(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.Taps.Set(nil) // A tap would get whole answers.
@@ -88,6 +89,7 @@ func TestABusyPodIsDrainedAtOnce(t *testing.T) {
 }
 
 func TestAFewNewNamesCostAPodNoFullState(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.Settle()
@@ -112,6 +114,7 @@ func TestASiteOfPodsLosesNothingWhenEachHubReboots(t *testing.T) {
 }
 
 func TestABusyPodKeepsItsHealthyLinkAfterACrash(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.splitLinks()
@@ -184,6 +187,7 @@ func TestTheSpareStopsAtOnceBesideTwoGateways(t *testing.T) {
 // A node gives its next connection the number of the one that it has lost. Until it has reported that loss, it
 // takes the routes of a full state for set.
 func TestAPodGetsIncrementsAfterAFullStateWithoutEffect(t *testing.T) {
+	suite.Long(t)
 	onBothKinds(t, []string{"a~*"}, func(t *testing.T, s *sites) {
 		f := &hubFleet{sites: s}
 		f.add("a", "n", world.WithSidecar)
@@ -202,6 +206,7 @@ func TestAPodGetsIncrementsAfterAFullStateWithoutEffect(t *testing.T) {
 
 // A sidecar of 0.5.0 passes the whole answer on.
 func TestNoBulkStepIsLargerThanTheBudget(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 1500)
 		f.addPod("second")
@@ -216,6 +221,7 @@ func TestNoBulkStepIsLargerThanTheBudget(t *testing.T) {
 
 // A pod that has gone may be dead, so the routes go out as full states. Those must wait for a report all the same.
 func TestASiteThatHasJustLostAPodKeepsItsHealthyLink(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 50)
 		f.addPod("second")
@@ -271,6 +277,7 @@ func TestTheAnswerToABulkStepListsNoRoute(t *testing.T) {
 }
 
 func TestAShortAnswerShowsThatNoPodIsDead(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addPod("second").Kill()
 		pass(time.Minute)

@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -51,6 +52,7 @@ func TestWithdrawalsThatReachTheLeaderLateCostNoRoute(t *testing.T) {
 }
 
 func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.setDrained(f.addPod("second"), true) // Both links stay with x/n.
 		f.announceMany("y/n", 600)
@@ -60,6 +62,7 @@ func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
 }
 
 func TestANodeThatForgetsItsRoutesSlowlyKeepsItsHealthyLink(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 500)
 		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{EachReport: 5 * time.Millisecond})
@@ -94,6 +97,7 @@ func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
 // Late withdrawals make the leader doubt that the node can delete its routes over the spare. It must not leave
 // a name without a route while it finds that out for all the others. The node has no sidecar, so it gets increments.
 func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
+	suite.Long(t)
 	const roundTrip = 50 * time.Millisecond
 	withHubsAnd(t, world.Options{}, func(*dataplane.NodeOptions) {}, func(t *testing.T, f *hubFleet) {
 		f.setDrained(f.add("x", "second", world.WithSidecar, world.NoExternal), true) // Both links stay with x/n.
@@ -163,6 +167,7 @@ func (f *hubFleet) limitMemory() {
 // The lists of two slow nodes leave room for one full state at a time, but not for a third list. So x finds no
 // room for its dial at first, unless it is the first site to dial.
 func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
+	suite.Long(t)
 	for _, isFirst := range []bool{true, false} {
 		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			f.announceMany("a/n", 900)
@@ -227,6 +232,7 @@ func TestSitesThatSeeFewNamesAreListedTogether(t *testing.T) {
 
 // Each full state takes more than half of the smallest budget. The first one is answered only after a long time.
 func TestFullStatesTakeTurnsAndPassASlowSite(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("a/n", 2700)
 		f.limitMemory()

@@ -162,6 +162,7 @@ func TestDrainedHubCanLosePowerAtOnce(t *testing.T) {
 }
 
 func TestDrainOfAHubSaysWhatAStopWouldCost(t *testing.T) {
+	suite.Long(t)
 	instance := func(id uint64) func(*dataplane.Node) {
 		return func(node *dataplane.Node) { node.Announce(dataplane.NewName("org", "ns", "service", 0, id)) }
 	}
@@ -284,6 +285,7 @@ func TestHubsStopAndStartWithoutALoss(t *testing.T) {
 }
 
 func TestHubDoesNotWaitInVain(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		schema uint32
 		before func(*hubFleet)
@@ -369,6 +371,7 @@ func TestSiteDoesNotStepAside(t *testing.T) {
 }
 
 func TestWaitOfAHubIsBounded(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		fault    func(*hubFleet)
 		waitsFor string

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -111,6 +112,7 @@ func TestAChangeOfLeaderOrReplicaNeedsNoRouteList(t *testing.T) {
 
 // The old leader's last command has arrived or not, and its answer is lost with the stream.
 func TestACommandInFlightIsNeitherLostNorRepeated(t *testing.T) {
+	suite.Long(t)
 	for name, change := range changesOfCluster {
 		for _, arrived := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, ", arrived ", arrived), func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -100,6 +101,7 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 }
 
 func TestLimitLetsAllNamesInAtOnceThatHaveRoom(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	const waiting = 6
 	for name, groups := range map[string]int{"in one group": 1, "each in its own group": waiting} {

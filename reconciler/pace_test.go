@@ -7,10 +7,12 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
+	suite.Long(t)
 	const tenants = 200 // from so many links on a driver pauses
 	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("all", "hub~*")}}
 	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
@@ -36,6 +38,7 @@ func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
 
 // One dial after each pause would take five seconds.
 func TestAHubThatComesLastDialsItsTenantsWithoutPauses(t *testing.T) {
+	suite.Long(t)
 	const tenants = 220
 	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("all", "hub~*")}, DialTime: time.Millisecond}
 	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {

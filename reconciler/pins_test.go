@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -204,6 +205,7 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 
 // The new driver does not know whether an earlier member has had the routes pinned.
 func TestMemberThatJoinsUnderANewDriverLeavesNoRoute(t *testing.T) {
+	suite.Long(t)
 	for name, change := range map[string]func(*sites){
 		"an election": func(s *sites) { s.Resign(); s.Lead() },
 		"a sidecar's move": func(s *sites) {

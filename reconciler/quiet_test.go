@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -23,6 +24,7 @@ func (f *hubFleet) enforceGuard(rules ...*slimcppb.NameRule) {
 }
 
 func TestCleanRebootOfAHubLeavesNoServiceWithoutAPath(t *testing.T) {
+	suite.Long(t)
 	t.Parallel()
 	for _, hosts := range []string{"xy", "ab"} {
 		for _, nearest := range []bool{true, false} {

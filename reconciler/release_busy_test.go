@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -68,6 +69,7 @@ func TestNamesMoveAsABusyGatewayWithdrawsThem(t *testing.T) {
 }
 
 func TestWaitForABusyGatewayIsBounded(t *testing.T) {
+	suite.Long(t)
 	withSweeps(t, []string{"hub~a"}, func(s *sites) {
 		old, names := busyGateway(s, 100)
 		s.Network.Break(s.Link("hub", "a").ID)

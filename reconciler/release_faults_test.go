@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -39,6 +40,7 @@ func slowNode(id string, delay time.Duration) world.Tap {
 }
 
 func TestReconnectDuringARelease(t *testing.T) {
+	suite.Long(t)
 	for name, reconnect := range map[string]func(*sites){
 		"control":     func(*sites) {},
 		"new gateway": func(s *sites) { s.gateway("hub", "a").CloseStream() }, // Its first command must not set the held routes.
@@ -86,6 +88,7 @@ func TestElectionDuringARelease(t *testing.T) {
 
 // A name waits for every node that has to release it.
 func TestTwoReleasesOfOneName(t *testing.T) {
+	suite.Long(t)
 	for name, both := range map[string]bool{"control": false, "two": true} {
 		t.Run(name, func(t *testing.T) {
 			withSweeps(t, []string{"hub~a", "hub~b"}, func(s *sites) {
@@ -122,6 +125,7 @@ func TestTwoReleasesOfOneName(t *testing.T) {
 // A name has an announcer in each group, and the gateway of a group of three changes. When the
 // group's own announcer leaves, a sibling must not be left with a route to the old gateway.
 func TestChannelSurvivesAChangeOfGateway(t *testing.T) {
+	suite.Long(t)
 	for name, move := range map[string]func(s *sites, old string){
 		"control": func(*sites, string) {},
 		"drain":   func(s *sites, old string) { s.drain(old) },

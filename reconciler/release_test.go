@@ -59,6 +59,7 @@ func TestDetourThroughASiblingWaitsForTheOldGateway(t *testing.T) {
 // The work on links and that on routes race for a node. If the second wins, the node has a name
 // over two links at once.
 func TestRemovedLinkEndsBeforeItsNamesGetOtherRoutes(t *testing.T) {
+	suite.Long(t)
 	for range 5 {
 		withSites(t, world.Options{}, []string{"*~*"}, func(t *testing.T, s *sites) {
 			groups := []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"}

@@ -5,12 +5,14 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // A link that fails for good is tried at a bounded rate, and the log does not grow
 // with what changes nothing (kubernetes/kubernetes#27634).
 func TestALinkThatAlwaysFailsMakesNoStorm(t *testing.T) {
+	suite.Long(t)
 	t.Run("beside a working link", func(t *testing.T) { expectNoStorm(t, 10, "c") })
 	t.Run("at a node without one", func(t *testing.T) { expectNoStorm(t, 20) }) // It tries every 3 s.
 }

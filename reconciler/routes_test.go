@@ -65,6 +65,7 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 }
 
 func TestAThousandUndeletableRoutesCostALinkWhereMemoryIsShort(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
@@ -505,6 +506,7 @@ func TestBackOffAfterRequestsThatFail(t *testing.T) {
 }
 
 func TestCommandsAreBounded(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	longName := func(i int) *dataplanepb.Name {
 		return dataplane.InstanceName(strings.Repeat("o", 1024), strings.Repeat("n", 1024), fmt.Sprintf("%01024d", i))

@@ -15,6 +15,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -206,6 +207,7 @@ func TestIdleSiblingsCostNoListOfTheirOwn(t *testing.T) {
 }
 
 func TestACrowdOfSiblingsIsLeftToTheSweeps(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "2", "1")
 		for i := range 110 {
@@ -219,6 +221,7 @@ func TestACrowdOfSiblingsIsLeftToTheSweeps(t *testing.T) {
 
 // Lists that are read while a large fleet starts differ between siblings, and so would any look.
 func TestSiblingsThatStartInACrowdAreNotLookedAt(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, world.Options{DialTime: 5 * time.Second}, func(t *testing.T, w *world.World) {
 		var looks atomic.Int32
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {

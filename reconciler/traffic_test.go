@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -78,6 +79,7 @@ func (s *meteredSite) wantCost(t *testing.T, what string, lists int, maxBytes in
 }
 
 func TestTrafficOfOneChange(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		s, name := newMeteredSite(w), world.Name("new")
 		s.wantCost(t, "a name that begins", 0, 500, func() { s.node.Announce(name) })

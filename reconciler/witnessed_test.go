@@ -3,11 +3,14 @@ package reconciler_test
 import (
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // The tests of this file are about a node that dies just as the leader changes (protocol D3).
 
 func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
+	suite.Long(t)
 	for group, peer := range map[string]string{"a": "b", "b": "a"} {
 		for what, withSidecar := range map[string]bool{"node": false, "machine": true} {
 			t.Run(what+" of "+group, func(t *testing.T) {

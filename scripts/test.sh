@@ -2,7 +2,7 @@
 # Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
 #
 #   test.sh plain          all but the long ones, once
-#   test.sh long           the random searches, and the tests with many variants
+#   test.sh long           the random searches, and the other tests that take much CPU time
 #   test.sh pairs          those of hub failover, with sites of two pods
 #   test.sh race           all but the heavy ones, with the race detector
 #   test.sh race-sample    the concurrent packages with the race detector, the slow ones by a sample

@@ -118,6 +118,7 @@ func manyGroups(n int) []string {
 
 // TestRenderingIsBounded: in steps, in output, and in what it makes on the way.
 func TestRenderingIsBounded(t *testing.T) {
+	suite.Long(t)
 	suite.Heavy(t)
 	const open, end = "{% for g in groups %}", "{% endfor %}"
 	nested := strings.Repeat(open, 4) + "%s" + strings.Repeat(end, 4)

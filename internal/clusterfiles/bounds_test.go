@@ -9,10 +9,13 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // A linear run takes a fraction of a second, and a quadratic one many minutes.
 func TestCostGrowsWithTheSizeOfTheSettings(t *testing.T) {
+	suite.Long(t)
 	const size = 200_000
 	keys, names := &yaml.Node{Kind: yaml.MappingNode}, &yaml.Node{Kind: yaml.SequenceNode}
 	for i := range size {

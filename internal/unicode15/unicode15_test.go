@@ -7,9 +7,11 @@ import (
 	"unicode"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestAnswersAreThoseOfGoWithTheSameTables(t *testing.T) {
+	suite.Long(t)
 	if unicode.Version != "15.0.0" {
 		t.Skipf("this Go has Unicode %s", unicode.Version)
 	}

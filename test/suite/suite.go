@@ -23,8 +23,8 @@ func Heavy(tb testing.TB) {
 	}
 }
 
-// Long is for a test that takes seconds of CPU time, such as a random search or one with many variants.
-// "make test" leaves it to "make test-long".
+// Long is for a test that takes much CPU time: a random search, or one with many variants, a large
+// input or minutes of simulated time. "make test" leaves it to "make test-long".
 // Call it in the test function itself, where scripts/test.sh looks for it.
 func Long(tb testing.TB) {
 	tb.Helper()

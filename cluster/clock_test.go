@@ -11,9 +11,11 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestTheStatesClockFollowsMostVoters(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		const year = 365 * 24 * time.Hour
 		e := newEnsemble(t)
@@ -83,6 +85,7 @@ func TestANewLeaderMendsTheTimesThatTheLastOneLeft(t *testing.T) {
 }
 
 func TestTheSmallestVoterLimitsTheNames(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		var small atomic.Int64

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // atOnce is far below any timeout of testTimings.
@@ -154,6 +155,7 @@ func TestAReplicaThatShutsDownDoesNotStandEarly(t *testing.T) {
 }
 
 func TestALivingLeaderKeepsItsTerm(t *testing.T) {
+	suite.Long(t)
 	const moment = 300 * time.Millisecond
 	withThreeAndFive(t, nil, func(t *testing.T, e *ensemble) {
 		followers := e.followers()

@@ -503,7 +503,7 @@ func TestALoneReplicaDoesNotHashItsState(t *testing.T) {
 }
 
 func TestTheAlarmEndsWhenOneReplicaIsLeft(t *testing.T) {
-	suite.Slow(t)
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		a := e.start("a")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // returnEmpty starts a replica again with an empty disk, and has it join by itself.
@@ -56,6 +57,7 @@ func TestEachDiskIsLostInTurn(t *testing.T) {
 }
 
 func TestNoReplacementWithoutDeadServerCleanup(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		off := func(o *cluster.Options) { o.Peers.Autopilot.DeadServerCleanup = false }
@@ -72,6 +74,7 @@ func TestNoReplacementWithoutDeadServerCleanup(t *testing.T) {
 
 // Neither the name alone nor the address alone makes a successor.
 func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
@@ -86,6 +89,7 @@ func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
 
 // The leader and the other voters may not mean the same host by an address, as while a name server's answer is cached.
 func TestAMemberIsReplacedOnlyWhenNobodyReachesItAndItsSuccessorAnswers(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		var host atomic.Value // It is where the leader's new connections to c:1 go.
@@ -123,6 +127,7 @@ func TestAMemberIsReplacedOnlyWhenNobodyReachesItAndItsSuccessorAnswers(t *testi
 }
 
 func TestNoReplacementWithoutAHealthyQuorum(t *testing.T) {
+	suite.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
@@ -231,6 +236,7 @@ func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
 
 // A member that hangs makes each look at the members slow, so a look can begin before a removal and end after it.
 func TestARemovedMemberIsNotItsOwnSuccessor(t *testing.T) {
+	suite.Long(t)
 	for delay := time.Duration(0); delay < 2*time.Second; delay += 400 * time.Millisecond {
 		synctest.Test(t, func(t *testing.T) {
 			e := newEnsemble(t)

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -26,6 +27,7 @@ func (s *sites) cutOff(node *dataplane.Node) {
 }
 
 func TestAcceptingGatewayOutlivesItsReplica(t *testing.T) {
+	suite.Long(t)
 	onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		twoByTwo(s)
 		gateway, source := s.gateway("b", "a"), s.gateway("a", "b")
@@ -63,6 +65,7 @@ func TestGatewayThatNobodyWatchesDepartsWithItsReplica(t *testing.T) {
 
 // A site often loses its replica and its nodes at once. Its grace is then ten minutes.
 func TestTransitGroupOfALostReplicaIsAvoidedOnlyIfItsLinksAreDown(t *testing.T) {
+	suite.Long(t)
 	for name, direction := range map[string]func(*dataplane.NodeOptions){"dialling": world.NoExternal, "accepting": func(*dataplane.NodeOptions) {}} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
@@ -80,6 +83,7 @@ func TestTransitGroupOfALostReplicaIsAvoidedOnlyIfItsLinksAreDown(t *testing.T) 
 }
 
 func TestRoutesThatCannotBeDeletedOverADeadConnectionAreReported(t *testing.T) {
+	suite.Long(t)
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		b := s.add("b", "n")
 		s.addGroups("a")

@@ -83,6 +83,7 @@ func TestChannelKeepsItsLinkWhenMembersLeave(t *testing.T) {
 
 // Whoever leaves first, the tree gets another root for a moment. A name comes back with its old ids, or with new ones.
 func TestChannelsThatComeAndGoInAMeshKeepTheirLinks(t *testing.T) {
+	suite.Long(t)
 	ids := []string{"a/n", "b/n", "c/n"}
 	withoutPins(t, world.Options{}, triangle, func(_ *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
@@ -101,6 +102,7 @@ func TestChannelsThatComeAndGoInAMeshKeepTheirLinks(t *testing.T) {
 }
 
 func TestChannelThatCirclesLosesOneLinkAfterFiveSeconds(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		links  []string
 		change func(*sites)
@@ -211,6 +213,7 @@ func TestChannelOfAHubAndItsTenantsClosesWithoutANewLink(t *testing.T) {
 }
 
 func TestChannelIsInDoubtAfterAnElection(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		stay     []string
 		replaced int
@@ -310,6 +313,7 @@ func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
 }
 
 func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
+	suite.Long(t)
 	for name, dialler := range map[string]string{"it dials": "c", "it accepts": "b"} {
 		t.Run(name, func(t *testing.T) {
 			withoutPins(t, world.Options{}, chain, func(t *testing.T, s *sites) {

@@ -73,6 +73,7 @@ func TestCutOffNodeKeepsTheLinkThatNoSiblingCanTake(t *testing.T) {
 
 // A TLS link that was dialled before schema 5 has no keepalive, whatever the settings say later.
 func TestOnlyTheKeepaliveThatALinkWasDialledWithIsTrusted(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		schema uint32
 		stays  bool

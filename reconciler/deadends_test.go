@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -60,6 +61,7 @@ func TestATenantThatLostOneOfTwoHubsIsServedByTheOther(t *testing.T) {
 // No path leads around the only link of a spoke. But while it fails, the spoke's instance must not
 // take the sessions that another one can serve.
 func TestAnInstanceBehindTheFailingLinkOfASpokeGetsNoSessions(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		links   []string
 		nearest bool

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -61,6 +62,7 @@ func (s *sites) wantShare(want float64, from string, names []string) {
 }
 
 func TestRoutesWaitOnceForADeadPod(t *testing.T) {
+	suite.Long(t)
 	for _, dialling := range []string{"a", "b"} {
 		t.Run(dialling+" dials", func(t *testing.T) {
 			onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {

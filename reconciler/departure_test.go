@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -255,6 +256,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 }
 
 func TestLeadershipLostWithWorkUnderWay(t *testing.T) {
+	suite.Long(t)
 	for _, delay := range []time.Duration{0, 5 * time.Millisecond, 12 * time.Millisecond, 200 * time.Millisecond, 3 * time.Second} {
 		t.Run(delay.String(), func(t *testing.T) {
 			world.Run(t, world.Options{Teardown: 20 * time.Millisecond}, func(t *testing.T, w *world.World) {

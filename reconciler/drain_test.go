@@ -89,6 +89,7 @@ func TestDrainMovesOneLinkAtATime(t *testing.T) {
 
 // The node cannot delete its routes (N6), so its siblings wait for its report.
 func TestDrainOfANodeThatHasReconnected(t *testing.T) {
+	suite.Long(t)
 	withSites(t, world.Options{}, []string{"hub~*"}, func(_ *testing.T, s *sites) {
 		spokes := s.hub(2, false)
 		s.reconnect(s.Network.Node("hub/n1"))

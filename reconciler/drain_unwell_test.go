@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -24,6 +25,7 @@ func (s *sites) lostFor(period time.Duration, ids ...string) (lost time.Duration
 
 // One spoke that obeys nothing must not keep the other nine links on the drained node.
 func TestDrainWithOneWedgedSpoke(t *testing.T) {
+	suite.Long(t)
 	for name, wedged := range map[string]bool{"control": false, "wedged": true} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -24,6 +25,7 @@ func twoByTwo(s *sites, changes ...func(*dataplane.NodeOptions)) {
 }
 
 func TestGatewayWithASiblingFails(t *testing.T) {
+	suite.Long(t)
 	for _, fault := range []struct {
 		name  string
 		cause func(*dataplane.Node)
@@ -110,6 +112,7 @@ func TestLinkFallsSilentAfterItsAcceptingEndReconnected(t *testing.T) {
 }
 
 func TestLinkCanNoLongerBeDialled(t *testing.T) {
+	suite.Long(t)
 	onBothKinds(t, []string{"*~*"}, func(_ *testing.T, s *sites) {
 		s.addGroups("c", "b", "a")
 		s.Network.Block("a", "b", true)
@@ -182,6 +185,7 @@ func TestTransitGroupLosesPower(t *testing.T) {
 }
 
 func TestTransitGroupReturnsWithoutLoss(t *testing.T) {
+	suite.Long(t)
 	onBothKinds(t, ring, func(t *testing.T, s *sites) {
 		b := transitRing(s)
 		b.Kill()
@@ -193,6 +197,7 @@ func TestTransitGroupReturnsWithoutLoss(t *testing.T) {
 }
 
 func TestLinkIsAddedWithoutLoss(t *testing.T) {
+	suite.Long(t)
 	chain := []string{"a~b", "b~c", "c~d", "d~e"}
 	for _, blocked := range []bool{false, true} {
 		t.Run(fmt.Sprint("blocked=", blocked), func(t *testing.T) {
@@ -239,6 +244,7 @@ func TestDeadSiteLosesItsRoutesWithItsDeparture(t *testing.T) {
 }
 
 func TestLinkMovesInsideAHubOfThree(t *testing.T) {
+	suite.Long(t)
 	for name, reconnected := range map[string]bool{"routes can be deleted": false, "routes cannot be deleted": true} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, []string{"hub~a"}, func(t *testing.T, s *sites) {

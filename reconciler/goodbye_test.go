@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -120,6 +121,7 @@ func TestLastPodKeepsItsRecordUntilANewOneConnects(t *testing.T) {
 }
 
 func TestOnlyTheExpectedEndOfANodeIsAGoodbye(t *testing.T) {
+	suite.Long(t)
 	for name, end := range map[string]func(*sites, *dataplane.Node){
 		"the node crashes": func(_ *sites, pod *dataplane.Node) { pod.Kill() },
 		"the node crashes long after a stranger has called the hook": func(s *sites, pod *dataplane.Node) {

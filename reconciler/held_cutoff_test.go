@@ -59,6 +59,7 @@ func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
 }
 
 func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
+	suite.Long(t)
 	for name, change := range map[string]func(*sites, *dataplane.Node){
 		"a newer name":   func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("newer")) },
 		"another's name": func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("b/n")) },
@@ -116,6 +117,7 @@ func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
 }
 
 func TestACutOffGatewaysLinkMovesWhenTheOtherGroupReturns(t *testing.T) {
+	suite.Long(t)
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
 		s.SetTopology(world.Segment("all", "a~b", "a~c"))
 		c := s.add("c", "n")

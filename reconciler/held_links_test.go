@@ -27,6 +27,7 @@ func withGatewayOfThree(t *testing.T, options world.Options, play func(t *testin
 }
 
 func TestCutOffGatewayKeepsTheLinksThatItDialled(t *testing.T) {
+	suite.Long(t)
 	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
 		s.each(room.Join, "a/n2", "b/n")
 		s.steady(func() {

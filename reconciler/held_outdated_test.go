@@ -68,6 +68,7 @@ func TestCutOffGatewayLosesTheRouteToAnEndedInstanceThatMisleads(t *testing.T) {
 
 // The gateway would keep the old connection, and the route with it.
 func TestCutOffGatewayKeepsADialledLinkToAnEndedInstance(t *testing.T) {
+	suite.Long(t)
 	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
 		s.endNamesDuringCutOff(gateway)
 		s.steady(func() {
@@ -79,6 +80,7 @@ func TestCutOffGatewayKeepsADialledLinkToAnEndedInstance(t *testing.T) {
 }
 
 func TestCutOffGatewayKeepsItsLinksIfTreesChangeBeforeASiblingAnswers(t *testing.T) {
+	suite.Long(t)
 	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
 		s.each(func(node *dataplane.Node) { s.Isolate(node, true) }, "a/n3", "a/n2", "a/n1")
 		s.SetTopology(world.Segment("all", triangle...))

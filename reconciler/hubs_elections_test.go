@@ -57,6 +57,7 @@ func TestElectionNeverShortensAHold(t *testing.T) {
 }
 
 func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
+	suite.Long(t)
 	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
 		pass(15 * time.Second)
@@ -67,6 +68,7 @@ func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
 }
 
 func TestHoldGrowsIfTheLeaderChangesWhileTheHubIsDown(t *testing.T) {
+	suite.Long(t)
 	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
 		pass(15 * time.Second)
@@ -80,6 +82,7 @@ func TestHoldGrowsIfTheLeaderChangesWhileTheHubIsDown(t *testing.T) {
 
 // The first pod has stepped aside, and its record stays.
 func TestKilledPodsOfAHubAreASeriesOfFailures(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.ShutDown(f.a)
 		for i, want := range []bool{false, false, true} {
@@ -95,6 +98,7 @@ func TestKilledPodsOfAHubAreASeriesOfFailures(t *testing.T) {
 
 // This needs no finalized upgrade.
 func TestNewLeaderGoesOnWithASeriesOfFailures(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{Schema: fsm.HoldDownSchema}, func(_ *testing.T, f *hubFleet) {
 		f.crash(f.a)
 		f.crash(f.a)

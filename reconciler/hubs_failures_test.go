@@ -128,6 +128,7 @@ func TestOnlyFailuresHoldAHubDown(t *testing.T) {
 }
 
 func TestHungHubIsBypassedAndHeldDownTheSecondTime(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for _, hold := range []time.Duration{0, 30 * time.Second} {
 			f.Hang(f.a, true)
@@ -154,6 +155,7 @@ func TestHubIsSuspectedWithoutItsReplica(t *testing.T) {
 }
 
 func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		second := f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)
 		f.Settle()
@@ -168,6 +170,7 @@ func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
 }
 
 func TestNodesThatAreMarkedInTurnAreOneFailure(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		nodes := []*dataplane.Node{f.a, f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)}
 		f.Settle()
@@ -187,6 +190,7 @@ func TestNodesThatAreMarkedInTurnAreOneFailure(t *testing.T) {
 }
 
 func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
+	suite.Long(t)
 	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
 		f.ShutDown(f.a)
 		f.Start(f.a)
@@ -240,6 +244,7 @@ func TestOnlyPodOfAHubIsReplacedWithoutALoss(t *testing.T) {
 }
 
 func TestSuccessorOfAnEvictedPodWaitsForItsEnd(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			f.stepAside(f.a, "has stepped aside", 5*time.Second)
@@ -254,6 +259,7 @@ func TestSuccessorOfAnEvictedPodWaitsForItsEnd(t *testing.T) {
 }
 
 func TestLateSuccessorOfAPodReturnsInItsPlace(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 5*time.Second)
 		f.EndPod(f.a)
@@ -270,6 +276,7 @@ func TestLateSuccessorOfAPodReturnsInItsPlace(t *testing.T) {
 
 // The times are those of a node without peers, which needs two commands for a move.
 func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
+	suite.Long(t)
 	for delay, finishes := range map[time.Duration]bool{20 * time.Second: true, 50 * time.Second: false} {
 		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
@@ -290,6 +297,7 @@ func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
 }
 
 func TestSiteWhoseConnectionsAreAllResetHasAnUnstableLink(t *testing.T) {
+	suite.Long(t)
 	for _, restarts := range []bool{false, true} {
 		withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 			site := f.Network.Node("x/n")
@@ -313,6 +321,7 @@ func TestSiteWhoseConnectionsAreAllResetHasAnUnstableLink(t *testing.T) {
 
 // The hub notices the reset before the site's sidecar is back.
 func TestLossesCountThatComeBetweenTwoStreamsOfASite(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		site := f.Network.Node("x/n")
 		for range 4 {

@@ -82,6 +82,7 @@ func TestABusyPodWithBothLinksMovesItsNamesAtOnce(t *testing.T) {
 }
 
 func TestABusyPodIsDrainedAtOnce(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.expectDrained(f.Network.Node("x/n"))
@@ -130,6 +131,7 @@ func TestABusyPodKeepsItsHealthyLinkAfterACrash(t *testing.T) {
 }
 
 func TestAPodKeepsItsRoutesUntilItsPeerHasThem(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		second := f.addPod("second")
 		f.splitLinks()
@@ -161,6 +163,7 @@ func TestAPodDoesNotWaitForItsPeerForEver(t *testing.T) {
 }
 
 func TestAHubStopsOnlyWhenBothPodsHaveMoved(t *testing.T) {
+	suite.Long(t)
 	for _, slow := range []string{"x/n", "x/second"} {
 		withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 			f.addPod("second")
@@ -253,6 +256,7 @@ func (f *hubFleet) journalOf(steps func()) string {
 }
 
 func TestTheAnswerToABulkStepListsNoRoute(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{Journal: true}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 20)
 		f.addPod("second")
@@ -294,6 +298,7 @@ func TestAShortAnswerShowsThatNoPodIsDead(t *testing.T) {
 
 // The link with such a hub may have ended, so the deletions go out ahead of the sets.
 func TestABusyPodLeavesAHubWithoutAStreamAtOnce(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addBusyPods()
 		f.Isolate(f.a, true)
@@ -319,6 +324,7 @@ func TestExplainNamesThePodForWhichAGatewayWaits(t *testing.T) {
 
 // The second pod is the site's only gateway when the drain begins, and one of two when the broken link is back.
 func TestADrainEndsIfASiteGetsASecondGatewayMeanwhile(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.addPod("second")
 		f.splitLinks()
@@ -332,6 +338,7 @@ func TestADrainEndsIfASiteGetsASecondGatewayMeanwhile(t *testing.T) {
 }
 
 func TestAHubStaysDrainedBesideTwoGatewaysWhenAnUpgradeIsFinalized(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{Schema: fsm.PlacementSchema - 1}, func(_ *testing.T, f *hubFleet) {
 		f.addPod("second")
 		for tries := 0; tries < 30 && f.Link("x", "b").SourceNode != "x/second"; tries++ {
@@ -352,6 +359,7 @@ func (f *hubFleet) expectDrained(node *dataplane.Node) {
 }
 
 func TestAPodWaitsForItsPeerUnderANewLeaderToo(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		second := f.addPod("second")
 		f.splitLinks()

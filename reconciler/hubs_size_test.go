@@ -45,6 +45,7 @@ func (f *hubFleet) crashAndReturn() {
 }
 
 func TestWithdrawalsThatReachTheLeaderLateCostNoRoute(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{OnTheWay: 3 * time.Second})
 		f.crashAndReturn()
@@ -203,6 +204,7 @@ func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
 
 // The budget has room for one list of all names. But the sites do not see those, and list only their own.
 func TestSitesThatSeeFewNamesAreListedTogether(t *testing.T) {
+	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.SetTopology(world.Segment("hubs", "a~b", "a~x", "a~y", "a~z", "b~x", "b~y", "b~z"))
 		f.add("apart", "n", world.WithSidecar)

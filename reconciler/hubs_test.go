@@ -141,6 +141,7 @@ func (f *hubFleet) restartSidecar(node *dataplane.Node) {
 }
 
 func TestDrainedHubCanLosePowerAtOnce(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		link := f.Link("a", "x")
 		f.losesNothing(func() {
@@ -192,6 +193,7 @@ func TestDrainOfAHubSaysWhatAStopWouldCost(t *testing.T) {
 }
 
 func TestDrainOfASitesOnlyNodeDoesNotSucceed(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		site := f.Join("nameless", "n", world.WithSidecar, world.NoExternal)
 		f.Settle()
@@ -202,6 +204,7 @@ func TestDrainOfASitesOnlyNodeDoesNotSucceed(t *testing.T) {
 }
 
 func TestDrainOfAHubWaitsForASiteThatIsCutOff(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.isolateSite("x", true)
 		pass(5 * time.Second)
@@ -320,6 +323,7 @@ func (f *hubFleet) failLink(a, b string) {
 }
 
 func TestHubSaysWhichSiteStillNeedsIt(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.failLink("b", "z")
 		f.stepAside(f.a, "and z have no other way", 5*time.Second)
@@ -349,6 +353,7 @@ func TestInstanceThatATenantCannotReachDoesNotReplaceThatOfAHub(t *testing.T) {
 }
 
 func TestHubIsNoSpareWhileASiteKeepsItsOldRoutes(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.isolateSite("x", true)
 		f.PowerOff(f.a)
@@ -396,6 +401,7 @@ func TestWaitOfAHubIsBounded(t *testing.T) {
 }
 
 func TestHubThatDoesNotStopStepsBack(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 3*time.Second)
 		f.CloseStream(f.a)
@@ -407,6 +413,7 @@ func TestHubThatDoesNotStopStepsBack(t *testing.T) {
 }
 
 func TestReturningHubWaitsForItsLinksAndRoutes(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		fault func(*hubFleet)
 		limit time.Duration
@@ -460,6 +467,7 @@ func TestNeighbourThatLosesPowerTooDelaysNothing(t *testing.T) {
 }
 
 func TestMissingBeatsAloneMoveNoRoute(t *testing.T) {
+	suite.Long(t)
 	for name, more := range map[string]func(*hubFleet){
 		"its neighbours reach it": func(*hubFleet) {},
 		"one of them does not":    func(f *hubFleet) { f.Network.Block("a", "z", true) },
@@ -486,6 +494,7 @@ func TestMissingBeatsAloneMoveNoRoute(t *testing.T) {
 }
 
 func TestHubIsNotSuspectedWithoutWitnessesOrBeforeTheUpgrade(t *testing.T) {
+	suite.Long(t)
 	check := func(t *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
 		f.expectGap(15*time.Second, siteIDs...)
@@ -498,6 +507,7 @@ func TestHubIsNotSuspectedWithoutWitnessesOrBeforeTheUpgrade(t *testing.T) {
 }
 
 func TestHubWaitsForOneThatWasUnreachableAMomentAgo(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		session, _ := f.Record("a/n").CommandSession()
 		set := &slimcppb.SetAside{NodeId: "a/n", Session: session.Name.Proto(), State: fsm.Unreachable}
@@ -513,6 +523,7 @@ func TestHubWaitsForOneThatWasUnreachableAMomentAgo(t *testing.T) {
 }
 
 func TestHubThatAnswersAgainStepsBackWithItsLinks(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		link := f.Link("a", "x")
 		f.a.RefuseConnections(true)

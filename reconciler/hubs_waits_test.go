@@ -7,10 +7,12 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 func TestWaitForAReturningHubEndsInTimeToStepAside(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Replica().Refuse(func(command *slimcppb.Command) error {
 			if set := command.GetSetAside(); set != nil && set.GetState() == 0 {
@@ -52,6 +54,7 @@ func TestHubOutlastsTheMessagesThatAreUnderWay(t *testing.T) {
 }
 
 func TestNewLeaderEndsTheMarkOfAHubThatDoesNotStop(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 3*time.Second)
 		f.Resign()

@@ -11,6 +11,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -37,6 +38,7 @@ func (f *hubFleet) expectNoMark() {
 }
 
 func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
 			if witness == "z/n" {
@@ -51,6 +53,7 @@ func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
 }
 
 func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for i := range 4 {
 			f.add(fmt.Sprint("site", i), "n", world.WithSidecar, world.NoExternal)
@@ -73,6 +76,7 @@ func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
 
 // The links of such a hub move to its other node.
 func TestHubWithAPeerIsNotSuspected(t *testing.T) {
+	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)
 		f.Settle()
@@ -83,6 +87,7 @@ func TestHubWithAPeerIsNotSuspected(t *testing.T) {
 
 // A witness proves nothing while its control is dead too.
 func TestTwoOfThreeHubsLosePowerTogether(t *testing.T) {
+	suite.Long(t)
 	for _, dead := range []string{"ab", "ac", "bc"} {
 		withSites(t, world.Options{}, []string{"a~*", "b~*", "c~*"}, func(t *testing.T, s *sites) {
 			hubs := map[rune]*dataplane.Node{}

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -56,6 +57,7 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsInstanceIsReplaced(t *testi
 }
 
 func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
+	suite.Long(t)
 	withSites(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, []string{"b~*", "c~*"}, func(t *testing.T, s *sites) {
 		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
 		for i := range 60 {

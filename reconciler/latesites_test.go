@@ -4,11 +4,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // The late site b is the channel's root, and passes messages on along a tree that the state does not know (protocol X3).
 func TestRestoreClosesNoCircleThroughALateSite(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		links     []string
 		lateHears bool

@@ -82,6 +82,7 @@ var changesOfCluster = map[string]func(w *world.World, nodes []*dataplane.Node, 
 }
 
 func TestAChangeOfLeaderOrReplicaNeedsNoRouteList(t *testing.T) {
+	suite.Long(t)
 	for name, change := range changesOfCluster {
 		t.Run(name, func(t *testing.T) {
 			largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
@@ -162,6 +163,7 @@ func TestAnUnconfirmedNoticeIsSentAgainHoweverOld(t *testing.T) {
 }
 
 func TestConfirmedNoticesLeaveRoomForFurtherOnes(t *testing.T) {
+	suite.Long(t)
 	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
 		for i := range 200 {
 			a.Announce(world.Name(fmt.Sprint("agent ", i)))

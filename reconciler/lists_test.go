@@ -15,6 +15,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -194,6 +195,7 @@ func TestSweepsOfANewLeaderReadTheRoutesOfEachNode(t *testing.T) {
 // read the node's lists, also while these wait for the lists of others: a route that is
 // set a second time cannot be deleted any more (protocol E4).
 func TestANewLeaderSendsNothingBeforeTheLists(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, noSweep(world.Options{Topology: []*slimcppb.Segment{world.Segment("star", "hub~*")}}), func(t *testing.T, w *world.World) {
 		const groups = 40 // more than are listed at once
 		hub := w.Join("hub", "n")

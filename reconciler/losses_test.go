@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -46,6 +47,7 @@ func TestLinkThatIsLostAgainAndAgainIsUnstableForAWhile(t *testing.T) {
 }
 
 func TestLossesThatANodeOrReplicaCausesMakeNoLinkUnstable(t *testing.T) {
+	suite.Long(t)
 	for name, fault := range map[string]func(*sites){
 		"the replica restarts": func(s *sites) { s.Restart() },
 		"the replica crashes":  func(s *sites) { s.Crash() },

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -69,6 +70,7 @@ func TestSlowLookupsAndAWrongCertificateSilenceNobody(t *testing.T) {
 }
 
 func TestSiteWithoutAWorkingLinkTriesAgainWithinFiveSeconds(t *testing.T) {
+	suite.Long(t)
 	for closed := 75 * time.Second; closed < 80*time.Second; closed += 2 * time.Second {
 		onBothKinds(t, []string{"a~h1", "a~h2"}, func(_ *testing.T, s *sites) {
 			s.add("h1", "n").RefuseConnections(true)
@@ -144,6 +146,7 @@ func TestLinkOfTLS12IsMadeThroughElections(t *testing.T) {
 
 // Each later dial of the four dead endpoints holds the node up for 8 s.
 func TestDeadEndpointsDelayNoDetourAndSilenceNobody(t *testing.T) {
+	suite.Long(t)
 	links := []string{"a~b"}
 	for i := range 4 {
 		links = append(links, fmt.Sprintf("a~x%d", i), fmt.Sprintf("b~x%d", i))

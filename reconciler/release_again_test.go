@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -67,6 +68,7 @@ func TestUndeletableRouteOfANameThatReturnsElsewhereIsWaitedFor(t *testing.T) {
 }
 
 func TestSecondReleaseOfALinkIsWaitedFor(t *testing.T) {
+	suite.Long(t)
 	withSites(t, world.Options{}, []string{"b~g", "b~c", "c~g"}, func(t *testing.T, s *sites) {
 		s.add("c", "n")
 		gateway := s.add("g", "n3", func(options *dataplane.NodeOptions) { options.ServerKeepalive = 14 * time.Second })

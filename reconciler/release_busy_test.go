@@ -36,6 +36,7 @@ func (s *sites) reachable(from string, names []string) (count int) {
 }
 
 func TestNamesMoveAsABusyGatewayWithdrawsThem(t *testing.T) {
+	suite.Long(t)
 	for name, fault := range map[string]func(*sites, *dataplane.Node){
 		"its link moves":      func(s *sites, old *dataplane.Node) { s.drain(old.ID()) },
 		"it loses its stream": (*sites).cutOff,

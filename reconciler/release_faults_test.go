@@ -62,6 +62,7 @@ func TestReconnectDuringARelease(t *testing.T) {
 
 // The old gateway answers no leader, so only the state and a sibling's list tell what it holds.
 func TestElectionDuringARelease(t *testing.T) {
+	suite.Long(t)
 	for name, elect := range map[string]bool{"control": false, "election": true} {
 		t.Run(name, func(t *testing.T) {
 			withSweeps(t, []string{"hub~a"}, func(s *sites) {

@@ -132,6 +132,7 @@ func TestARouteToADeadGatewayIsReported(t *testing.T) {
 }
 
 func TestWhatLosesNothingBetweenSiblingsRaisesNothing(t *testing.T) {
+	suite.Long(t)
 	for name, play := range map[string]func(w *world.World){
 		"a restart from the lowest id":       func(w *world.World) { restartInTurn(w, "1", "2", "3") },
 		"a dead sibling that was no gateway": func(w *world.World) { w.Network.Node("a/2").Kill() },

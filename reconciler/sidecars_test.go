@@ -6,11 +6,13 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // The accepting node loses its stream while it has the route of a name, and so cannot delete it.
 func TestNoLinkIsReplacedForAPing(t *testing.T) {
+	suite.Long(t)
 	for name, c := range map[string]struct {
 		first, second fsm.InstanceID
 		replaced      bool

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -172,6 +173,7 @@ func TestAnOperatorsListRequest(t *testing.T) {
 // Requests of operators go out next after what is in flight, however much there
 // is to do.
 func TestAnOperatorsRequestIsNotStarved(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		a, b := w.AddNode("a", "n"), w.Join("b", "n")
 		for i := range 1500 { // more than one command

@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // A node that is asked at a new time in each period may not be asked for almost two.
 func TestSweepsAskEachNodeOnceAPeriodInSlices(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		const nodes, periods = 90, 3
 		for i := range nodes {

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -49,6 +50,7 @@ func TestTombstonesDoNotWaitForANodeThatDoesNotAnswer(t *testing.T) {
 
 // However many names are withdrawn at once, their tombstones go at once.
 func TestManyTombstonesGoAtOnce(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a := w.Join("a", "n")
 		w.Join("b", "n")

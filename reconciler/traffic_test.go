@@ -93,6 +93,7 @@ func TestTrafficOfOneChange(t *testing.T) {
 }
 
 func TestTrafficOfAnIdleSite(t *testing.T) {
+	suite.Long(t)
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		newMeteredSite(w).wantCost(t, "a round of ten sweeps", 1, 12_000, func() { pass(580 * time.Second) })
 	})

@@ -32,6 +32,7 @@ func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
 }
 
 func TestANewLeaderAvoidsATransitGroupWhoseLinksAreDown(t *testing.T) {
+	suite.Long(t)
 	withHeldSites(t, []string{"a~b", "b~c", "a~d", "d~c"}, func(_ *testing.T, s *sites) {
 		s.addGroups("a", "b", "c", "d")
 		transit := "b"

@@ -21,10 +21,20 @@ export RAPID_SEED=${SEED:-1}
 # The linker and the tests spend much of their time collecting garbage.
 export GOGC=${GOGC:-300}
 
+# All tests of this package are long, since they run whole replicas in real time.
+long_package=./test/ensemble
+# These packages start first, or they would end alone.
+slowest=(./fsm "$long_package" ./cluster ./reconciler)
+
 # with_tests PATTERN... lists the packages that have tests, each once and in the order of the
 # patterns. "go test" would also compile the others, and one of them links SQLite.
 with_tests() {
   go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@" | xargs
+}
+
+# without PACKAGE... takes packages out of such a list.
+without() {
+  xargs -n 1 | grep -vxFf <(go list "$@") | xargs
 }
 
 # compile PACKAGE... fills the build cache, so that no compiler starves a test with real elections.
@@ -76,17 +86,22 @@ calling() {
 }
 
 case $mode in
-plain | race)
-  if [[ $mode == plain ]]; then export SKIP_LONG_TESTS=1; else use_detector; fi
-  # The slowest packages start first, or they would end alone.
-  read -ra packages <<<"$(with_tests ./fsm ./test/ensemble ./cluster ./reconciler ./...)"
+plain)
+  read -ra packages <<<"$(with_tests "${slowest[@]}" ./... | without "$long_package")"
+  compile "${packages[@]}"
+  SKIP_LONG_TESTS=1 run "${packages[@]}"
+  ;;
+race)
+  use_detector
+  read -ra packages <<<"$(with_tests "${slowest[@]}" ./...)"
   compile "${packages[@]}"
   run "${packages[@]}"
   ;;
 long)
   read -ra files <<<"$(grep -rlF --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'suite.Long(t)' . | xargs)"
-  read -ra packages <<<"$(printf '%s\n' "${files[@]%/*}" | sort -ru | xargs)"
-  run -run "^($(calling 'suite.Long[(]t' "${files[@]}"))\$" "${packages[@]}"
+  read -ra packages <<<"$(with_tests "${slowest[@]}" "${files[@]%/*}")"
+  compile "${packages[@]}"
+  run -run "^($(calling 'suite.Long[(]t' "${files[@]}")|$(calling '^func' "$long_package"/*_test.go))\$" "${packages[@]}"
   ;;
 pairs)
   run ./reconciler -run "^($(calling 'with(EachShape|HeldHub)[(]t,' reconciler/*_test.go))\$" -pairs
@@ -96,8 +111,7 @@ race-sample)
   # The detector makes these packages take minutes each.
   slow=(./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./internal/sidecar/pacing ./budget)
   read -ra packages <<<"$(with_tests ./cluster/... ./server/... ./southbound/... ./reconciler/internal/... \
-    ./internal/sidecar/... ./admin ./auth/... ./console ./logging ./spire ./watch |
-    xargs -n 1 | grep -vxFf <(go list "${slow[@]}") | xargs)"
+    ./internal/sidecar/... ./admin ./auth/... ./console ./logging ./spire ./watch | without "${slow[@]}")"
   compile "${slow[@]}" "${packages[@]}"
   files=() status=0
   for folder in "${slow[@]}"; do files+=("$folder"/*_test.go); done

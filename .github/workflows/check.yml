@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, lint]
+        target: [test, test-long, lint]
     # Its protoc is 3.21.12, the version that the generated files name.
     runs-on: ubuntu-24.04
     timeout-minutes: 45

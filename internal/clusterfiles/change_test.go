@@ -3,9 +3,12 @@ package clusterfiles
 import (
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestSecondListOfHosts(t *testing.T) {
+	suite.Long(t)
 	const staging = "cp-1.staging cp-2.staging cp-3.staging"
 	for name, test := range map[string]struct {
 		first, second, remove string

@@ -11,9 +11,12 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
+	suite.Long(t)
 	for name, alter := range map[string]func(string) string{
 		"CRLF":            func(text string) string { return strings.ReplaceAll(text, "\n", "\r\n") },
 		"CR":              func(text string) string { return strings.ReplaceAll(text, "\n", "\r") },

@@ -33,6 +33,7 @@ type nodeSpec struct {
 	sidecarDir   string     // of the sidecar that is its control plane, if that is one
 	login        bool       // its data plane asks for a password
 	release      int        // of SLIM: 2 or 3
+	backoff      string     // between its attempts to reach the control plane; empty: the default
 	// mtls says that it dials with its sidecar's link key. That sidecar passes links from external to behindSidecar.
 	mtls          bool
 	behindSidecar string
@@ -91,6 +92,9 @@ services:
           connect_timeout: 3s
           keepalive: {http2_keepalive: 5s, timeout: 3s, keep_alive_while_idle: true, tcp_keepalive: 10s}
 `, s.controlPlane, s.ca)
+	}
+	if s.backoff != "" {
+		text += fmt.Sprintf("          backoff: {type: fixed_interval, interval: %s}\n", s.backoff)
 	}
 	if s.mtls {
 		text += fmt.Sprintf(`      outbound_clients:

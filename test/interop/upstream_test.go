@@ -40,6 +40,8 @@ type contender struct {
 	restart func()
 	// sidecars says that real nodes get one.
 	sidecars bool
+	// backoff is that of the real nodes, or empty for their default.
+	backoff string
 }
 
 // entrant is a control plane to compare.
@@ -54,6 +56,12 @@ var (
 	// With SQLite, as under its Helm chart, upstream keeps its state through a restart.
 	upstreamOnDisk = entrant{"upstream-sqlite", func(b *testing.B) contender {
 		return startUpstream(b, fmt.Sprintf("{type: sqlite, path: %q}", filepath.Join(b.TempDir(), "state.db")))
+	}}
+	// Nodes that reconnect as soon as those of "group join" do lose less in a restart.
+	upstreamTuned = entrant{"upstream-200ms-backoff", func(b *testing.B) contender {
+		c := upstreamInMemory.start(b)
+		c.backoff = "200ms"
+		return c
 	}}
 	singleReplica = entrant{"1-replica", func(b *testing.B) contender { return startReplicas(b, 1) }}
 	threeReplicas = entrant{"3-replicas", func(b *testing.B) contender { return startReplicas(b, 3) }}
@@ -128,7 +136,7 @@ func BenchmarkUpstream(b *testing.B) {
 	if *upstreamProgram == "" {
 		b.Skip(`"make bench-upstream" builds upstream's control plane, and runs this`)
 	}
-	compare(b, "restart", measureRestarts, upstreamInMemory, upstreamOnDisk, singleReplica, threeReplicas)
+	compare(b, "restart", measureRestarts, upstreamInMemory, upstreamOnDisk, upstreamTuned, singleReplica, threeReplicas)
 	for _, size := range []struct{ groups, names int }{{5, 100}, {20, 1000}} {
 		measure := func(b *testing.B, c contender) []measurement { return measureFleet(b, c, size.groups, size.names) }
 		compare(b, fmt.Sprintf("%d-groups-%d-names", size.groups, size.names), measure, upstreamInMemory, singleReplica, threeReplicas)
@@ -172,7 +180,7 @@ func measureRestarts(b *testing.B, c contender) []measurement {
 }
 
 func (c contender) startRealNode(b *testing.B, group string) *node {
-	spec := nodeSpec{group: group, id: "node-of-" + group, port: process.FreePort(b), controlPlane: c.southbound[0], release: 3}
+	spec := nodeSpec{group: group, id: "node-of-" + group, port: process.FreePort(b), controlPlane: c.southbound[0], release: 3, backoff: c.backoff}
 	if c.sidecars {
 		spec.controlPlane, spec.sidecarDir = process.Loopback(process.FreePort(b)), b.TempDir()
 		file := writeSettings(b, fmt.Sprintf("controller: {endpoint: %q, tls: {insecure: true}}\n", strings.Join(c.southbound, ",")))

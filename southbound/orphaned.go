@@ -49,9 +49,11 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 	o.Timeout = cmp.Or(o.Timeout, orphanTimeout)
 	o.Spread = cmp.Or(o.Spread, orphanSpread)
 	o.Logger = cmp.Or(o.Logger, s.logger)
+	var cut partition
 	for retry.Pause(ctx, min(time.Second, o.Timeout/4)) {
 		reason := o.Leadership.Corruption()
 		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
+			cut = partition{}
 			continue // without a pass over all streams
 		}
 		streams := s.answeredStreams()
@@ -63,22 +65,46 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 			shed(ctx, streams, o.Spread, errCorrupt)
 			continue
 		}
-		if streams, reason = o.orphaned(ctx, streams); len(streams) > 0 {
+		if streams, reason = o.orphaned(ctx, streams, &cut); len(streams) > 0 {
 			o.Logger.Warn(reason, "streams", len(streams), "within", o.Spread)
 			o.shed(ctx, streams)
 		}
 	}
 }
 
+// partition is what a replica has found out since it last knew a leader.
+type partition struct {
+	// isolated says that it has once reached no member with a leader.
+	isolated bool
+	// healedAt is when it has first reached such a member after that.
+	healedAt time.Time
+}
+
+// leaderCannotReach takes an answer of LeaderElsewhere, and reports whether there is a leader that does
+// not reach this replica. When a partition heals, the other members can answer before the leader's
+// next heartbeat arrives, so the leader then gets the timeout once more.
+func (p *partition) leaderCannotReach(elsewhere bool, timeout time.Duration) bool {
+	switch {
+	case !elsewhere:
+		p.isolated = true
+		return false
+	case !p.isolated:
+		return true
+	case p.healedAt.IsZero():
+		p.healedAt = time.Now()
+	}
+	return time.Since(p.healedAt) >= timeout
+}
+
 // orphaned returns the streams that end because this replica has been without a leader for too long.
-func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream) (ending []*stream, why string) {
+func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream, cut *partition) (ending []*stream, why string) {
 	known, since := o.Leadership.LeaderKnown()
 	if known || time.Since(since) < o.Timeout {
 		return nil, ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
-	if o.Leadership.LeaderElsewhere(ctx) {
+	if cut.leaderCannotReach(o.Leadership.LeaderElsewhere(ctx), o.Timeout) {
 		return streams, "no leader is known here while others have one: ending the nodes' streams"
 	}
 	return slices.DeleteFunc(streams, (*stream).carriesLinks), "no leader is known here: ending the sidecars' streams"

@@ -38,6 +38,12 @@ func (p *peers) setKnown(known bool) {
 	p.known, p.since = known, time.Now()
 }
 
+func (p *peers) setElsewhere(elsewhere bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.elsewhere = elsewhere
+}
+
 // besides runs a test on a replica that has these peers.
 func besides(t *testing.T, p *peers, spread time.Duration, play func(t *testing.T, r *rig)) {
 	t.Helper()
@@ -113,6 +119,43 @@ func TestStreamsStayWhenThereIsALeaderAgain(t *testing.T) {
 		pass(time.Minute)
 		if streams := r.service.Stats().Streams; streams != left || left == 0 || left == count {
 			t.Errorf("of %d streams %d were open when a leader was known, and then %d", count, left, streams)
+		}
+	})
+}
+
+// When a partition heals, a replica can reach the others before the leader's next heartbeat reaches it.
+func TestStreamsStayWhileAPartitionHeals(t *testing.T) {
+	p := &peers{}
+	besides(t, p, time.Second, func(t *testing.T, r *rig) {
+		const count = 20
+		r.joinMany(count)
+		for partition := range 2 {
+			p.setKnown(false)
+			p.setElsewhere(false)
+			pass(30 * time.Second)
+			p.setElsewhere(true)
+			pass(5 * time.Second)
+			p.setKnown(true)
+			pass(30 * time.Second)
+			if streams := r.service.Stats().Streams; streams != count {
+				t.Fatalf("%d of %d streams are open after partition %d", streams, count, partition+1)
+			}
+		}
+	})
+}
+
+// The wait for the leader's heartbeat is bounded, even if the other member answers only now and then.
+func TestStreamsEndWhenAPartitionHealsOnlyInPart(t *testing.T) {
+	p := &peers{}
+	besides(t, p, time.Second, func(t *testing.T, r *rig) {
+		r.joinMany(20)
+		pass(30 * time.Second)
+		for turn := range 5 {
+			p.setElsewhere(turn%2 == 0)
+			pass(3 * time.Second)
+		}
+		if streams := r.service.Stats().Streams; streams != 0 {
+			t.Errorf("%d streams are open", streams)
 		}
 	})
 }

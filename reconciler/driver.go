@@ -99,6 +99,7 @@ func (d *driver) stop(why error) {
 	d.slot.Stop(why)
 	d.lists.stop(why)
 	d.l.lists.Leave(d.unscheduled())
+	d.l.lists.Leave(d.requested())
 	d.stopped = why
 }
 

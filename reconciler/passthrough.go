@@ -117,7 +117,7 @@ func (d *listDriver) withdraw(request *listRequest) error {
 
 // mayServe reports whether a request waits, and there is room for its answer.
 func (d *listDriver) mayServe(view *fsm.View) bool {
-	return len(d.requests) > 0 && (d.requests[0].connections || d.takeRoom(slot.Links, resync.WholeListBytes(view, d.group)))
+	return len(d.requests) > 0 && (d.requests[0].connections || d.takeRoomForList(resync.WholeListBytes(view, d.group)))
 }
 
 // serve sends the oldest request that waits.

@@ -5,18 +5,30 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
-// This file is a driver's place in the leader's budget of memory, for the large requests that no schedule
+// This file is a driver's places in the leader's budget of memory, for the large requests that no schedule
 // plans: full states, and the lists of operators and siblings. The driver's lock is held throughout.
 
 func (d *target) unscheduled() resync.Reader {
 	return resync.Reader{NodeID: d.id, Session: d.session.Name, Unscheduled: true}
 }
 
+// requested names the place of the lists. If they shared the place of the full states, a dial would wait
+// until there is room for a list, which is several times as large.
+func (d *target) requested() resync.Reader {
+	return resync.Reader{NodeID: d.id, Session: d.session.Name, Unscheduled: true, Requested: true}
+}
+
 // takeRoom reports whether some work may make a request of about that size now, which it marks with
 // slot.Request.Room. If not, the driver is woken when it has its turn.
 func (d *target) takeRoom(work slot.Work, bytes int) bool {
-	d.roomFor = work
+	d.roomFor, d.listHasRoom = work, false
 	return d.l.lists.Acquire(d.unscheduled(), resync.RankUnscheduled, bytes)
+}
+
+// takeRoomForList is takeRoom for a list that somebody has asked for. A look at any work serves that list.
+func (d *target) takeRoomForList(bytes int) bool {
+	d.listHasRoom = d.l.lists.Acquire(d.requested(), resync.RankUnscheduled, bytes)
+	return d.listHasRoom
 }
 
 // fullStateBytes estimates a full state with so many routes beyond those of the mirror. One message bounds it, so
@@ -26,13 +38,20 @@ func (d *target) fullStateBytes(more int) int {
 }
 
 // yieldRoom passes the room on that a request no longer needs. A driver that waits keeps its place.
-func (d *target) yieldRoom() { d.l.lists.Yield(d.unscheduled()) }
+func (d *target) yieldRoom() {
+	d.l.lists.Yield(d.unscheduled())
+	d.l.lists.Yield(d.requested())
+}
 
 // yieldUnusedRoom follows a look at some work. If that had waited for room, it may have found the slot taken,
 // or nothing left to do.
 func (d *target) yieldUnusedRoom(work slot.Work) {
-	if work == d.roomFor && !d.slot.HasRoom() {
-		d.yieldRoom()
+	usesNone := !d.slot.HasRoom()
+	if work == d.roomFor && (usesNone || d.listHasRoom) {
+		d.l.lists.Yield(d.unscheduled())
+	}
+	if usesNone || !d.listHasRoom {
+		d.l.lists.Yield(d.requested())
 	}
 }
 

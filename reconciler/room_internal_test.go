@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
 func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {
@@ -76,5 +77,35 @@ func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
 		if d.links.awaitedBytes != 0 {
 			t.Error("the next dial would take room before its test has passed")
 		}
+	})
+}
+
+func TestADialGetsItsTurnWhileALargerListOfItsNodeWaits(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d, budget := l.routed(), resync.Budget(l.view())
+		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
+		l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3)
+		l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.takeRoom(slot.Links, budget/4) || d.takeRoomForList(budget/2) {
+			t.Fatal("a request has found room in a full budget")
+		}
+		l.lists.Leave(small)
+		if l.lists.Acquire(small, resync.RankUnscheduled, budget/4) {
+			t.Error("the free room has not gone to the dial")
+		}
+		if d.takeRoomForList(budget/2) || !d.takeRoom(slot.Links, budget/4) {
+			t.Error("the list has taken the room of the dial")
+		}
+		l.lists.Leave(small)
+
+		// The list's turn comes when nobody wants the list any more.
+		l.lists.Leave(large)
+		d.yieldUnusedRoom(slot.Routes)
+		if !l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3) {
+			t.Error("the list keeps room that it does not use")
+		}
+		l.lists.Leave(large)
 	})
 }

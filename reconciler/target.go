@@ -36,6 +36,8 @@ type target struct {
 	slot     *slot.Slot
 	// roomFor is the work that has last asked for room in the budget of memory.
 	roomFor slot.Work
+	// listHasRoom says that the latest request for room was for a list, and was granted.
+	listHasRoom bool
 
 	mirror     *mirror.Mirror
 	linkStates linkstate.Table

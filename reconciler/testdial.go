@@ -27,7 +27,7 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 		return slot.Idle()
 	}
 	// Room is asked for only after a test has passed, so that a dead endpoint takes none. A driver that had to
-	// wait for it tests again. It names its size each time, since a larger list may wait in the same place.
+	// wait for it tests again. It names its size each time, since a bulk step may wait in the same place.
 	if d.awaitedBytes > 0 && !d.takeRoom(slot.Links, d.awaitedBytes) {
 		return slot.Idle()
 	}

@@ -28,6 +28,8 @@ type Reader struct {
 	// Unscheduled tells the place for a full state, or for a list that somebody has asked for, from that
 	// for the lists of the driver's Schedule.
 	Unscheduled bool
+	// Requested tells the place for such a list from that for a full state.
+	Requested bool
 }
 
 // Rank orders the reads that wait for a place. The lowest comes first.

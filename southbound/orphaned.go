@@ -49,11 +49,10 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 	o.Timeout = cmp.Or(o.Timeout, orphanTimeout)
 	o.Spread = cmp.Or(o.Spread, orphanSpread)
 	o.Logger = cmp.Or(o.Logger, s.logger)
-	var cut partition
+	var seen sightings
 	for retry.Pause(ctx, min(time.Second, o.Timeout/4)) {
 		reason := o.Leadership.Corruption()
 		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
-			cut = partition{}
 			continue // without a pass over all streams
 		}
 		streams := s.answeredStreams()
@@ -65,46 +64,43 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 			shed(ctx, streams, o.Spread, errCorrupt)
 			continue
 		}
-		if streams, reason = o.orphaned(ctx, streams, &cut); len(streams) > 0 {
+		if streams, reason = o.orphaned(ctx, streams, &seen); len(streams) > 0 {
 			o.Logger.Warn(reason, "streams", len(streams), "within", o.Spread)
 			o.shed(ctx, streams)
 		}
 	}
 }
 
-// partition is what a replica has found out since it last knew a leader.
-type partition struct {
-	// isolated says that it has once reached no member with a leader.
-	isolated bool
-	// healedAt is when it has first reached such a member after that.
-	healedAt time.Time
-}
+// sightings are the times at which a replica without a leader has found that other members have one.
+type sightings struct{ first, last time.Time }
 
-// leaderCannotReach takes an answer of LeaderElsewhere, and reports whether there is a leader that does
-// not reach this replica. When a partition heals, the other members can answer before the leader's
-// next heartbeat arrives, so the leader then gets the timeout once more.
-func (p *partition) leaderCannotReach(elsewhere bool, timeout time.Duration) bool {
-	switch {
-	case !elsewhere:
-		p.isolated = true
-		return false
-	case !p.isolated:
-		return true
-	case p.healedAt.IsZero():
-		p.healedAt = time.Now()
+// add notes a sighting, and returns for how long they have gone on. They begin anew with each loss of
+// the leader, and after a long gap. A short gap does not count, so that an unsteady connection cannot
+// keep the streams here for ever.
+func (s *sightings) add(leaderLostAt time.Time, longGap time.Duration) time.Duration {
+	now := time.Now()
+	if s.last.Before(leaderLostAt) || now.Sub(s.last) > longGap {
+		s.first = now
 	}
-	return time.Since(p.healedAt) >= timeout
+	s.last = now
+	return now.Sub(s.first)
 }
 
 // orphaned returns the streams that end because this replica has been without a leader for too long.
-func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream, cut *partition) (ending []*stream, why string) {
+func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream, seen *sightings) (ending []*stream, why string) {
 	known, since := o.Leadership.LeaderKnown()
-	if known || time.Since(since) < o.Timeout {
+	if known {
 		return nil, ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
-	if cut.leaderCannotReach(o.Leadership.LeaderElsewhere(ctx), o.Timeout) {
+	// When a partition heals, the other members can answer before the leader's next heartbeat arrives.
+	// So they must have had a leader for most of the timeout, and are asked from its start.
+	unreached := o.Leadership.LeaderElsewhere(ctx) && seen.add(since, o.Timeout) >= o.Timeout*3/4
+	if known, since = o.Leadership.LeaderKnown(); known || time.Since(since) < o.Timeout {
+		return nil, "" // The question may have taken seconds.
+	}
+	if unreached {
 		return streams, "no leader is known here while others have one: ending the nodes' streams"
 	}
 	return slices.DeleteFunc(streams, (*stream).carriesLinks), "no leader is known here: ending the sidecars' streams"

@@ -129,17 +129,34 @@ func TestStreamsStayWhileAPartitionHeals(t *testing.T) {
 	besides(t, p, time.Second, func(t *testing.T, r *rig) {
 		const count = 20
 		r.joinMany(count)
-		for partition := range 2 {
+		for _, length := range []time.Duration{30 * time.Second, 9500 * time.Millisecond, 6 * time.Second} {
 			p.setKnown(false)
 			p.setElsewhere(false)
-			pass(30 * time.Second)
+			pass(length)
 			p.setElsewhere(true)
 			pass(5 * time.Second)
 			p.setKnown(true)
-			pass(30 * time.Second)
+			pass(time.Second)
 			if streams := r.service.Stats().Streams; streams != count {
-				t.Fatalf("%d of %d streams are open after partition %d", streams, count, partition+1)
+				t.Fatalf("%d of %d streams are open after a partition of %v", streams, count, length)
 			}
+		}
+	})
+}
+
+func TestStreamsStayWhenAPartitionHealsOnlyForMoments(t *testing.T) {
+	p := &peers{}
+	besides(t, p, time.Second, func(t *testing.T, r *rig) {
+		const count = 20
+		r.joinMany(count)
+		for range 2 {
+			pass(30 * time.Second)
+			p.setElsewhere(true)
+			pass(3 * time.Second)
+			p.setElsewhere(false)
+		}
+		if streams := r.service.Stats().Streams; streams != count {
+			t.Errorf("%d of %d streams are open", streams, count)
 		}
 	})
 }

@@ -109,6 +109,9 @@ func (d *listDriver) withdraw(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests = slices.DeleteFunc(d.requests, func(waiting *listRequest) bool { return waiting == request })
+	if len(d.requests) == 0 {
+		d.forgoRoomForList()
+	}
 	if since, taken := d.slot.Since(); taken {
 		return &BusyError{NodeID: d.id, Since: time.Since(since)}
 	}
@@ -128,7 +131,7 @@ func (d *listDriver) serve() slot.Next {
 	next := d.ask(slot.Request{
 		Calls:  []southbound.Call{{ListConnections: request.connections, ListRoutes: !request.connections}},
 		Failed: request.finish,
-		Room:   true,
+		Room:   !request.connections,
 		Handle: func(answers []southbound.Answer) slot.Next {
 			request.deliver(answers[0])
 			return slot.Done(slot.Nothing)

@@ -39,19 +39,31 @@ func (d *target) fullStateBytes(more int) int {
 
 // yieldRoom passes the room on that a request no longer needs. A driver that waits keeps its place.
 func (d *target) yieldRoom() {
-	d.l.lists.Yield(d.unscheduled())
-	d.l.lists.Yield(d.requested())
+	if d.listHasRoom {
+		d.l.lists.Yield(d.requested())
+	} else {
+		d.l.lists.Yield(d.unscheduled())
+	}
 }
+
+// forgoRoomForList is for a list that nobody wants any more. Its place would hold up those behind it.
+func (d *target) forgoRoomForList() {
+	if !d.isReadingList() {
+		d.l.lists.Leave(d.requested())
+	}
+}
+
+// isReadingList reports whether the request in flight uses the place of the lists.
+func (d *target) isReadingList() bool { return d.slot.HasRoom() && d.listHasRoom }
 
 // yieldUnusedRoom follows a look at some work. If that had waited for room, it may have found the slot taken,
 // or nothing left to do.
 func (d *target) yieldUnusedRoom(work slot.Work) {
-	usesNone := !d.slot.HasRoom()
-	if work == d.roomFor && (usesNone || d.listHasRoom) {
-		d.l.lists.Yield(d.unscheduled())
-	}
-	if usesNone || !d.listHasRoom {
+	if !d.isReadingList() {
 		d.l.lists.Yield(d.requested())
+	}
+	if work == d.roomFor && (!d.slot.HasRoom() || d.listHasRoom) {
+		d.l.lists.Yield(d.unscheduled())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
+	"github.com/slim-cp/slim-cp/southbound"
 )
 
 func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {
@@ -108,4 +109,64 @@ func TestADialGetsItsTurnWhileALargerListOfItsNodeWaits(t *testing.T) {
 		}
 		l.lists.Leave(large)
 	})
+}
+
+func TestAListThatNobodyWantsHoldsUpNoFullState(t *testing.T) {
+	for why, end := range map[string]func(*driver){
+		"its caller gives up": func(d *driver) { _ = d.lists.withdraw(&listRequest{}) },
+		"its session ends":    func(d *driver) { d.stop(ErrSessionOver) },
+	} {
+		lag(t, func(l *lagging) {
+			d, budget := l.routed(), resync.Budget(l.view())
+			first, last := resync.Reader{NodeID: "first"}, resync.Reader{NodeID: "last"}
+			defer l.lists.Leave(first)
+			defer l.lists.Leave(last)
+			l.lists.Acquire(first, resync.RankUnscheduled, budget/2)
+			d.mu.Lock()
+			granted := d.takeRoomForList(budget)
+			d.mu.Unlock()
+			if granted || l.lists.Acquire(last, resync.RankUnscheduled, budget/3) {
+				t.Fatal("the list and the request behind it do not wait")
+			}
+			if end(d); !l.lists.Acquire(last, resync.RankUnscheduled, budget/3) {
+				t.Errorf("the list keeps its place after %s", why)
+			}
+		})
+	}
+}
+
+func TestOnlyTheRequestInFlightKeepsItsRoom(t *testing.T) {
+	for _, isList := range []bool{true, false} {
+		lag(t, func(l *lagging) {
+			d, budget := l.routed(), resync.Budget(l.view())
+			fits := func(bytes int) bool {
+				other := resync.Reader{NodeID: "other"}
+				defer l.lists.Leave(other)
+				return l.lists.Acquire(other, resync.RankUnscheduled, bytes)
+			}
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			// Both places are granted, and the request uses the second, which has half of the budget.
+			if isList {
+				d.takeRoom(slot.Links, budget/8)
+				d.takeRoomForList(budget / 2)
+			} else {
+				d.takeRoomForList(budget / 8)
+				d.takeRoom(slot.Links, budget/2)
+			}
+			d.slot.Follow(d.ask(slot.Request{
+				Calls: []southbound.Call{{ListRoutes: true}}, Room: true,
+				Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) },
+			}))
+			if d.yieldUnusedRoom(slot.Links); !fits(budget / 2) {
+				t.Errorf("a list is in flight: %v; the other place keeps its room", isList)
+			}
+			if d.forgoRoomForList(); fits(budget/2 + 1) {
+				t.Errorf("a list is in flight: %v; the request has lost its room", isList)
+			}
+			if d.yieldRoom(); !fits(budget / 4 * 3) {
+				t.Errorf("a list is in flight: %v; the request does not give its room back", isList)
+			}
+		})
+	}
 }

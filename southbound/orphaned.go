@@ -95,8 +95,9 @@ func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream, seen *si
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
 	// When a partition heals, the other members can answer before the leader's next heartbeat arrives.
-	// So they must have had a leader for most of the timeout, and are asked from its start.
-	unreached := o.Leadership.LeaderElsewhere(ctx) && seen.add(since, o.Timeout) >= o.Timeout*3/4
+	// So they must have had a leader for most of the timeout, and are asked from its start. Nobody is
+	// asked while the sidecars' streams end, so a gap is long only if it exceeds the spread too.
+	unreached := o.Leadership.LeaderElsewhere(ctx) && seen.add(since, o.Timeout+o.Spread) >= o.Timeout*3/4
 	if known, since = o.Leadership.LeaderKnown(); known || time.Since(since) < o.Timeout {
 		return nil, "" // The question may have taken seconds.
 	}

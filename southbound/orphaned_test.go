@@ -177,6 +177,24 @@ func TestStreamsEndWhenAPartitionHealsOnlyInPart(t *testing.T) {
 	})
 }
 
+// A replica asks nobody while it ends the streams of sidecars, so its answers can be that far apart.
+func TestStreamsEndWhenTheAnswersAreASpreadApart(t *testing.T) {
+	const spread = 10 * time.Second
+	p := &peers{}
+	besides(t, p, spread, func(t *testing.T, r *rig) {
+		r.joinMany(20)
+		for range 3 {
+			p.setElsewhere(true)
+			pass(2 * time.Second)
+			p.setElsewhere(false)
+			pass(spread + 2*time.Second)
+		}
+		if streams := r.service.Stats().Streams; streams != 0 {
+			t.Errorf("%d streams are open", streams)
+		}
+	})
+}
+
 // A node that has not been answered would be lost for good: its stream does not end.
 func TestRegisteringNodeIsNotSentElsewhere(t *testing.T) {
 	besides(t, &peers{elsewhere: true}, time.Second, func(t *testing.T, r *rig) {

@@ -139,6 +139,31 @@ func TestFullStateKeepsPins(t *testing.T) {
 	}
 }
 
+// After a reconnect, a node has forgotten the routes over the links that it accepts. It does know a later pin of one.
+func TestFullStateKeepsThePinOfAForgottenRoute(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, withTLS)
+		b := s.add("b", "n")
+		s.add("a", "n", world.NoExternal)
+		s.addGroups("c")
+		s.each(room.Join, "a/n")
+		s.Isolate(b, true)
+		pass(time.Second)
+		s.Isolate(b, false)
+		s.Settle()
+		s.each(room.Join, "b/n")
+		s.Settle()
+		s.Taps.Record()
+		s.SetTopology(world.Segment("all", chain...))
+		if s.Settle(); s.Link("b", "c").SourceNode != "b/n" {
+			t.Fatal("b does not dial c")
+		}
+		if _, repeated := s.pinsSent("b/n"); repeated != len(room) || b.RoutesRemovedByDials() > 0 {
+			t.Errorf("the dial has repeated %d pins, and removed %d routes", repeated, b.RoutesRemovedByDials())
+		}
+	})
+}
+
 func TestLinkIsReplacedWherePinsAreOfNoUse(t *testing.T) {
 	withAgentAndChannel(t, func(t *testing.T, s *sites) {
 		link := s.Link("b", "c").ID

@@ -80,7 +80,8 @@ type Route struct {
 }
 
 // IsForgotten reports whether the node is taken to have forgotten the route. A mere withdrawal may be older than that.
-func (r Route) IsForgotten() bool { return r.Undeletable || r.Doubtful && !r.Withdrawn }
+// The node does know a pin that this driver has set, even if it has forgotten the plain route.
+func (r Route) IsForgotten() bool { return r.Undeletable || r.Doubtful && !r.Withdrawn && !r.Pinned }
 
 // Names yields the names whose routes the node has refused to delete, or all others.
 func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {

@@ -92,7 +92,7 @@ func TestChaos(t *testing.T) {
 	for pair, id := range before {
 		if after[pair] != id {
 			changed++
-			t.Errorf("link between %s: was %s, is %s", pair, id, after[pair])
+			t.Errorf("link between %s: was %s, is %s\n%s", pair, id, after[pair], c.logged(id))
 		}
 	}
 	t.Logf("link ids changed: %d of %d", changed, len(before))

@@ -49,6 +49,7 @@ type chaos struct {
 	random   *rand.Rand
 	network  *network
 	members  []*member
+	started  []*process.Process // every process that has been a replica
 	fleet    *process.Process
 	socket   string
 	ca       *authority.Authority
@@ -90,7 +91,7 @@ func (c *chaos) newMember(at process.Member) *member {
 		Section:       "insecure: true, autopilot: {stabilization_time: 300ms}",
 	})
 	m.LogLines = *lines
-	m.Launch(c.t)
+	c.start(m)
 	m.conn = connect(c.t, m.Northbound)
 	m.cluster = slimcppb.NewClusterServiceClient(m.conn)
 	c.eventually(time.Minute, m.name+" answers", func() error {
@@ -98,6 +99,26 @@ func (c *chaos) newMember(at process.Member) *member {
 		return err
 	})
 	return m
+}
+
+func (c *chaos) start(m *member) {
+	m.Launch(c.t)
+	c.started = append(c.started, m.Process)
+}
+
+// logged returns the lines of all replicas that hold a text, in the order of their times. The end of
+// a log, which a failed test shows, is mostly the audit of the load.
+func (c *chaos) logged(text string) string {
+	var found []string
+	for _, p := range c.started {
+		for _, line := range p.Lines() {
+			if strings.Contains(line.Text, text) {
+				found = append(found, line.Text)
+			}
+		}
+	}
+	slices.Sort(found)
+	return strings.Join(found, "\n")
 }
 
 // connect opens a connection to a northbound endpoint, until the test ends. A replica
@@ -155,6 +176,9 @@ func (c *chaos) startFleet(groups, names int) {
 			c.members[0].MustOperate(c.t, "link", "add", fmt.Sprintf("group-%d", a), fmt.Sprintf("group-%d", b))
 		}
 	}
+	// Messages arrive by a detour before the routes have moved to the last link. A node that reconnects
+	// then cannot delete the detour, and rightly gets a new link (protocol N6).
+	c.members[0].MustOperate(c.t, "status", "--wait", "--expect-nodes", fmt.Sprint(groups))
 	if err := c.delivery(time.Minute); err != nil {
 		c.t.Fatal("before any fault:", err)
 	}

@@ -69,7 +69,7 @@ func (c *chaos) kill(victims []*member) func() {
 
 func (c *chaos) launch(members []*member) {
 	for _, m := range members {
-		m.Launch(c.t)
+		c.start(m)
 		m.down = false
 	}
 }
@@ -261,7 +261,7 @@ func (c *chaos) putBack(victims []*member) func() {
 		if err := errors.Join(os.RemoveAll(data), os.CopyFS(data, os.DirFS(image))); err != nil {
 			c.t.Fatal(err)
 		}
-		m.Launch(c.t)
+		c.start(m)
 		if code := m.Wait(c.t, time.Minute); code == 0 {
 			c.t.Errorf("%s, from an older image of its disk, ended with exit code 0", m.name)
 		}

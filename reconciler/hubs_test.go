@@ -2,6 +2,7 @@ package reconciler_test
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -81,7 +82,10 @@ func (f *hubFleet) losesNothing(steps func()) {
 			case <-time.After(sampleStep):
 			}
 			if err := f.arrive(siteIDs...); err != nil {
-				lost <- errors.Join(errors.New("after "+time.Since(began).String()), err)
+				// The duration tells an outage from a sample that fell between two commands of one instant.
+				at := time.Since(began)
+				pass(time.Nanosecond)
+				lost <- fmt.Errorf("after %v: %w; for only an instant: %t", at, err, f.arrive(siteIDs...) == nil)
 				return
 			}
 		}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
@@ -169,4 +170,77 @@ func TestOnlyTheRequestInFlightKeepsItsRoom(t *testing.T) {
 			}
 		})
 	}
+}
+
+// fillBudget takes all room. The function frees it, and reports whether the drivers then leave it unused.
+func (l *lagging) fillBudget() (release func() (isUnused bool)) {
+	large, small, budget := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}, resync.Budget(l.view())
+	fill := func() bool {
+		return l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3) && l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+	}
+	leave := func() {
+		l.lists.Leave(small)
+		l.lists.Leave(large)
+	}
+	fill()
+	return func() bool {
+		leave()
+		synctest.Wait()
+		defer leave()
+		return fill()
+	}
+}
+
+func TestARequestedListHasRoomFromItsTurnUntilItsAnswer(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		release := l.fillBudget()
+		withdrawn := &listRequest{why: resync.Operator, deliver: func(southbound.Answer) {}}
+		_ = d.lists.enqueue(withdrawn)
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, deliver: withdrawn.deliver})
+		synctest.Wait()
+		_ = d.lists.withdraw(withdrawn)
+		l.expect(0, d.id, listsNames, "the list is read without room")
+		if release() {
+			t.Error("the list takes no room")
+		}
+		asked := l.asked(d.id, listsNames)
+		if len(asked) != 1 {
+			t.Fatalf("%d lists are read, want 1", len(asked))
+		}
+		if asked[0].answer(southbound.Answer{}); !release() {
+			t.Error("the list keeps its room after the answer")
+		}
+	})
+}
+
+func TestAFullStateThatIsNoLongerNeededPassesItsTurnOn(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		release := l.fillBudget()
+		d.mu.Lock()
+		d.takeRoom(slot.Links, resync.EncodedRouteBytes)
+		d.mu.Unlock()
+		if !release() {
+			t.Error("the driver keeps room that it does not use")
+		}
+	})
+}
+
+func TestAListAndALookAtTheRoutesLeaveADialItsRoom(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d, budget, other := l.routed(), resync.Budget(l.view()), resync.Reader{NodeID: "other"}
+		defer l.lists.Leave(other)
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, connections: true, deliver: func(southbound.Answer) {}})
+		synctest.Wait() // The node does not answer, so the next request waits.
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, deliver: func(southbound.Answer) {}})
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.takeRoom(slot.Links, budget/2)
+		d.lists.mayServe(l.view())
+		d.yieldUnusedRoom(slot.Routes)
+		if l.lists.Acquire(other, resync.RankUnscheduled, budget/4*3) {
+			t.Error("the dial has lost its room in a look at the routes")
+		}
+	})
 }

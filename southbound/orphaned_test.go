@@ -16,6 +16,8 @@ type peers struct {
 	known     bool
 	since     time.Time
 	elsewhere bool
+	// onQuestion, if set, runs while the others are asked.
+	onQuestion func()
 }
 
 func (p *peers) LeaderKnown() (bool, time.Time) {
@@ -25,6 +27,9 @@ func (p *peers) LeaderKnown() (bool, time.Time) {
 }
 
 func (p *peers) LeaderElsewhere(context.Context) bool {
+	if p.onQuestion != nil {
+		p.onQuestion()
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.elsewhere
@@ -191,6 +196,24 @@ func TestStreamsEndWhenTheAnswersAreASpreadApart(t *testing.T) {
 		}
 		if streams := r.service.Stats().Streams; streams != 0 {
 			t.Errorf("%d streams are open", streams)
+		}
+	})
+}
+
+// With many streams, the first ones would end before the replica looks for its leader again.
+func TestStreamsStayWhenTheLeaderReturnsDuringTheQuestion(t *testing.T) {
+	p := &peers{elsewhere: true}
+	p.onQuestion = func() {
+		if _, since := p.LeaderKnown(); time.Since(since) >= 10*time.Second {
+			p.setKnown(true)
+		}
+	}
+	besides(t, p, 100*time.Millisecond, func(t *testing.T, r *rig) {
+		const count = 20
+		r.joinMany(count)
+		pass(15 * time.Second)
+		if streams := r.service.Stats().Streams; streams != count {
+			t.Errorf("%d of %d streams are open", streams, count)
 		}
 	})
 }

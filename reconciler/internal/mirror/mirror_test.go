@@ -221,3 +221,19 @@ func TestARouteThatIsBeingSetIsNotHeldYet(t *testing.T) {
 		t.Errorf("the route is expected: %v; it is held: %v", expected, m.Holds("x", name))
 	}
 }
+
+func TestAFullStateRepeatsOnlyTheRoutesThatTheNodeMayKnow(t *testing.T) {
+	for route, want := range map[Route]bool{
+		{}:                                true,
+		{Doubtful: true}:                  false,
+		{Doubtful: true, Withdrawn: true}: true,
+		{Doubtful: true, Pinned: true}:    true,
+		{Undeletable: true, Pinned: true}: false,
+	} {
+		m, name := New(), statetest.Name.Key()
+		m.Add("x").Routes[name] = route
+		if got := m.Repeat("x", name); got != want {
+			t.Errorf("%+v is repeated: %v, want %v", route, got, want)
+		}
+	}
+}

@@ -89,14 +89,15 @@ func (s *sightings) add(leaderLostAt time.Time, longGap time.Duration) time.Dura
 // orphaned returns the streams that end because this replica has been without a leader for too long.
 func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream, seen *sightings) (ending []*stream, why string) {
 	known, since := o.Leadership.LeaderKnown()
-	if known {
+	// A member on the same side of a new partition says for two more seconds that it has a leader.
+	if known || time.Since(since) < o.Timeout/4 {
 		return nil, ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
 	// When a partition heals, the other members can answer before the leader's next heartbeat arrives.
-	// So they must have had a leader for most of the timeout, and are asked from its start. Nobody is
-	// asked while the sidecars' streams end, so a gap is long only if it exceeds the spread too.
+	// So they must have had a leader for most of the timeout. Nobody is asked while the sidecars'
+	// streams end, so a gap is long only if it exceeds the spread too.
 	unreached := o.Leadership.LeaderElsewhere(ctx) && seen.add(since, o.Timeout+o.Spread) >= o.Timeout*3/4
 	if known, since = o.Leadership.LeaderKnown(); known || time.Since(since) < o.Timeout {
 		return nil, "" // The question may have taken seconds.

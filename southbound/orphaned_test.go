@@ -231,3 +231,21 @@ func TestRegisteringNodeIsNotSentElsewhere(t *testing.T) {
 		n.registered(request)
 	})
 }
+
+// A member on the same side of a partition counts as healthy for 2 s after the leader's last heartbeat.
+func TestASightingAtTheStartOfAPartitionEndsNoStreamWhenItHeals(t *testing.T) {
+	p := &peers{elsewhere: true}
+	besides(t, p, 10*time.Second, func(t *testing.T, r *rig) {
+		const count = 20
+		r.joinMany(count)
+		pass(1500 * time.Millisecond)
+		p.setElsewhere(false)
+		pass(14 * time.Second)
+		p.setElsewhere(true)
+		pass(5 * time.Second)
+		p.setKnown(true)
+		if streams := r.service.Stats().Streams; streams != count {
+			t.Errorf("%d of %d streams are open", streams, count)
+		}
+	})
+}

@@ -109,8 +109,11 @@ func (d *listDriver) withdraw(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests = slices.DeleteFunc(d.requests, func(waiting *listRequest) bool { return waiting == request })
-	if len(d.requests) == 0 {
+	if !slices.ContainsFunc(d.requests, func(waiting *listRequest) bool { return !waiting.connections }) {
 		d.forgoRoomForList()
+	}
+	if len(d.requests) > 0 {
+		d.l.links.Add(d.id) // The next request may need no room.
 	}
 	if since, taken := d.slot.Since(); taken {
 		return &BusyError{NodeID: d.id, Since: time.Since(since)}

@@ -244,3 +244,27 @@ func TestAListAndALookAtTheRoutesLeaveADialItsRoom(t *testing.T) {
 		}
 	})
 }
+
+func TestAWithdrawnRouteListHoldsUpNothingBehindIt(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d, budget := l.routed(), resync.Budget(l.view())
+		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
+		defer l.lists.Leave(large)
+		defer l.lists.Leave(small)
+		l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3)
+		l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+		routes := &listRequest{why: resync.Operator, deliver: func(southbound.Answer) {}}
+		_ = d.lists.enqueue(routes)
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, connections: true, deliver: routes.deliver})
+		synctest.Wait()
+		_ = d.lists.withdraw(routes)
+		synctest.Wait()
+		l.expect(1, d.id, lists, "the connections are asked for")
+
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if l.lists.Leave(small); !l.lists.Acquire(small, resync.RankUnscheduled, budget/4) {
+			t.Error("the withdrawn list has kept its place")
+		}
+	})
+}

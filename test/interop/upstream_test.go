@@ -40,6 +40,8 @@ type contender struct {
 	restart func()
 	// sidecars says that real nodes get one.
 	sidecars bool
+	// mayNotRecover says that a restart after which no messages arrive is a result, and no failure of the benchmark.
+	mayNotRecover bool
 	// backoff is that of the real nodes, or empty for their default.
 	backoff string
 }
@@ -78,7 +80,7 @@ func startUpstream(b *testing.B, database string) contender {
 	}
 	start()
 	return contender{
-		southbound: []string{south}, observer: observer.Dial(b, north),
+		southbound: []string{south}, observer: observer.Dial(b, north), mayNotRecover: true,
 		processes: func() []*process.Process { return []*process.Process{running} },
 		restart: func() {
 			running.Terminate(b, time.Minute)
@@ -158,25 +160,48 @@ func compare(b *testing.B, name string, measure func(*testing.B, contender) []me
 	}
 }
 
-// measureRestarts has two real applications talk through a hub.
+// measureRestarts has two real applications talk through a hub. It ends with the first restart from which the fleet
+// does not recover, and the other figures leave that restart out.
 func measureRestarts(b *testing.B, c contender) []measurement {
 	const restarts = 5
 	c.startRealNode(b, "group-1")
 	a, z := c.startRealNode(b, "group-2"), c.startRealNode(b, "group-3")
 	c.observer.WaitLink(b, "group-1", a.group)
 	c.observer.WaitLink(b, "group-1", z.group)
-	talk := startExchange(b, startScript(b, 3, "slim_app.py", a, alice, "--quiet"), startScript(b, 3, "slim_app.py", z, bob, "--quiet"))
-	for range restarts {
-		talk.waitTicks(b, 30)
-		c.restart()
-	}
-	talk.waitTicks(b, 30)
-	var lost int
+	one, other := startScript(b, 3, "slim_app.py", a, alice, "--quiet"), startScript(b, 3, "slim_app.py", z, bob, "--quiet")
+	var lost, recovered int
 	var gap time.Duration
-	for _, way := range talk.stop(b) {
-		lost, gap = lost+way.sent-way.received, max(gap, way.gap)
+	for ; recovered < restarts; recovered++ {
+		talk := startExchange(b, one, other)
+		talk.waitTicks(b, 10)
+		c.restart()
+		if !talk.resumes() {
+			break
+		}
+		for _, way := range talk.stop(b) {
+			lost, gap = lost+way.sent-way.received, max(gap, way.gap)
+		}
 	}
-	return []measurement{{"a restart: lost of 20 messages a second", float64(lost) / restarts}, {"a restart: longest gap, s", gap.Seconds()}}
+	if recovered < restarts && !c.mayNotRecover {
+		b.Fatalf("the messages have not resumed within %v of restart %d", appAnswer, recovered+1)
+	}
+	return []measurement{
+		{fmt.Sprintf("recoveries in a row, of %d restarts", restarts), float64(recovered)},
+		{"a restart: lost of 20 messages a second", float64(lost) / float64(recovered)},
+		{"a restart: longest gap, s", gap.Seconds()},
+	}
+}
+
+// resumes reports whether both applications receive three further seconds of messages in time.
+func (e *exchange) resumes() bool {
+	const further = int(3 * time.Second / tickPeriod)
+	atOne, atOther := len(e.ticks(e.one, e.other)), len(e.ticks(e.other, e.one))
+	for began, polls := time.Now(), time.Tick(tickPeriod); time.Since(began) < appAnswer; <-polls {
+		if min(len(e.ticks(e.one, e.other))-atOne, len(e.ticks(e.other, e.one))-atOther) >= further {
+			return true
+		}
+	}
+	return false
 }
 
 func (c contender) startRealNode(b *testing.B, group string) *node {

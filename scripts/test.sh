@@ -93,9 +93,14 @@ plain)
   ;;
 race)
   use_detector
-  read -ra packages <<<"$(with_tests "${slowest[@]}" ./...)"
-  compile "${packages[@]}"
-  run "${packages[@]}"
+  read -ra packages <<<"$(with_tests "${slowest[@]}" ./... | without ./cluster)"
+  compile ./cluster "${packages[@]}"
+  status=0
+  # This package runs up to twenty replicas on one processor. With the detector and only a third of
+  # that processor, their dials time out again and again, and no election ends.
+  run ./cluster || status=1
+  run "${packages[@]}" || status=1
+  exit $status
   ;;
 long)
   read -ra files <<<"$(grep -rlF --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'suite.Long(t)' . | xargs)"

@@ -203,8 +203,9 @@ func TestStreamsEndWhenTheAnswersAreASpreadApart(t *testing.T) {
 // With many streams, the first ones would end before the replica looks for its leader again.
 func TestStreamsStayWhenTheLeaderReturnsDuringTheQuestion(t *testing.T) {
 	p := &peers{elsewhere: true}
+	firstQuestion := sync.OnceValue(time.Now)
 	p.onQuestion = func() {
-		if _, since := p.LeaderKnown(); time.Since(since) >= 10*time.Second {
+		if time.Since(firstQuestion()) >= 7500*time.Millisecond { // This answer would end the streams (protocol D4).
 			p.setKnown(true)
 		}
 	}

@@ -10,7 +10,11 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 10
+const SchemaVersion = 11
+
+// PeerPinSchema is the first in which the routes of a node with peers are pinned. An older leader would not expect
+// pins there, and would replace them with plain routes in a full state.
+const PeerPinSchema = 11
 
 // RouteWaitSchema is the first in which every leader confirms routes to sidecars, and can delete a pinned route.
 const RouteWaitSchema = 10

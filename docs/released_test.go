@@ -10,6 +10,7 @@ import (
 // Those versions keep running, and their users open today's manual.
 var releasedLinks = []string{
 	"api.md",
+	"applications.md#maximum-message-size",
 	"change.md#port-443",
 	"config.md",
 	"config.md#a-template-of-segments",
@@ -18,6 +19,7 @@ var releasedLinks = []string{
 	"deploy.md",
 	"deploy.md#a-template-of-segments",
 	"internals/cluster.md#elections",
+	"kubernetes-values.md",
 	"kubernetes.md",
 	"migrate.md",
 	"monitor.md",

@@ -10,7 +10,7 @@ import (
 )
 
 // Release is the newest version of CHANGELOG.md.
-const Release = "0.7.0"
+const Release = "0.8.0"
 
 // Version returns the version of the program: the release, and behind it of which
 // commit it is made, as its build stamped it or as the Go tool knows it.

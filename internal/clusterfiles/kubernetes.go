@@ -44,7 +44,7 @@ func CheckNamespace(name string) error {
 // check accepts empty fields, which a request may leave to the directory.
 func (k Kubernetes) check() error {
 	if k.Image != "" && !validImage.MatchString(k.Image) {
-		return fmt.Errorf("image %.80q: accepted is a name such as registry.example.org/slim-cp:0.7.0", k.Image)
+		return fmt.Errorf("image %.80q: accepted is a name such as registry.example.org/slim-cp:0.8.0", k.Image)
 	}
 	return CheckNamespace(cmp.Or(k.Namespace, defaultNamespace))
 }

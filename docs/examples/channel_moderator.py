@@ -6,7 +6,7 @@ from datetime import timedelta
 from functools import partial
 
 import slim_bindings as slim
-from common import BERLIN, connect, first_call, name_of, run, texts
+from common import BERLIN, connect, first_call, in_time, name_of, run, texts
 from renewal import Renewing
 
 
@@ -24,24 +24,24 @@ async def main(members: list[slim.Name], speech: list[str]) -> None:
 
     async def open_channel() -> slim.Session:
         # A channel and its successor are open together for a moment, so each has a name of its own.
-        channel = await app.create_session_and_wait_async(config, name_of(f"demo/channels/news-{uuid.uuid4()}"))
+        channel = await in_time(app.create_session_and_wait_async(config, name_of(f"demo/channels/news-{uuid.uuid4()}")))
         for member in members:
-            await app.set_route_async(member, connection)
+            await in_time(app.set_route_async(member, connection))
             await first_call(partial(channel.invite_and_wait_async, member))
         return channel
 
     async def close_channel(channel: slim.Session) -> None:
         try:
             for member in members:
-                await channel.remove_and_wait_async(member)
+                await in_time(channel.remove_and_wait_async(member))
         finally:  # The moderator leaves last.
             await app.delete_session_async(channel)
 
     news = Renewing(open_channel, close_channel)
     async for text in texts(speech):
         channel = await news.current()
-        # One message is under way at a time, so no queue fills, and the last one arrives before the channel closes.
-        await channel.publish_and_wait_async(text.encode(), None, None)
+        # One message is under way at a time, so no queue fills. The wait also succeeds if the retries run out.
+        await in_time(channel.publish_and_wait_async(text.encode(), None, None))
     await news.close()
 
 

@@ -1,4 +1,4 @@
-"""What the examples share: the nodes' addresses, a connection, a patient first call, and their input."""
+"""What the examples share: the nodes' addresses, a connection, a timeout, a patient first call, and their input."""
 
 import asyncio
 import contextlib
@@ -16,6 +16,8 @@ BERLIN = os.environ.get("SLIM_NODE", "http://127.0.0.1:14001")
 PARIS = os.environ.get("SLIM_NODE", "http://127.0.0.1:14002")
 # Applications that talk with each other need the same secret, of at least 32 bytes.
 SECRET = os.environ.get("SLIM_SECRET", "a secret that only these examples should use")
+# This is longer than all retries of a message take.
+TIMEOUT_SECONDS = 30
 
 Result = TypeVar("Result")
 
@@ -39,17 +41,22 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
     except asyncio.TimeoutError:  # noqa: UP041 (in Python 3.10 this is no TimeoutError)
         sys.exit(f"No node answers at {node}. Start two_sites.py first.")
     app = service.create_app_with_secret(name_of(name), SECRET)
-    await app.subscribe_async(name_of(name), connection)  # The node announces the name to slim-cp.
+    await in_time(app.subscribe_async(name_of(name), connection))  # The node announces the name to slim-cp.
     return app, connection
+
+
+async def in_time(wait: Awaitable[Result]) -> Result:
+    """Ends a wait with asyncio.TimeoutError, since the library can wait for ever after a lost message."""
+    return await asyncio.wait_for(wait, TIMEOUT_SECONDS)
 
 
 async def first_call(call: Callable[[], Awaitable[Result]]) -> Result:
     """Repeats a call until it succeeds. The agent may not run yet, and a longer deadline would not help then."""
     while True:
         try:
-            return await call()
-        except (slim.SlimError, slim.RpcError) as error:
-            print(f"No answer yet, trying again: {error}", file=sys.stderr)
+            return await in_time(call())
+        except (asyncio.TimeoutError, slim.SlimError, slim.RpcError) as error:  # noqa: UP041 (as in connect)
+            print(f"No answer yet, trying again: {str(error) or 'timed out'}", file=sys.stderr)
             await asyncio.sleep(1)
 
 

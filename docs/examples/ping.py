@@ -6,13 +6,13 @@ import time
 from datetime import timedelta
 
 import slim_bindings as slim
-from common import BERLIN, connect, first_call, name_of, run
+from common import BERLIN, connect, first_call, in_time, name_of, run
 
 
 async def main(count: int, retries: bool) -> None:
     app, connection = await connect("demo/chat/ping", BERLIN)
     pong = name_of("demo/chat/pong")
-    await app.set_route_async(pong, connection)
+    await in_time(app.set_route_async(pong, connection))
     config = slim.SessionConfig(
         session_type=slim.SessionType.POINT_TO_POINT,
         max_retries=10 if retries else None,
@@ -23,12 +23,12 @@ async def main(count: int, retries: bool) -> None:
     session = await first_call(lambda: app.create_session_and_wait_async(config, pong))
     for number in range(1, count + 1):
         sent = time.monotonic()
-        # One message is under way at a time, so no queue fills.
-        await session.publish_and_wait_async(f"ping {number}".encode(), None, None)
+        # One message is under way at a time, so no queue fills. Only the reply proves that it has arrived.
+        await in_time(session.publish_and_wait_async(f"ping {number}".encode(), None, None))
         reply = await session.get_message_async(timedelta(seconds=20))
         print(f"{reply.payload.decode()} after {(time.monotonic() - sent) * 1000:.0f} ms", flush=True)
         await asyncio.sleep(0.3)
-    await app.delete_session_and_wait_async(session)
+    await in_time(app.delete_session_and_wait_async(session))
 
 
 parser = argparse.ArgumentParser(description=__doc__)

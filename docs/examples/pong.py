@@ -5,7 +5,7 @@ import contextlib
 import traceback
 
 import slim_bindings as slim
-from common import PARIS, connect, messages, run
+from common import PARIS, connect, in_time, messages, run
 
 
 def answer(question: str) -> str:
@@ -26,8 +26,8 @@ async def serve(session: slim.Session) -> None:
     async for question in messages(session):
         # A thread keeps a slow answer from blocking the event loop.
         reply = await asyncio.to_thread(answer_or_error, question)
-        with contextlib.suppress(slim.SlimError):  # The caller may be gone, or may ask again.
-            await session.publish_and_wait_async(reply.encode(), None, None)
+        with contextlib.suppress(asyncio.TimeoutError, slim.SlimError):  # The caller may be gone, or may ask again.
+            await in_time(session.publish_and_wait_async(reply.encode(), None, None))
 
 
 async def main() -> None:

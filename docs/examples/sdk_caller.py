@@ -1,6 +1,7 @@
 """A client on agntcy-app-sdk in Berlin that makes a request, a broadcast and a call of an MCP tool."""
 
 import argparse
+import asyncio
 import uuid
 
 from a2a.helpers import get_message_text, get_stream_response_text, new_text_message
@@ -34,4 +35,6 @@ async def main(agents: list[str]) -> None:
 
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("agents", nargs="+", help="the last part of each agent's name")
-run(main([f"demo/agents/{agent}" for agent in parser.parse_args().agents]))
+names = [f"demo/agents/{agent}" for agent in parser.parse_args().agents]
+# One limit covers all three calls, since a wait can hang after a lost message.
+run(asyncio.wait_for(main(names), timeout=120))

@@ -33,7 +33,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"", "This is the existing cluster", []string{"No file has changed."}},
 		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "administrator's: admin, alice, and any other", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
-			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "Give bob the folder operators/bob only when",
+			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob only when",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
 		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},

@@ -157,9 +157,6 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 	}
 	if len(reloaded) > 0 {
 		text := "As root on " + strings.Join(reloaded, ", ")
-		if result.AccessChanged {
-			text += " (a replica of 0.4.0 needs a restart for new roles)"
-		}
 		steps = append(steps, nextStep{text, []string{openToService, "systemctl reload slim-cp"}})
 	}
 	return steps

@@ -9,7 +9,11 @@ exclude_docs: |
   *.go
   __pycache__/
 not_in_nav: |
+  /convert.md
+  /older-versions.md
+  /quickstart.md
   /tracing.md
+  /versions.md
 
 # With strict, each of these warnings fails the build.
 validation:
@@ -48,7 +52,6 @@ nav:
   - The manual: README.md
   - What slim-cp is: repository/README.md
   - Start:
-      - quickstart.md
       - Tutorial: tutorial.md
       - concepts.md
       - deploy.md
@@ -63,7 +66,6 @@ nav:
       - security.md
       - backup.md
       - upgrade.md
-      - versions.md
       - replace.md
       - rotate.md
   - Other setups:
@@ -74,8 +76,6 @@ nav:
       - without-sidecars.md
       - tenants.md
       - migrate.md
-      - convert.md
-      - older-versions.md
   - Reference:
       - config.md
       - sidecar.md

@@ -117,10 +117,10 @@ func TestCodeNamesPagesThatExist(t *testing.T) {
 }
 
 func TestEveryPageIsInTheIndex(t *testing.T) {
-	const signpost = "tracing.md" // It only keeps a released link alive.
+	signposts := []string{"convert.md", "quickstart.md", "tracing.md", "versions.md"} // They only keep old links alive.
 	index := contentOf(t, "README.md")
 	for _, page := range pagesLike(t, "[a-z]*.md", "internals/*.md") {
-		if page != signpost && !strings.Contains(index, "]("+page+")") {
+		if !slices.Contains(signposts, page) && !strings.Contains(index, "]("+page+")") {
 			t.Errorf("the index does not list %s", page)
 		}
 	}

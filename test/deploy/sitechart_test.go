@@ -177,7 +177,7 @@ func upgradeSiteChart(t *testing.T, api apiServer) {
 		return parseObjects(t, run(t, api.helm("get", "manifest", "slim", "--namespace", site)...))
 	}
 	before := installed()
-	step := page.Section(t, "upgrade.md", "Sites on the chart slim-site")[0].Text
+	step := page.Section(t, "older-versions.md", "Sites on the chart slim-site")[0].Text
 	run(t, api.helm(strings.Fields(strings.Replace(step, "--wait", "", 1))[1:]...)...)
 	after := installed()
 	for i := range 2 {

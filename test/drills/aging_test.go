@@ -51,7 +51,7 @@ func TestAgingOfUpstreamsFiles(t *testing.T) {
 		}
 		return node
 	}
-	advised := page.Section(t, "upgrade.md", "Nodes with other files")[0].Text
+	advised := page.Section(t, "migrate.md", "Keep connections beyond two hours")[0].Text
 	fixed, unfixed := start("fixed", advised), start("unfixed", regexp.MustCompile(`.*max_connection_age.*\n`).ReplaceAllString(advised, ""))
 	if !poll(setupTime, func() bool { return l.traffic.steady(time.Second) }) {
 		t.Fatal("no messages flow")

@@ -101,8 +101,8 @@ func (u fleetUpgrade) joinOld(group, flags string) *computer {
 
 // blocks returns those of a section, and fails the test if the page has gained one that nobody would run.
 // The first hub has the name that it has in a fleet of 0.4.0.
-func (u fleetUpgrade) blocks(heading string, want int) (texts []string) {
-	for _, block := range page.Section(u.t, "upgrade.md", heading) {
+func (u fleetUpgrade) blocks(name, heading string, want int) (texts []string) {
+	for _, block := range page.Section(u.t, name, heading) {
 		texts = append(texts, strings.ReplaceAll(block.Text, "hub-a", "hub"))
 	}
 	if len(texts) != want {
@@ -116,7 +116,7 @@ func (u fleetUpgrade) upgradeReplicas() {
 	u.install(u.desk, u.next)
 	u.follow("upgrade.md", "Prepare")
 	restart := func(heading string, replica *computer) {
-		blocks := u.blocks(heading, 2)
+		blocks := u.blocks("upgrade.md", heading, 2)
 		u.shell(replica, strings.ReplaceAll(blocks[0], "/usr/local/bin", string(replica.binaries)))
 		u.shell(u.desk, blocks[1])
 	}
@@ -130,14 +130,15 @@ func (u fleetUpgrade) upgradeReplicas() {
 }
 
 func (u fleetUpgrade) addSecondHub() *computer {
-	blocks := u.blocks("Add a second hub", 4)
+	blocks := u.blocks("variations.md", "Add a second hub", 2)
+	joining := page.Section(u.t, "sites.md", "Add the hubs")
 	c := u.addComputer("hub-b", len("hub-b"))
 	u.install(c, u.next)
 	u.shell(u.desk, blocks[0])
-	u.shell(u.desk, blocks[1])
+	u.shell(u.desk, strings.ReplaceAll(joining[0].Text, "hub-a", "hub-b"))
 	u.shell(u.desk, fmt.Sprintf("cp hub-b.invitation %q", c.path("home")))
-	u.shell(c, blocks[2])
-	u.shell(u.desk, blocks[3])
+	u.shell(c, strings.ReplaceAll(joining[1].Text, "hub-a", "hub-b"))
+	u.shell(u.desk, blocks[1])
 	return c
 }
 
@@ -145,7 +146,7 @@ func (u fleetUpgrade) addSecondHub() *computer {
 type sidecarSteps struct{ check, drain, restart, undrain, verify string }
 
 func (u fleetUpgrade) sidecarSteps() sidecarSteps {
-	blocks := u.blocks("Upgrade the sidecars", 5)
+	blocks := u.blocks("upgrade.md", "Upgrade the sidecars", 5)
 	return sidecarSteps{check: blocks[0], drain: blocks[1], restart: blocks[2], undrain: blocks[3], verify: blocks[4]}
 }
 
@@ -177,7 +178,7 @@ func (u fleetUpgrade) replaceSidecar(c *computer, version process.Binaries, drai
 
 // keepOldConnections follows the step for nodes twice over, since a script may be run again. Then three hours pass.
 func (u fleetUpgrade) keepOldConnections(computers ...*computer) {
-	step := u.blocks("Machines that have joined", 1)[0]
+	step := u.blocks("older-versions.md", "Machines that have joined", 1)[0]
 	edit, _, _ := strings.Cut(step, "\n")
 	for _, c := range computers {
 		u.shell(u.desk, u.sidecarSteps().check)

@@ -11,12 +11,12 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-// The commands of the quick start print what it shows.
+// The commands for the simulated fleet print what the tutorial shows.
 func TestQuickStart(t *testing.T) {
 	t.Parallel()
 	d := process.NewDesk(t, binaries.Path("slim-cp"))
 	d.Dev(t, "")
-	for _, block := range page.Blocks(t, "quickstart.md") {
+	for _, block := range page.Section(t, "tutorial.md", "Try a simulated fleet") {
 		steps := strings.Split(block.Text, "$ slim-cp ")[1:]
 		if len(steps) == 0 {
 			t.Errorf("a block under %q has no command", block.Heading)

@@ -53,6 +53,7 @@ nav:
   - What slim-cp is: repository/README.md
   - Start:
       - Tutorial: tutorial.md
+      - local-cluster.md
       - concepts.md
       - deploy.md
       - sites.md

@@ -81,7 +81,7 @@ echo processes: /proc/[0-9]*
 	start = strings.Replace(strings.TrimSpace(start), "python3 -m venv venv", `ln -s "$VENV" venv`, 1)
 	// Without an index, pip succeeds only if the pages name the versions that are installed.
 	ahead := `export PIP_NO_INDEX=1 PYTHONDONTWRITEBYTECODE=1 VENV="$PWD/` + venv + `"`
-	paste(t, ahead, slices.Concat(
+	page.Paste(t, ahead, slices.Concat(
 		[]page.Block{
 			{Language: "bash", Text: enter + start + background},
 			{Heading: "The start", Language: "text", Text: "Converged: 4 of 4 nodes connected, 4 with a sidecar, 5 of 5 links applied…\n"},

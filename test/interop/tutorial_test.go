@@ -20,7 +20,7 @@ func TestTutorial(t *testing.T) {
 	at := slices.IndexFunc(blocks, func(block page.Block) bool { return strings.Contains(block.Text, "pip install") })
 	install := `(cd "$TMPDIR"` + "\n" + blocks[at].Text + ") >&2"
 	blocks[at].Text = `ln -s "$TMPDIR/venv" venv` + "\n"
-	output := paste(t, install, blocks)
+	output := page.Paste(t, install, blocks)
 
 	links := regexp.MustCompile(`(?m)^\s*([0-9a-f-]{8,}) .*APPLIED`).FindAllStringSubmatch(output, -1)
 	if len(links) != 2 || links[0][1] != links[1][1] {

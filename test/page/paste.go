@@ -1,15 +1,11 @@
-//go:build interop
-
-package interop_test
+package page
 
 import (
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/page"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
@@ -27,12 +23,16 @@ sudo() { echo "a page must not need sudo"; false; }
 	endOfBlock = "=== end of block"
 )
 
-// paste runs the bash blocks in one shell, checks that each prints the text block that follows
-// it, and returns all output. The script ahead runs first, with the machine's network.
-func paste(t *testing.T, ahead string, blocks []page.Block) string {
+// Paste runs the bash blocks in one shell at the project's root, checks that each prints the text block
+// that follows it, and returns all output. The script ahead runs first, with the machine's network.
+func Paste(t *testing.T, ahead string, blocks []Block) string {
 	t.Helper()
+	root, err := process.Root()
+	if err != nil {
+		t.Fatal(err)
+	}
 	var commands []string
-	shown := map[int]page.Block{} // by the index of its command
+	shown := map[int]Block{} // by the index of its command
 	for _, block := range blocks {
 		switch block.Language {
 		case "bash":
@@ -43,7 +43,7 @@ func paste(t *testing.T, ahead string, blocks []page.Block) string {
 	}
 	// The final wait returns only if the page has stopped all that it started.
 	code, output, _ := process.Run(t, process.Spec{
-		Name: "the page", Path: "bash", Dir: filepath.Join("..", ".."), Env: []string{"TMPDIR=" + t.TempDir()}, LogLines: 250,
+		Name: "the page", Path: "bash", Dir: root, Env: []string{"TMPDIR=" + t.TempDir()}, LogLines: 250,
 		Args: []string{"-euc", ahead + "\n" + isolate, "page", prelude + strings.Join(commands, "") + "wait"},
 	}, 5*time.Minute)
 	if code != 0 {

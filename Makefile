@@ -255,7 +255,7 @@ soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off:
 	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args $(SOAK)
 
 ##@ Install and release
-.PHONY: all install uninstall release image deploy-test kube-test release-test
+.PHONY: all install uninstall release image deploy-test backup-test kube-test release-test
 
 all: man ## every command and the man pages, in bin/
 	go build -ldflags '-X main.version=$(version)' -o bin/ $(commands:%=./cmd/%)
@@ -274,7 +274,10 @@ image: ## a container image: IMAGE=slim-cp ARCH=amd64
 	scripts/release.sh image $(commands)
 
 deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
-	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^TestRelease' ./test/deploy
+	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^Test(Release|Backup)' ./test/deploy
+
+backup-test: ## the recipes of docs/backup.md upload to a real S3 server, and a replica is restored from there
+	$(call with_tools,test backup) go test -count=1 -timeout 15m -tags deploy -run '^TestBackup' ./test/deploy
 
 kube-test: venv ## the guide and both charts under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /guide"
 	$(call with_tools,kube) go test -count=1 -timeout 45m -parallel 2 -tags kube -v ./test/kube $(KUBE)

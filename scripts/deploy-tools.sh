@@ -7,6 +7,7 @@
 #   test         helm, kubectl, kube-apiserver and its controllers, etcd, haproxy, nginx, systemd-analyze, ip
 #   kube         a whole Kubernetes: also a kubelet, kube-proxy, CoreDNS, containerd and its plugins
 #   containers   a Docker engine, docker-compose, mmdebstrap
+#   backup       rclone, SeaweedFS, openssl
 #   drills       ip, ss, haproxy
 #
 # A program on the PATH is used as it is. The others come from conda-forge (by micromamba) or
@@ -66,8 +67,12 @@ for set; do
     wait $!
     ;;
   containers) debian dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap ;;
+  backup)
+    debian openssl:openssl
+    conda rclone:rclone=1.73.3 weed:seaweedfs=4.18
+    ;;
   drills) debian ip:iproute2 haproxy:haproxy ;;
-  *) fail "unknown set $set: accepted: release, test, kube, containers, drills" ;;
+  *) fail "unknown set $set: accepted: release, test, kube, containers, backup, drills" ;;
   esac
 done >&2
 echo "$PATH"

@@ -53,7 +53,7 @@ install)
   put_pages README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.md docs/{cli,internals}/*.md
   put_beside_pages LICENSE docs/*.svg docs/images/* docs/examples/*.py \
     deploy/monitoring/{alerts.yml,dashboard.json,prometheus.yml} \
-    deploy/{compose,docker,fast,proxy,systemd}/* deploy/node/{,kubernetes/}*.yaml \
+    deploy/{backup,compose,docker,fast,proxy,systemd}/* deploy/node/{,kubernetes/}*.yaml \
     deploy/helm/*/{*.yaml,*.json,templates/*} proto/*/v1/*.proto \
     config/testdata/{all-documented-keys,cluster-and-admin}.yaml
   # Scripts may still copy these files from where earlier versions have installed them.

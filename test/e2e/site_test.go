@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -213,10 +214,10 @@ func (s *site) service(machine, verb string) {
 }
 
 // follow runs the bash blocks of a page. before has what happens before a section, by its
-// heading.
-func (s *site) follow(name string, before map[string]func()) {
+// heading. It leaves out the sections in skipped.
+func (s *site) follow(name string, before map[string]func(), skipped ...string) {
 	s.t.Helper()
-	blocks := page.Blocks(s.t, name)
+	blocks := slices.DeleteFunc(page.Blocks(s.t, name), func(block page.Block) bool { return slices.Contains(skipped, block.Heading) })
 	for i, block := range blocks {
 		if happen := before[block.Heading]; happen != nil {
 			happen()

@@ -139,7 +139,7 @@ func blameDials(members []MemberStatus) {
 
 // dial opens a connection to a replica, wherever it is.
 func (d *dials) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-	must := d.gate.InState(id) // before it is asked
+	must := d.gate.MustReach(id) // before it is asked
 	conn, answer, err := d.trust.Dial(ctx, kind, id)
 	if err == nil || d.reason(id) == "" { // Only watch counts failures: Raft dials in bursts.
 		d.note(id, err)

@@ -111,7 +111,7 @@ func probeCommand(schema uint32, probe *slimcppb.Probe) *slimcppb.Command {
 	return &slimcppb.Command{Payload: &slimcppb.Command_Probe{Probe: probe}}
 }
 
-// confirmedLogs returns how far followers' logs reach, where it is farther than the state
+// confirmedLogs returns how far the replicas' logs reach, where it is farther than the state
 // knows; once in a period.
 func (p *prober) confirmedLogs(view *fsm.View) []*slimcppb.ConfirmedIndex {
 	if view.ActiveSchema() < fsm.HistorySchema || time.Since(p.noted) < probePeriod {
@@ -119,7 +119,7 @@ func (p *prober) confirmedLogs(view *fsm.View) []*slimcppb.ConfirmedIndex {
 	}
 	return slices.DeleteFunc(p.peers.confirmed(p.term), func(log *slimcppb.ConfirmedIndex) bool {
 		record, ok := view.Replica(log.GetReplicaId())
-		return !ok || record.Confirmed >= log.GetIndex()
+		return !ok || record.Removed || record.Confirmed >= log.GetIndex()
 	})
 }
 
@@ -148,7 +148,7 @@ var ErrNotApplying = errors.New("the leader applied no command")
 
 // probePeers is what a leader's probes need of the other replicas: followers, or alone.
 type probePeers interface {
-	// confirmed returns how far their logs reach, as they confirmed it in a term.
+	// confirmed returns how far the replicas' logs reach, as the leader of a term knows it.
 	confirmed(term uint64) []*slimcppb.ConfirmedIndex
 	// mayStop reports whether somebody else would lead better: a majority of the voters
 	// answers, and says nothing about a disk of its own that would stop the next leader too.

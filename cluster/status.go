@@ -56,6 +56,7 @@ type MemberStatus struct {
 	memoryLimit  int64     // in bytes; 0: none is known
 	dialFailures []*slimcppb.DialFailure
 	reported     string // why it is not healthy, by itself
+	term         uint64 // its current one
 	follows      string // the leader that it knows
 	missesLeader bool   // it hears that one, and cannot call it
 }
@@ -107,13 +108,27 @@ func (r *Replica) Status(ctx context.Context) Status {
 			s.Members[i].EncryptionKeys = &slimcppb.EncryptionKeyIDs{Ids: r.options.EncryptionKeys}
 		}
 	}
-	if r.raft.leaderID() == "" {
+	switch {
+	case r.Fenced() != "": // It takes no part in Raft, so only the others know who leads.
+		s.LeaderID = leaderOfOthers(s.Members)
+	case r.raft.leaderID() == "":
 		s.LeaderID = "" // it was lost while the members were asked
 	}
 	s.Alarm, _ = r.checkpoints.alarm.Load().(string)
 	blameDials(s.Members)
 	s.FailureTolerance, s.QuorumLost = tolerance(s.Members, s.LeaderID)
 	return s
+}
+
+// leaderOfOthers returns the leader of the newest term that a member in service knows; "" if none knows one.
+func leaderOfOthers(members []MemberStatus) (id string) {
+	var term uint64
+	for _, member := range members {
+		if member.Corruption == "" && member.follows != "" && member.term > term {
+			id, term = member.follows, member.term
+		}
+	}
+	return id
 }
 
 // tolerance says how many more voters may fail, and whether too many have already: as

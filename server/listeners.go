@@ -181,8 +181,9 @@ func (s *grpcServers) uncertified() bool {
 // cluster.
 func (s *Server) notes() []string {
 	notes := []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote()}
-	if s.isMember() { // Before that, the empty state would look like one that needs an upgrade.
-		notes = append(notes, s.keyring.Note(s.store.View()))
+	// A state that is still empty, or outdated, would look like one that needs an upgrade.
+	if view := s.store.View(); view.Index() > 0 && s.replica.Fenced() == "" {
+		notes = append(notes, s.keyring.Note(view))
 	}
 	for _, note := range s.fileNotes() { // They are named like those of the other members: an operator has to find the machine.
 		notes = append(notes, s.replica.ReplicaID()+": "+note)

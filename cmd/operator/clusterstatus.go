@@ -174,10 +174,18 @@ func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
 	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
 		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	heading += notes
-	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 {
+	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
 		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
 	}
 	return heading
+}
+
+// knowsActiveSchema reports whether the replica asked has the cluster's present state. One that is fenced,
+// or has not caught up since its start, has the schema of an older state.
+func knowsActiveSchema(answer *slimcppb.ClusterStatusResponse) bool {
+	return slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
+		return r.GetReplicaId() == answer.GetReplicaId() && r.GetHealthy() && isReady(r)
+	})
 }
 
 // replicaText is the name of a replica, or with -o wide its id.

@@ -208,3 +208,22 @@ func TestUpgradeSaysWhatIsLeft(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOutdatedReplicaDoesNotAdviseToFinalize(t *testing.T) {
+	isolate(t)
+	for name, outdate := range map[string]func(*slimcppb.ReplicaStatus){
+		"is fenced":         func(r *slimcppb.ReplicaStatus) { r.Healthy = false },
+		"has not caught up": func(r *slimcppb.ReplicaStatus) { r.Ready = new(false) },
+	} {
+		address := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
+			return threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
+				a.ReplicaId, a.Schema = "cp-2-1", 1
+				outdate(a.Replicas[1])
+			}), nil
+		}})
+		said := run(t, Options{}, "cluster", "status", "--server", address).stdout
+		if !strings.Contains(said, "leader: cp-1") || strings.Contains(said, "finalize-upgrade") {
+			t.Errorf("a replica that %s says:\n%s", name, said)
+		}
+	}
+}

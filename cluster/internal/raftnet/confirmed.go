@@ -79,23 +79,39 @@ func (c *confirmedLogs) mayTell(id string) bool {
 	return true
 }
 
-// Confirmed returns how far followers' logs reach, as they confirmed it in a term.
-func (g *Gate) Confirmed(term uint64) []*slimcppb.ConfirmedIndex { return g.confirmed.all(term) }
-
-// mustHave returns an index up to which the log of a replica must reach that is asked
-// from now on: it confirmed that to this leader, or to an earlier one, who had the state
-// keep it.
-func (g *Gate) mustHave(id string, term uint64) uint64 {
-	return max(g.confirmed.of(id, term), g.InState(id))
+// Confirmed returns how far logs reach, for the leader of a term: its followers' as they confirmed it, its
+// own, and its predecessor's. A leader without followers gets nothing, since nobody could check its log.
+func (g *Gate) Confirmed(term uint64) []*slimcppb.ConfirmedIndex {
+	logs := g.confirmed.all(term)
+	if len(logs) == 0 {
+		return nil
+	}
+	logs = append(logs, &slimcppb.ConfirmedIndex{ReplicaId: g.Dir.ReplicaID(), Index: g.Store.View().Index()})
+	if id, index := g.leaderLog.latest(); index > g.confirmed.of(id, term) {
+		logs = append(logs, &slimcppb.ConfirmedIndex{ReplicaId: id, Index: index})
+	}
+	return logs
 }
 
-// InState is what the state knows of the end of a replica's log. It is committed.
-func (g *Gate) InState(id string) uint64 {
-	record, ok := g.Store.View().Replica(id)
-	if !ok {
+// mustHave returns an index up to which the log of a replica must reach that is asked
+// from now on: it confirmed that to this leader, or had it in an earlier term.
+func (g *Gate) mustHave(id string, term uint64) uint64 {
+	return max(g.confirmed.of(id, term), g.MustReach(id))
+}
+
+// MustReach returns a committed index that a replica's log must reach in any term. The state has
+// recorded it, or the replica has reported it as a leader.
+func (g *Gate) MustReach(id string) (index uint64) {
+	if g.acceptsOutdated() {
 		return 0
 	}
-	return record.Confirmed
+	if record, ok := g.Store.View().Replica(id); ok {
+		index = record.Confirmed
+	}
+	if leader, committed := g.leaderLog.latest(); leader == id {
+		index = max(index, committed)
+	}
+	return index
 }
 
 // judgeLog refuses the answer of a follower whose log ends before what it must have, and
@@ -115,15 +131,21 @@ func (g *Gate) judgeLog(id raft.ServerID, request *raft.AppendEntriesRequest, re
 	return nil
 }
 
-// WentBack shows that a replica has lost entries, and has it told.
+// WentBack shows that a replica has lost entries, and has it told once this replica is current.
 func (g *Gate) WentBack(id string, must, last uint64) error {
 	reason := fmt.Sprintf("%s has confirmed entries up to index %d, and its log ends at index %d: it has lost entries and votes, "+
 		"as after its disk was put back to an older image; set its data directory aside and let it join anew", id, must, last)
+	current := g.isCurrent()
+	if !current {
+		g.outdated.add(id)
+	}
 	if g.confirmed.mayTell(id) {
 		if fresh, _ := g.setAlarm(reason); fresh {
 			g.Logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join anew", "replica", id, "confirmed", must, "last", last)
 		}
-		g.TellWentBack(id, reason, must)
+		if current {
+			g.TellWentBack(id, reason, must)
+		}
 	}
 	return fmt.Errorf("%w: up to index %d, and its log ends at index %d", errWentBack, must, last)
 }

@@ -66,6 +66,8 @@ type Gate struct {
 	raft    *raft.Raft // set before started is closed
 
 	confirmed confirmedLogs
+	leaderLog leaderLog
+	outdated  outdatedReplicas
 
 	mu      sync.Mutex
 	refused refusal
@@ -148,7 +150,13 @@ func (g *Gate) judgeRequest(caller string, command any) (answer any, err error) 
 	if answer != nil || err != nil {
 		return answer, err
 	}
-	return nil, g.keepsCommitted(caller, command)
+	if err := g.keepsCommitted(caller, command); err != nil {
+		return nil, err
+	}
+	if request, ok := command.(*raft.AppendEntriesRequest); ok && request.Term >= g.raft.CurrentTerm() {
+		g.leaderLog.note(caller, request.LeaderCommitIndex)
+	}
+	return nil, nil
 }
 
 // named checks that a request bears its caller's id, and puts the id in the place of

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
@@ -78,9 +79,12 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 	clusterID := description.GetClusterId()
 	switch own := m.dir.ClusterID(); {
 	case description.GetReplicaId() == m.raft.ownID:
-		return fmt.Errorf("%w: %s is this replica", ErrMembership, address)
+		return fmt.Errorf("%w: %s is this replica: name the cluster port of a member, and the new replica with --server", ErrMembership, address)
+	case clusterID == "" && own != "":
+		return fmt.Errorf("%w: %s is not a member of a cluster, and this replica is: the new replica must ask, so run %s",
+			ErrMembership, address, reversedJoin(m.options.Peers, address))
 	case clusterID == "":
-		return fmt.Errorf("%w: %s is not a member of a cluster: initialise one first", ErrMembership, address)
+		return fmt.Errorf("%w: %s is not a member of a cluster either: name the cluster port of a member", ErrMembership, address)
 	case own != "" && own != clusterID:
 		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; %s",
 			ErrMembership, own, address, clusterID, adviceForTwoClusters(len(m.raft.members())))
@@ -94,6 +98,18 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 		m.logger.Info("joined a cluster", "cluster", clusterID, "through", address)
 	}
 	return err
+}
+
+// reversedJoin is the command by which the replica at an address joins this one. A hello does not name
+// the port for operators, so that is taken to be the same as here only if the cluster ports are the same too.
+func reversedJoin(own *Peers, address string) string {
+	host, port, _ := net.SplitHostPort(address)       // It has been dialled.
+	_, ownPort, _ := net.SplitHostPort(own.Advertise) // The options have been checked.
+	command := "slim-cp cluster join " + own.Advertise + " --server "
+	if port == ownPort && own.OperatorPort != "" {
+		return fmt.Sprintf("%q", command+net.JoinHostPort(host, own.OperatorPort))
+	}
+	return fmt.Sprintf("%q with the new replica's port for operators", command+net.JoinHostPort(host, "PORT"))
 }
 
 // adviceForTwoClusters goes by the size of this replica's cluster: one that was made by mistake, on a

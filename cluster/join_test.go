@@ -256,3 +256,26 @@ func TestJoinWhileTheReplicaIsTakenIn(t *testing.T) {
 		eventually(t, "d votes", func() bool { return voters(d)["d"] })
 	})
 }
+
+func TestJoiningANewReplicaAdvisesNoSecondCluster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.start("a", func(o *cluster.Options) { o.Peers.OperatorPort = "50051" })
+		for _, name := range []string{"b", "new", "other"} {
+			e.start(name)
+		}
+		e.unite("a", "b")
+		e.waitVotersOf([]string{"a", "b"}, "a", "b")
+		for asked, want := range map[string]string{
+			"a":     `"slim-cp cluster join a:1 --server new:50051"`,
+			"b":     `"slim-cp cluster join b:1 --server new:PORT" with the new replica's port for operators`,
+			"other": "name the cluster port of a member",
+			"new":   "name the cluster port of a member",
+		} {
+			err := e.replicas[asked].Join(t.Context(), "new:1")
+			if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "init") {
+				t.Errorf("%s answers %v, want %s", asked, err, want)
+			}
+		}
+	})
+}

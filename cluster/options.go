@@ -198,6 +198,8 @@ type Peers struct {
 	// Advertise is the HOST:PORT at which the others reach this replica: a name
 	// rather than an address, since it is resolved for each connection.
 	Advertise string
+	// OperatorPort is the TCP port for operators, which only messages use; "" if there is none.
+	OperatorPort string
 	// ServerTLS and ClientTLS are mutual; both nil: plaintext. ClientTLS returns the
 	// settings of the next connection, nil while there is no certificate to show.
 	ServerTLS *tls.Config

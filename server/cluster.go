@@ -34,6 +34,7 @@ func (s *Server) clusterOptions() (cluster.Options, error) {
 		},
 		Peers: &cluster.Peers{
 			Advertise:       section.Advertise,
+			OperatorPort:    operatorPort(settings),
 			BootstrapExpect: section.BootstrapExpect,
 			Join:            section.Join,
 			StrictInit:      section.StrictInit,
@@ -48,6 +49,16 @@ func (s *Server) clusterOptions() (cluster.Options, error) {
 		},
 	}
 	return options, s.listenPeers(options.Peers, section)
+}
+
+// operatorPort returns the port of the first TCP listener for operators, "" if there is none.
+func operatorPort(settings *config.Config) string {
+	for _, northbound := range settings.Northbound {
+		if _, port, err := net.SplitHostPort(northbound.Endpoint.Address); err == nil && northbound.Endpoint.Network == "tcp" {
+			return port
+		}
+	}
+	return ""
 }
 
 // listenPeers binds the cluster port. With TLS it is paused until there is a valid

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -78,11 +79,20 @@ type foreignError struct {
 }
 
 func (e *foreignError) Error() string {
-	if e.usesTLS() {
+	switch {
+	case e.usesTLS():
 		return "it speaks TLS"
+	case e.usesHTTP2():
+		return "it speaks HTTP/2, as the ports for operators and nodes do; the cluster port is that of cluster.endpoint"
+	case slices.ContainsFunc(e.head[:], func(b byte) bool { return b < ' ' || b > '~' }):
+		return "it speaks another protocol"
 	}
 	return fmt.Sprintf("it says %q", e.head[:])
 }
+
+// usesHTTP2 reports whether what came is the SETTINGS frame with which an HTTP/2 server begins:
+// after three bytes of length it has type 4, no flags and stream 0.
+func (e *foreignError) usesHTTP2() bool { return [5]byte(e.head[3:]) == [5]byte{4} }
 
 // usesTLS reports whether what came is a TLS record: an alert or a handshake.
 func (e *foreignError) usesTLS() bool {

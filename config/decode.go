@@ -22,7 +22,8 @@ const (
 
 // decoder collects what there is to say about one file.
 type decoder struct {
-	hasSection bool // The file sets some section that only a configuration has.
+	hasSection   bool // The file sets some section that only a configuration has.
+	warnsIfEmpty bool
 
 	file     string
 	spelled  map[*yaml.Node]string // see input.Resolver

@@ -21,7 +21,7 @@ func LoadContext(ctx context.Context, path string) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to read config file: %w", err)
 	}
-	return parse(path, data, input.SystemSources(ctx))
+	return newFileDecoder(path).parse(data, input.SystemSources(ctx))
 }
 
 // LoadNotBlank is LoadContext that refuses a file without any key that it knows. Such a file stands
@@ -60,7 +60,7 @@ func Inspect(ctx context.Context, path string) (*Config, []Problem) {
 	if err != nil {
 		return nil, []Problem{{File: path, Text: err.Error()}}
 	}
-	d := newDecoder(path)
+	d := newFileDecoder(path)
 	config, _ := d.parse(data, input.SystemSources(ctx)) // The decoder has all problems.
 	d.problems = append(d.problems, d.unserved...)
 	return config, d.refusal()
@@ -72,6 +72,30 @@ func parse(name string, data []byte, sources map[string]input.Source) (*Config, 
 
 func newDecoder(file string) *decoder {
 	return &decoder{file: file, endpoints: make(map[string]Problem)}
+}
+
+// newFileDecoder also warns of an empty file, which is what a failed copy or template leaves.
+func newFileDecoder(path string) *decoder {
+	d := newDecoder(path)
+	d.warnsIfEmpty = true
+	return d
+}
+
+// emptyFile is the warning about a file without a value.
+const emptyFile = "the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, " +
+	"and admits every operator and node. Write {} if you want all defaults"
+
+// isEmpty reports whether a document is null, or has only keys without a value. Nobody writes {} by accident.
+func (v value) isEmpty() bool {
+	if v.node.Kind != yaml.MappingNode {
+		return v.isNull()
+	}
+	for pair := range slices.Chunk(v.node.Content, 2) {
+		if !(value{node: pair[1]}).isNull() {
+			return false
+		}
+	}
+	return len(v.node.Content) > 0
 }
 
 func (d *decoder) parse(data []byte, sources map[string]input.Source) (*Config, error) {
@@ -91,6 +115,9 @@ func (d *decoder) parse(data []byte, sources map[string]input.Source) (*Config, 
 	}
 	if len(d.problems) > 0 {
 		return nil, d.refusal()
+	}
+	if d.warnsIfEmpty && (value{d, root, ""}).isEmpty() {
+		d.warnings = append(d.warnings, Problem{File: d.file, Line: 1, Text: emptyFile})
 	}
 	config.Warnings = inOrderOfLines(d.warnings).Lines()
 	config.unserved = inOrderOfLines(d.unserved)

@@ -13,7 +13,9 @@ func TestConfigCheck(t *testing.T) {
 		code        int
 		want        []string
 	}{
-		{"", "--strict", ExitDone, []string{"x.yaml is valid"}},
+		{"{}", "--strict", ExitDone, []string{"x.yaml is valid"}},
+		{"", "", ExitDone, []string{"warning: x.yaml:1: the file is empty", "is open", "is valid"}},
+		{"", "--strict", ExitFailed, []string{"the file is empty", "1 warning(s)"}},
 		{misspelled, "", ExitDone, []string{"warning: x.yaml:1: reconciler.worker", "did you mean workers?", "is valid"}},
 		{misspelled, "--strict -o json", ExitFailed, []string{`"valid": false`, `"line": 1,`, `"severity": "WARNING"`}},
 		{policy, "", ExitFailed, []string{"error: x.yaml:1: northbound.auth.policy"}},

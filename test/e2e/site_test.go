@@ -28,6 +28,7 @@ type site struct {
 	addresses   map[string]string // by the HOST:PORT of the pages
 	environment string            // the variables and functions that the pages have defined
 	open        bool              // nodes need no secret, because the simulated fleet has none
+	deadAfter   string            // replaces the default of autopilot.dead_after
 	replicas    map[string]*process.Replica
 	watchers    []*process.Process // commands that run until Ctrl-C
 }
@@ -71,8 +72,8 @@ func installSite(t *testing.T) *site {
 	t.Helper()
 	root := t.TempDir()
 	s := &site{t: t, root: root, folder: root, addresses: map[string]string{}, replicas: map[string]*process.Replica{}}
-	s.write(filepath.Join(root, "hosts"), "127.0.0.1 localhost cp-1.example.org cp-2.example.org cp-3.example.org cp-4.example.org cp-2.example.net\n")
-	for _, name := range append([]string{"cp-4"}, siteMachines...) {
+	s.write(filepath.Join(root, "hosts"), "127.0.0.1 localhost cp-1.example.org cp-2.example.org cp-3.example.org cp-4.example.org cp-5.example.org cp-2.example.net\n")
+	for _, name := range append([]string{"cp-4", "cp-5"}, siteMachines...) {
 		s.shell(name, fmt.Sprintf(`mkdir -p /var/lib/slim-cp "$(dirname /usr/local/bin/slim-cp)"
 			ln -s %q /usr/local/bin/slim-cp`, binaries.Path("slim-cp")))
 	}
@@ -133,6 +134,9 @@ sessions: {shutdown_delay: 0s}
 cluster:
   autopilot: {stabilization_time: 300ms}
   snapshots: {interval: 1s}`, 1)
+	if s.deadAfter != "" {
+		text = strings.Replace(text, "autopilot: {", "autopilot: {dead_after: "+s.deadAfter+", ", 1)
+	}
 	if s.open {
 		text, _, _ = strings.Cut(text, "\ntopology:")
 	}

@@ -16,7 +16,9 @@
 // of "config generate", whose CAs end in December 2036, with its cluster's data and two linked sites.
 // That of format 8 adds a directory for Kubernetes, and a cluster with two hubs. Its directory has roles, a
 // removed operator and shared settings. One hub is drained, the other has stepped aside, a pod has said
-// goodbye, and a site has a tunnel and has learnt the replica's address.
+// goodbye, and a site has a tunnel and has learnt the replica's address. That of format 9 adds a guard, a hub
+// that is held down and a directory for port 443. That of format 10 adds two unreachable hubs that keep their
+// holds, one in Raft's snapshot and one in the log, and a sidecar that does not wait for routes.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

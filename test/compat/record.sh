@@ -42,7 +42,7 @@ promised)
   recorded=$source/test/compat/testdata/promised/$name
   mkdir -p "$recorded"
   # Only what each of three runs sees is recorded.
-  go test -count=3 -vet=off -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData|SiteFiles|JoinLines' \
+  go test -count=3 -timeout 30m -vet=off -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData|SiteFiles|JoinLines' \
     ./test/compat ./config ./internal/sidecar/process ./cmd/slim-{cp,node} ./cmd/slimctl -args -record "$name"
   go test -count=1 -vet=off -tags compat -run '^TestRecordSites$' ./test/compat -args -sites.archive "$recorded/sites.tar.gz"
   record_joins

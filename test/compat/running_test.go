@@ -283,7 +283,8 @@ func (s shell) runAll(t *testing.T) {
 	run("slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org --address slim-cp.example.org",
 		"slim-cp config generate", "slim-cp config generate cp-4.example.org --operator alice", "slim-cp config generate --renew",
 		"slim-cp config generate --remove cp-4", "slim-cp config generate --renew --dir missing",
-		"slim-cp config generate --hubs hub,hub-b", "slim-cp config generate --reader bob", "slim-cp config generate --remove alice")
+		"slim-cp config generate --hubs hub,hub-b", "slim-cp config generate --reader bob", "slim-cp config generate --remove alice",
+		"slim-cp config generate --admin carol")
 	s.run(t, first, "slim-cp config generate --kubernetes --image $ --namespace control --replicas 5 --address slim-cp.example.org --dir pods", "slim-cp:1")
 	run("slim-cp config generate --renew --dir pods")
 	s.previewImport(t, first)

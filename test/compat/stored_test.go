@@ -55,8 +55,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 10 {
-		t.Fatalf("want an archive of each of nine formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 11 {
+		t.Fatalf("want an archive of each of ten formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -118,6 +118,10 @@ func TestCompatStoredData(t *testing.T) {
 				part(t, "directory with a guard", func(t *testing.T) { wantGuarded(t, archive, false) })
 				part(t, "snapshot with a guard", func(t *testing.T) { wantGuarded(t, archive, true) })
 				part(t, "directory with port 443", func(t *testing.T) { wantLowPort(t, filepath.Join(dir, lowPortDir)) })
+			}
+			if format >= 10 {
+				part(t, "directory with unreachable hubs", func(t *testing.T) { wantHoldsKept(t, archive, false) })
+				part(t, "snapshot with unreachable hubs", func(t *testing.T) { wantHoldsKept(t, archive, true) })
 			}
 		})
 	}
@@ -319,6 +323,11 @@ func storeGiven(t *testing.T) {
 		guarded := startGenerated(t, process.Binaries(*writer), filepath.Join(copied, guardedDir))
 		write(t, filepath.Join(dir, guardedDir), factsFile, strings.Join(guarded.guardedFacts(t), "\n"))
 		args = append(args, guardedDir, lowPortDir)
+	}
+	if _, err := os.Stat(filepath.Join(dir, heldDir)); err == nil {
+		held := startGenerated(t, process.Binaries(*writer), filepath.Join(copied, heldDir))
+		write(t, filepath.Join(dir, heldDir), factsFile, strings.Join(held.heldFacts(t), "\n"))
+		args = append(args, heldDir)
 	}
 	tar(t, append(args, writeFacts(t, r, dir)...)...)
 }

@@ -50,6 +50,10 @@ func TestAFormerLeaderThatHasLostEntriesIsFenced(t *testing.T) {
 				e.fencing = true
 				e.form("a", "b", "c")
 				e.transfer("a")
+				eventually(t, "the state has a record of a", func() bool {
+					_, ok := e.replicas["b"].View().Replica(e.replicas["a"].ReplicaID())
+					return ok
+				})
 				image := e.liveImage("a")
 				for i := range 5 {
 					e.waitApplied(propose(t, e.replicas["a"], register(i)).Index)

@@ -302,7 +302,7 @@ func (u *upgrade) check(t *testing.T, when string) {
 	t.Helper()
 	u.delivered(t, when)
 	for _, r := range u.replicas {
-		table := u.operate(t, r, "cluster", "status", "--wait")
+		table := u.operate(t, r, "cluster", "status", "--wait", "-o", "wide") // The narrow table may shorten a version.
 		for _, seen := range u.replicas {
 			if !showsVersion(table, seen) {
 				t.Errorf("%s: %s does not say that %s runs %s:\n%s", when, r.Member.Name, seen.Member.Name, seen.release.Version, table)

@@ -17,7 +17,8 @@ import (
 // batch was opened, apart from what it refused.
 func (d *routeDriver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) slot.Next {
 	ended := d.batch.Close()
-	index := ended.Index
+	d.l.withdrawals.OnCompared(d.id, ended.Index, d.mayRouteOverAcceptedLink)
+	index := d.beforeLingering(ended.Index)
 	if !ended.Complete || len(d.mirror.Unconfirmed) > 0 {
 		index = d.churn.unconfirmed
 	} else {

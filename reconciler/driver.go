@@ -50,7 +50,10 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		mirror:     mirror.New(),
 		linkStates: linkstate.Table{},
 	}}
-	d.routes = routeDriver{target: d.target, batch: batch.New(), failures: map[mirror.Key]fsm.RouteFailure{}, ackedAtStart: node.Acked}
+	d.routes = routeDriver{
+		target: d.target, batch: batch.New(), ackedAtStart: node.Acked,
+		failures: map[mirror.Key]fsm.RouteFailure{}, lingering: map[fsm.NameKey]lingeringRoute{},
+	}
 	d.lists = listDriver{target: d.target, batch: d.routes.batch}
 	d.links = linkDriver{target: d.target, routes: &d.routes}
 	d.slot = d.newSlot(node.Silent)

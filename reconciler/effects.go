@@ -86,6 +86,8 @@ type routeEffects struct {
 	harmless []fsm.NameKey
 	// undeletable are links with a route that only the end of the connection removes (protocol N6).
 	undeletable []undeletableRoute
+	// lingering are the withdrawn names whose routes wait for the hubs (protocol H15).
+	lingering []lingeringName
 }
 
 // holdBack is after for a route.
@@ -112,6 +114,7 @@ func (d *routeDriver) applyEffects(view *fsm.View, a routeEffects) {
 	}
 	d.l.applyReviews(d.id, a.reviews)
 	d.noteHarmless(view, a.harmless)
+	d.noteLingering(a.lingering)
 	d.removeUndeletable(view, a.undeletable)
 	if a.lookAgain > 0 {
 		d.after(timerMark, d.batch.Hold(a.cause.RouteWait, a.lookAgain))

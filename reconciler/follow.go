@@ -45,6 +45,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	} else {
 		marked = l.followSome(changes, view, former)
 	}
+	l.followWithdrawals(changes, view, former)
 	l.releases.Follow(changes, view)
 	l.inherited = nil
 	if pathsChanged || len(changes.Names)+len(changes.Services) > 0 {

@@ -40,6 +40,9 @@ const (
 // changes are routes that one request deletes, then sets, and then pins.
 type changes struct {
 	deletes, sets, pins []mirror.Key
+	// refusable are the deletions that the node's sidecar may refuse, with the revisions of their withdrawals
+	// (protocol H15). It may have routes that are not among the deletes.
+	refusable map[mirror.Key]uint64
 	// bulk says that they go out as a full state. They may be too many for increments.
 	bulk bool
 }
@@ -122,10 +125,10 @@ func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler)
 func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 	var calls []southbound.Call
 	if len(c.deletes) > 0 {
-		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes))
+		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes, c.refusable))
 	}
 	if len(c.sets) > 0 {
-		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets))
+		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets, nil))
 	}
 	if len(c.pins) > 0 {
 		calls = append(calls, d.pinCalls(c.pins)...)

@@ -78,11 +78,6 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 	return !route.Found || record.Revision > d.ackedAtStart
 }
 
-// isPinning reports whether the node has yet to answer a command about a pinned route.
-func (d *routeDriver) isPinning(key mirror.Key) bool {
-	return d.mirror.Route(key).Pinned && d.slot.Taken() && slices.Contains(d.unanswered, key)
-}
-
 // pinsOf returns the routes of a name to pin, among those that the node holds and those that it is about to set.
 func (d *routeDriver) pinsOf(view *fsm.View, name desired.Name, wanted []*fsm.Link, sets []mirror.Key) (pins []mirror.Key) {
 	if !d.wantsPins(view, name.Record) {

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
 	"github.com/slim-cp/slim-cp/reconciler/internal/housekeeping"
 	"github.com/slim-cp/slim-cp/reconciler/internal/hubs"
+	"github.com/slim-cp/slim-cp/reconciler/internal/linger"
 	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
@@ -180,6 +181,7 @@ type leadership struct {
 	moves        release.MoveClock
 	siblings     *siblings.Watcher
 	queries      *routequery.Tracker
+	withdrawals  *linger.Board
 
 	generations *generations
 	deletions   release.RestoreHold
@@ -234,7 +236,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.late.review = l.reviewRoutes
 	l.lists = l.newLimiter()
 	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
-	l.queries = l.newQueryTracker()
+	l.queries, l.withdrawals = l.newQueryTracker(), l.newLingerBoard()
 	l.hubs = l.newHubWatcher()
 	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
 	l.silence = slot.NewJudge(options.Logger)

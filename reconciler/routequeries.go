@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -45,7 +46,13 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	if state, known := d.linkStates[link.ID]; known && time.Now().Before(state.RouteBackoff.Until) {
 		refused = true // The node has no connection of that link.
 	}
-	return !refused && (d.routes.lacks(link, record.Key) || d.routes.isPinning(key))
+	return !refused && (d.routes.lacks(link, record.Key) || d.routes.isChanging(record.Key))
+}
+
+// isChanging reports whether the node has yet to answer a command with a route of a name. Until then the mirror has a
+// route that is being deleted, and counts one as pinned that is being pinned.
+func (d *routeDriver) isChanging(name fsm.NameKey) bool {
+	return d.slot.Taken() && slices.ContainsFunc(d.unanswered, func(route mirror.Key) bool { return route.Name == name })
 }
 
 // answerQueries goes past the node's driver, since the node never sees the note.

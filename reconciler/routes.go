@@ -31,6 +31,8 @@ type routeDriver struct {
 	withdrawn []mirror.Key
 	// unanswered are the routes of the last command, until the node has answered it.
 	unanswered []mirror.Key
+	// lingering has the routes of withdrawn names that stay for now (protocol H15).
+	lingering map[fsm.NameKey]lingeringRoute
 	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
 	peersAnswered uint64
 	// ackedAtStart is the index that the node had confirmed when the driver began.
@@ -38,7 +40,9 @@ type routeDriver struct {
 }
 
 // atRest reports whether no route waits or has failed.
-func (d *routeDriver) atRest() bool { return d.batch.AtRest() && len(d.failures) == 0 }
+func (d *routeDriver) atRest() bool {
+	return d.batch.AtRest() && len(d.failures) == 0 && len(d.lingering) == 0
+}
 
 // onWithdrawal records that the node may be unable to delete this name's routes. The withdrawal may be that of a
 // lost route, and not of an application, so the node's list is read. Before schema 6, the state doubts a
@@ -67,6 +71,7 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 	if d.batch.IsOpen() {
 		return
 	}
+	d.forgetMarkedLingering()
 	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Pass {
 		d.l.undeletable.forget(d.id)
 		pass := d.differing(view, node, forwarding, trySums)
@@ -295,6 +300,7 @@ func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) s
 	return d.callRoutes(work, c, func(answers []southbound.Answer) slot.Next {
 		var ofDeletes, ofSets ackOf
 		if len(c.deletes) > 0 {
+			c.deletes = d.takeKept(c, answers[0])
 			ofDeletes, answers = d.readAcks(push.RoutesToDelete, c.deletes, answers[0]), answers[1:]
 		}
 		if len(c.sets) > 0 {
@@ -315,10 +321,16 @@ func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) s
 }
 
 // routeCall sets plain routes, or deletes routes by the text that the node knows them by.
-func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key) southbound.Call {
+// A sidecar may keep the refusable ones.
+func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key, refusable map[mirror.Key]uint64) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		command = appendRoute(command, section, route, textOf(section == push.RoutesToDelete && d.mirror.Route(route).Pinned))
+		text := textOf(section == push.RoutesToDelete && d.mirror.Route(route).Pinned)
+		if _, mayRefuse := refusable[route]; mayRefuse && text == plainText {
+			command = appendRefusable(command, route)
+		} else {
+			command = appendRoute(command, section, route, text)
+		}
 	}
 	return southbound.Call{Encoded: command, Brief: true}
 }

@@ -120,6 +120,9 @@ func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 		next.found.Blocked = true // The list is on its way.
 		return
 	}
+	if name.Record == nil && d.lingers(with, name.Key, next) {
+		return
+	}
 	next.found.Relevant = next.found.Relevant || changedSince(with.view, name, with.node.Acked)
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	var wanted []*fsm.Link

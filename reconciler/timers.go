@@ -26,6 +26,7 @@ const (
 	timerFailures                    // It tries the node's refused routes again.
 	timerMark                        // It compares all of the node's routes.
 	timerConfirm                     // It proposes a confirmation that has waited.
+	timerLinger                      // It checks the routes of withdrawn names that the node still has.
 	timerDoubts                      // It checks the node's unconfirmed withdrawals.
 	timerNode                        // It checks a node that has no session, or is leaving.
 	timerDrain                       // It moves the next link of a drained node.
@@ -76,6 +77,8 @@ func (l *leadership) tickDriver(d *driver, kind timerKind) {
 		l.routes.Add(d.id)
 	case timerConfirm:
 		d.routes.confirmNow()
+	case timerLinger:
+		d.routes.reviewLingering()
 	case timerDoubts:
 		d.lists.settleDoubts()
 	case timerMark:

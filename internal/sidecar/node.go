@@ -48,6 +48,7 @@ type node struct {
 	ledger *ledger.Ledger
 	// forgetting holds commands back while the node withdraws the names of a lost link.
 	forgetting forgetting
+	kept       keptRoutes
 	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
 	noticeOrder sync.Mutex
 	// question is nil unless the sidecar waits for an answer of the node.
@@ -99,6 +100,7 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 			return
 		}
 		n.ledger.Answered(m)
+		n.kept.addTo(m.GetConfigCommandAck())
 		if dials := n.sidecar.options.Dials; dials != nil && m.GetConfigCommandAck() != nil {
 			dials.Answered(m.GetConfigCommandAck())
 		}
@@ -126,6 +128,7 @@ func (n *node) write(stream nodeStream) {
 			if m.GetConfigCommand() != nil { // A deletion or a test dial must not get far ahead of the routes that follow it.
 				n.forgetting.await(n.ctx)
 			}
+			n.kept.takeOut(m, n.sidecar.keepsRoute)
 			n.sidecar.noteRoutes(m)
 			n.ledger.Sending(m)
 			if dials := n.sidecar.options.Dials; dials != nil {

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"context"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -22,6 +23,11 @@ func (s *Sidecar) noteRoutes(m *message) {
 	if stage := s.options.RouteWait; stage != nil {
 		stage.NoteRoutes(m.GetConfigCommand())
 	}
+}
+
+func (s *Sidecar) keepsRoute(name fsm.Name) bool {
+	stage := s.options.RouteWait
+	return stage != nil && stage.KeepsRoute(name)
 }
 
 func (s *Sidecar) takeRouteAnswers(answers *slimcppb.RouteAnswers) {

@@ -20,6 +20,7 @@ const (
 	JoinReply        = 8
 	GroupClose       = 13
 	GroupAck         = 15
+	MemberState      = 18
 )
 
 // Message is a publication.

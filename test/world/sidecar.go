@@ -101,7 +101,7 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	p := &sidecarProcess{listener: bufconn.Listen(64 << 10), stop: stop, stopped: make(chan struct{})}
-	plain := insecure.NewCredentials()
+	plain, dial := insecure.NewCredentials(), p.over(delayed(m.dial, w.options.UplinkDelay))
 	if w.options.RouteWaits {
 		p.waits = routewait.New()
 	}
@@ -109,7 +109,7 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 		Logger: w.logger.Named("sidecar"), Reach: node.Reach, RouteWait: p.waits,
 		IsWell: func(time.Duration) bool { return !m.hung.Load() },
 		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
-			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(p.over(m.dial)))...)
+			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(dial))...)
 		},
 	})
 	m.process.Store(p)

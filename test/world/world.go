@@ -56,6 +56,8 @@ type Options struct {
 	Journal bool
 	// RouteWaits has each sidecar ask about new names, as one does that accepts links.
 	RouteWaits bool
+	// UplinkDelay is the time that a message takes from a sidecar to the control plane, and as long back.
+	UplinkDelay time.Duration
 }
 
 // World is a control plane with its fleet, inside a bubble.

@@ -38,6 +38,9 @@ const (
 	// AcksVersion is its value.
 	AcksVersion = "1"
 
+	// RouteKept is the error with which a sidecar answers a deletion that it has not passed on (protocol H15).
+	RouteKept = "the sidecar keeps the route, since its name has just called"
+
 	// MaxPings bounds the messages of one ping.
 	MaxPings = 100
 

@@ -15,20 +15,28 @@ import (
 
 // noteClose takes the message by which a moderator closes a channel. It passes once for each link.
 func (s *Stage) noteClose(c *conn, h *handshake) {
-	service, channel := s.hashOfService(h.destination), encode(h.destination)
-	if q := s.closing[service]; q != nil && bytes.Equal(q.wire.GetChannel(), channel) {
+	if !s.isOn() || !c.hasRoom(maxRecordsBytes) {
 		return
 	}
-	if !s.isOn() || !c.hasRoom(maxRecordsBytes) || len(s.queries) >= maxQueries/2 {
-		return
+	if q := s.askAboutEnd(h.source, h.destination); q != nil {
+		q.chargeTo(c)
 	}
-	q := s.ask(h.source, channel)
-	q.wire.IsClosed, q.service = true, service
-	q.chargeTo(c)
-	s.closing[service] = q
 }
 
-// closingAhead returns the query about a closed channel whose routes a request to a name could take, or nil.
+// askAboutEnd has the requests to a service wait until the routes of one of its names are gone. That name is a channel
+// which the application has closed, or the application itself. It returns nil if it has opened no query.
+func (s *Stage) askAboutEnd(application, ended fsm.Name) *query {
+	service, encoded := s.hashOfService(ended), encode(ended)
+	if q := s.closing[service]; q != nil && bytes.Equal(q.wire.GetChannel(), encoded) || len(s.queries) >= maxQueries/2 {
+		return nil
+	}
+	q := s.ask(application, encoded)
+	q.wire.IsClosed, q.service = true, service
+	s.closing[service] = q
+	return q
+}
+
+// closingAhead returns the query about an ended name whose routes a request to its service could take, or nil.
 func (s *Stage) closingAhead(destination fsm.Name) *query {
 	if destination.ID != fsm.NoInstance {
 		return nil

@@ -18,5 +18,6 @@
 //	handshake.go  reads the messages that begin a session
 //	waits.go      decides which of them wait, and what becomes of retries
 //	closing.go    which closed channels could still mislead a request
+//	callers.go    which routes of withdrawn names stay, since their client may be back
 //	conn.go       takes them out of a link, and puts them back
 package routewait

@@ -20,6 +20,7 @@ const (
 	joinReply        = 8
 	groupClose       = 13
 	groupAck         = 15
+	memberState      = 18
 )
 
 // multicast is the SessionType of a channel.
@@ -40,7 +41,7 @@ const (
 // defaultInterval is the time between the retries of a moderator whose session has no timer settings.
 const defaultInterval = time.Second
 
-// handshake is a message that begins a session, answers one that does, or closes a channel.
+// handshake is a message that begins or restores a session, answers one that does, or closes a channel.
 type handshake struct {
 	kind                 uint64
 	sessionID, messageID uint64
@@ -63,7 +64,7 @@ func readHandshake(message []byte) (h handshake, ok bool) {
 	publication := fieldAt(message[messages.PrefixBytes:], messages.Publish)
 	session := fieldAt(publication, fieldSession)
 	switch h.kind = numberIn(session, fieldType); h.kind {
-	case discoveryRequest, discoveryReply, joinReply, groupAck:
+	case discoveryRequest, discoveryReply, joinReply, groupAck, memberState:
 	case groupClose:
 		if numberIn(session, fieldSessionType) != multicast {
 			return h, false

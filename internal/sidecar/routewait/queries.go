@@ -40,7 +40,7 @@ type query struct {
 	waits  map[*wait]struct{}
 	// conn is the link whose message has needed it first, or nil. It counts towards that link's bound.
 	conn *conn
-	// service is its key in Stage.closing, if it is about a closed channel.
+	// service is its key in Stage.closing, if it is about a closed channel or an instance that has ended.
 	service uint64
 }
 
@@ -74,22 +74,30 @@ func (s *Stage) NoteRoutes(command *controllerpb.ConfigurationCommand) {
 		case !s.isOn():
 		case len(routes) < manyRoutes && len(s.queries) < maxQueries/2:
 			s.askAbout(name)
-		case len(s.unasked) < maxUnasked:
-			s.unasked[hash]++
+		default:
 			unasked = append(unasked, hash)
 		}
 	}
-	if len(unasked) > 0 {
-		s.after(unaskedTime, func() { s.forgetUnasked(unasked) })
-	}
+	s.markNew(unasked)
 }
 
-func (s *Stage) forgetUnasked(hashes []uint64) {
-	for _, hash := range hashes {
-		if s.unasked[hash]--; s.unasked[hash] <= 0 {
-			delete(s.unasked, hash)
-		}
+// markNew makes names new for unaskedTime, as far as there is room. The leader is asked only about those that call.
+func (s *Stage) markNew(hashes []uint64) {
+	hashes = hashes[:min(len(hashes), maxUnasked-len(s.unasked))]
+	if len(hashes) == 0 {
+		return
 	}
+	until := time.Now().Add(unaskedTime)
+	for _, hash := range hashes {
+		s.unasked[hash] = until
+	}
+	s.after(unaskedTime, func() {
+		for _, hash := range hashes {
+			if s.unasked[hash].Equal(until) { // Otherwise the name has been marked again.
+				delete(s.unasked, hash)
+			}
+		}
+	})
 }
 
 // isNew reports whether some node may lack the route of a name that sends a message.
@@ -98,7 +106,7 @@ func (s *Stage) forgetUnasked(hashes []uint64) {
 // take another way. And what leaves a node with peers may come from one of these, whose names are not known.
 func (s *Stage) isNew(name fsm.Name, leavesNode bool) bool {
 	hash := s.hash(name)
-	if s.newNames[hash] != nil || s.unasked[hash] > 0 {
+	if _, isUnasked := s.unasked[hash]; isUnasked || s.newNames[hash] != nil {
 		return true
 	}
 	mayBeOfPeer := leavesNode && s.node.HasPeers()

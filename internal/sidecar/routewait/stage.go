@@ -47,12 +47,13 @@ type Stage struct {
 	queries map[uint64]*query
 	// newNames has the open query about each name, by its hash.
 	newNames map[uint64]*query
-	// closing has the open query about the channel that was closed last under each name, by hashOfService.
+	// closing has the open query about the channel or instance that has ended last under each name, by hashOfService.
 	closing map[uint64]*query
-	// unasked counts the large commands of the last seconds that had a name, by its hash.
-	unasked map[uint64]int
+	// unasked has the names that are new although no query is open, by their hashes, each with the time until then.
+	unasked map[uint64]time.Time
 	// unrouted has the hashes of the names that the node still lacked when their query ended.
 	unrouted map[uint64]bool
+	callers  callers
 
 	waits       map[exchange]*wait
 	invitations map[member]*invitation
@@ -71,7 +72,7 @@ type Counts struct {
 func New() *Stage {
 	return &Stage{
 		seed: maphash.MakeSeed(), asked: make(chan struct{}, 1), lastID: rand.Uint64(),
-		queries: map[uint64]*query{}, newNames: map[uint64]*query{}, unasked: map[uint64]int{}, unrouted: map[uint64]bool{},
+		queries: map[uint64]*query{}, newNames: map[uint64]*query{}, unasked: map[uint64]time.Time{}, unrouted: map[uint64]bool{},
 		closing: map[uint64]*query{}, waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
 	}
 }

@@ -7,9 +7,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// Three messages wait, each for an announcement that its sender has just made:
+// Four messages wait, each for an announcement that its sender has just made:
 //
 //	a discovery request                      for the client's name
+//	the state of a member that returns       for the member's name
 //	a join request                           for the channel at the moderator's node
 //	a new member's first acknowledgement     for the channel at the member's node
 //
@@ -38,6 +39,8 @@ type member struct{ name, sessionID uint64 }
 type exchange struct {
 	sender    member
 	messageID uint64
+	// link is set for a message to a channel. Its copy on another link is no retry, and waits by itself.
+	link *conn
 }
 
 // invitation is what a join request says of the acknowledgement that will follow.
@@ -69,18 +72,25 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sender, receiver := member{s.hash(h.source), h.sessionID}, member{s.hash(h.destination), h.sessionID}
-	w := &wait{key: exchange{sender, h.messageID}, conn: c, message: message}
+	w := &wait{key: exchange{sender: sender, messageID: h.messageID}, conn: c, message: message}
+	if h.kind == memberState {
+		w.key.link = c
+	}
+	isRequest := h.kind == discoveryRequest || h.kind == memberState
+	if isRequest {
+		s.callers.add(sender.name)
+	}
 	switch earlier := s.waits[w.key]; {
 	case h.kind == groupClose:
 		s.noteClose(c, h)
 	case h.kind == discoveryReply, h.kind == joinReply:
-		if request := s.waits[exchange{receiver, h.messageID}]; request != nil && request.conn == c.reverse {
+		if request := s.waits[exchange{sender: receiver, messageID: h.messageID}]; request != nil && request.conn == c.reverse {
 			request.takeReply(message)
 		}
 	case earlier != nil:
 		s.takeRepetition(c, earlier, h, message)
 	case !s.isOn():
-	case h.kind == discoveryRequest:
+	case isRequest:
 		s.delayRequest(w, h)
 	case h.kind == joinRequest:
 		s.delayJoin(w, h, receiver)

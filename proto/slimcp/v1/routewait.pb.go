@@ -31,6 +31,7 @@ type RouteQuery struct {
 	// If this is set, a node that announces the name must announce this one too, and its routes count as well.
 	Channel []byte `protobuf:"bytes,3,opt,name=channel,proto3" json:"channel,omitempty"`
 	// The name's application has closed that channel. The confirmation then says that its routes are gone.
+	// If the channel is the name itself, that name was withdrawn. Its return is then confirmed too.
 	IsClosed      bool `protobuf:"varint,4,opt,name=is_closed,json=isClosed,proto3" json:"is_closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -257,8 +257,11 @@ type SidecarNote struct {
 	// all are done, with those that the node removes. From 0.6.0 on.
 	RouteAcks uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
 	// To a replica whose terms allow it. The leader's answers come in a command. From 0.7.0 on.
-	RouteQueries  *RouteQueries `protobuf:"bytes,29,opt,name=route_queries,json=routeQueries,proto3" json:"route_queries,omitempty"`
-	RouteAnswers  *RouteAnswers `protobuf:"bytes,30,opt,name=route_answers,json=routeAnswers,proto3" json:"route_answers,omitempty"`
+	RouteQueries *RouteQueries `protobuf:"bytes,29,opt,name=route_queries,json=routeQueries,proto3" json:"route_queries,omitempty"`
+	RouteAnswers *RouteAnswers `protobuf:"bytes,30,opt,name=route_answers,json=routeAnswers,proto3" json:"route_answers,omitempty"`
+	// To a sidecar, in a route that a command deletes: the name was withdrawn, and the route may stay if that name
+	// has just called (protocol H15). From 0.8.0 on.
+	MayKeepRoute  bool `protobuf:"varint,31,opt,name=may_keep_route,json=mayKeepRoute,proto3" json:"may_keep_route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -480,6 +483,13 @@ func (x *SidecarNote) GetRouteAnswers() *RouteAnswers {
 		return x.RouteAnswers
 	}
 	return nil
+}
+
+func (x *SidecarNote) GetMayKeepRoute() bool {
+	if x != nil {
+		return x.MayKeepRoute
+	}
+	return false
 }
 
 // StopRequest says that the node is about to stop (protocol B2).
@@ -1348,7 +1358,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xa0\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xc6\n" +
 	"\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
@@ -1387,7 +1397,8 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
 	"route_acks\x18\x1c \x01(\rR\trouteAcks\x12<\n" +
 	"\rroute_queries\x18\x1d \x01(\v2\x17.slimcp.v1.RouteQueriesR\frouteQueries\x12<\n" +
-	"\rroute_answers\x18\x1e \x01(\v2\x17.slimcp.v1.RouteAnswersR\frouteAnswers\"+\n" +
+	"\rroute_answers\x18\x1e \x01(\v2\x17.slimcp.v1.RouteAnswersR\frouteAnswers\x12$\n" +
+	"\x0emay_keep_route\x18\x1f \x01(\bR\fmayKeepRoute\"+\n" +
 	"\vStopRequest\x12\x1c\n" +
 	"\timpatient\x18\x01 \x01(\bR\timpatient\"c\n" +
 	"\n" +

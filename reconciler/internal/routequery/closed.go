@@ -10,6 +10,9 @@ import (
 // any other node they lead only back to where a request came from.
 func (t *Tracker) advanceClosed(p *pass, q *query) outcome {
 	record, hasMembers := p.view.NameRecord(q.names[1])
+	if hasMembers && q.names[0] == q.names[1] {
+		return confirmed // A withdrawn instance is back (protocol H15).
+	}
 	if q.relays == nil {
 		// Otherwise a tenant could delay the calls to any service, or find out which names exist.
 		if hasMembers && (!mayAnnounce(p.view, q.names[0], record.Name) || !mayLearnOf(p.view, q.NodeID, record)) {

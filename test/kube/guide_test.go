@@ -31,6 +31,9 @@ func followGuide(t *testing.T) {
 	g.wantClosed()
 	g.addParis()
 	g.fleet = startApps(t, "paris", "slim.slim-paris.svc", "berlin", "slim.slim-berlin.svc")
+	g.evictOnlyPod()
+	g.run(upgradeSite("berlin", "--set replicaCount=2"))
+	g.wantNothingLeft(guidedNodes)
 	g.rollHubs()
 	g.rollSites()
 	g.restartSidecars()
@@ -82,19 +85,33 @@ func restartSite(site, timeout string) string {
 	return fmt.Sprintf("kubectl -n slim-%s rollout restart deployment slim && kubectl -n slim-%[1]s rollout status deployment slim --timeout %s", site, timeout)
 }
 
-// guidedNodes are those of the guide, and that of Paris.
+// guidedNodes are those of the guide, that of Paris, and a second one in Berlin.
 const guidedNodes = 5
 
 // addParis gives Berlin a site to talk to through the hubs.
 func (g guided) addParis() {
-	var commands string
-	for line := range strings.Lines(g.guide("Add a hub and a site")) {
-		if strings.Contains(line, "berlin.invitation") || strings.Contains(line, "$site") {
-			commands += strings.NewReplacer("berlin", "paris", "$site", "paris", "--wait", "--wait --set replicaCount=1").Replace(line)
-		}
+	const invitation = "slim-cp group invite berlin"
+	_, commands, _ := strings.Cut(g.guide("Add a hub and a site"), invitation)
+	commands, _, _ = strings.Cut(invitation+commands, "slim-cp status")
+	g.connected(strings.NewReplacer("hub-a hub-b berlin", "paris", "berlin", "paris").Replace(commands))
+	g.wantNothingLeft(guidedNodes - 1)
+}
+
+// evictOnlyPod logs what "kubectl drain" costs a site of the guide.
+func (g guided) evictOnlyPod() {
+	const ofPod = "kubectl -n slim-berlin get pods -o jsonpath="
+	if seconds := g.run(ofPod + "'{.items[*].spec.tolerations[*].tolerationSeconds}'"); seconds != "10 10" {
+		g.t.Errorf("the pod tolerates a failed machine for %q seconds", seconds)
 	}
-	g.connected(commands)
-	g.wantNothingLeft(guidedNodes)
+	for range 3 {
+		began, pod := time.Now(), g.run(ofPod+"'{.items[*].metadata.name}'")
+		g.run(fmt.Sprintf(`echo '{"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": %q}}' |
+			kubectl create --raw /api/v1/namespaces/slim-berlin/pods/%[1]s/eviction -f -
+			kubectl -n slim-berlin wait --timeout 2m --for delete pod/%[1]s
+			kubectl -n slim-berlin rollout status deployment slim --timeout 3m`, pod))
+		g.wantNothingLeft(guidedNodes - 1)
+		g.logCost("evict a single pod", began)
+	}
 }
 
 // rollHubs also deletes a pod, whose successor starts at once. Berlin's node has a peer, so it deletes a route

@@ -8,6 +8,7 @@ secret: slim-cp-sidecar
 fullnameOverride: ""
 
 # Applications connect to any pod. A rollout stops no pod before its successor is ready.
+# Take 1 if a channel can have an agent's name: see "One pod or two" in docs/kubernetes.md.
 replicaCount: 2
 # true: the site is one of two hubs that stand in for each other. It then has at most one pod, which avoids
 # the other hub's machine, steps aside before it ends, and rolls without a second pod.

@@ -89,6 +89,7 @@ type memoryDatapath struct {
 	keepalive   time.Duration               // of incoming links
 	proxied     bool
 	staticPeers bool
+	peerGroup   string // whose nodes are its peers; empty: it has none
 
 	running       bool
 	refusing      bool
@@ -141,7 +142,19 @@ func (w *Network) newDatapath(options NodeOptions) *memoryDatapath {
 		keepalive:   options.ServerKeepalive,
 		proxied:     options.Proxied,
 		staticPeers: options.StaticPeers,
+		peerGroup:   options.Group,
 		exchange:    newExchange(),
+	}
+}
+
+// becomeCopyOf leaves the original its peers and its addresses.
+func (d *memoryDatapath) becomeCopyOf(original *memoryDatapath) {
+	d.peerGroup = ""
+	if d.internal == original.internal {
+		d.internal = ""
+	}
+	if d.external == original.external {
+		d.external = ""
 	}
 }
 
@@ -163,7 +176,7 @@ func (d *memoryDatapath) Start(observer Observer) error {
 	delete(w.powerless, d.external)
 	d.running, d.observer, d.alone, d.met = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
 	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
-	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.group)
+	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.peerGroup)
 	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
 		w.joinPeers(d, d.exchange.members[id])
 	}

@@ -81,6 +81,10 @@ type NodeOptions struct {
 	// StaticPeers: the node has a fixed list of its siblings, and not Kubernetes discovery. It keeps
 	// its routes to one with a larger id that dies, and tells one with a lower id that returns no name.
 	StaticPeers bool
+	// Copy makes the node a restored image of the one with the same ID and Group, which must exist. It registers
+	// with that id, but has no peers, and the endpoints that both announce lead to the original. The network
+	// knows it as "GROUP/ID (copy)".
+	Copy bool
 
 	// Servers are the control planes. The node registers with each of them, sends
 	// its notices to all and obeys all.
@@ -102,6 +106,9 @@ type NodeOptions struct {
 type Server []string
 
 func (o NodeOptions) fullID() string {
+	if o.Copy {
+		o.ID += " (copy)"
+	}
 	if o.Group == "" {
 		return o.ID
 	}
@@ -158,8 +165,16 @@ func (w *Network) NewNode(options NodeOptions) (*Node, error) {
 	if w.nodes[options.fullID()] != nil {
 		return nil, fmt.Errorf("there is a node %s already", options.fullID())
 	}
-	w.nodes[options.fullID()] = node
-	w.datapaths[options.fullID()] = node.datapath
+	if options.Copy {
+		options.Copy = false
+		original := w.datapaths[options.fullID()]
+		if original == nil {
+			return nil, fmt.Errorf("there is no node %s to copy", options.fullID())
+		}
+		node.datapath.becomeCopyOf(original)
+	}
+	w.nodes[node.ID()] = node
+	w.datapaths[node.ID()] = node.datapath
 	return node, nil
 }
 

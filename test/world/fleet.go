@@ -17,32 +17,37 @@ import (
 func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
 	w.t.Helper()
 	options := dataplane.NodeOptions{
-		ID: id, Group: group, Servers: []dataplane.Server{{"control-plane"}}, Dialer: w.dialerOf(group + "/" + id), Logger: w.logger.Named("dataplane"),
+		ID: id, Group: group, Servers: []dataplane.Server{{"control-plane"}}, Logger: w.logger.Named("dataplane"),
 		Endpoint:         fmt.Sprintf("%s.%s.internal:1", id, group),
 		ExternalEndpoint: fmt.Sprintf("%s.%s.example:1", id, group),
 	}
+	var node *dataplane.Node
+	options.Dialer = func(ctx context.Context, address string) (net.Conn, error) { return w.dialAs(ctx, node, address) }
 	for _, change := range changes {
 		change(&options)
 	}
+	var machine *sidecarMachine
 	if len(options.Servers) > 0 && options.Servers[0][0] == sidecarAddress {
-		options.Dialer = w.addSidecar(group+"/"+id, options.Dialer).accept
+		machine = &sidecarMachine{dial: options.Dialer}
+		options.Dialer = machine.accept
 	}
 	node, err := w.Network.NewNode(options)
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	if machine != nil {
+		w.sidecars[node.ID()] = machine
+	}
 	w.nodes = append(w.nodes, node)
 	return node
 }
 
-// dialerOf returns how a node connects to the control plane.
-func (w *World) dialerOf(id string) func(context.Context, string) (net.Conn, error) {
-	return func(ctx context.Context, address string) (net.Conn, error) {
-		if _, isolated := w.isolated.Load(id); isolated {
-			return nil, errRefused
-		}
-		return w.Dial(ctx, address)
+// dialAs is how a node connects to the control plane.
+func (w *World) dialAs(ctx context.Context, node *dataplane.Node, address string) (net.Conn, error) {
+	if _, isolated := w.isolated.Load(node.ID()); isolated {
+		return nil, errRefused
 	}
+	return w.Dial(ctx, address)
 }
 
 // Isolate takes a registered node's way to the control plane away, and nothing else, or gives it back.
@@ -65,6 +70,9 @@ func (w *World) Join(group, id string, changes ...func(*dataplane.NodeOptions)) 
 
 // NoExternal leaves a node without an endpoint that other groups can dial.
 func NoExternal(options *dataplane.NodeOptions) { options.ExternalEndpoint = "" }
+
+// AsCopy makes a node a restored image of the one that has its id.
+func AsCopy(options *dataplane.NodeOptions) { options.Copy = true }
 
 // Start starts a node's process.
 func (w *World) Start(node *dataplane.Node) {

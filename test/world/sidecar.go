@@ -80,11 +80,6 @@ func (u *uplink) Close() error {
 	return u.Conn.Close()
 }
 
-func (w *World) addSidecar(id string, dial dialer) *sidecarMachine {
-	w.sidecars[id] = &sidecarMachine{dial: dial}
-	return w.sidecars[id]
-}
-
 // accept is how the node connects.
 func (m *sidecarMachine) accept(ctx context.Context, _ string) (net.Conn, error) {
 	if p := m.process.Load(); p != nil {
@@ -269,6 +264,19 @@ func (w *World) CloseStream(node *dataplane.Node) {
 	} else {
 		node.CloseStream()
 	}
+}
+
+// LoseEndOfStream ends the connection of a node's sidecar, and the replica is not told: its session stays half open.
+func (w *World) LoseEndOfStream(node *dataplane.Node) {
+	p := w.sidecarOf(node)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, u := range p.uplinks {
+		u.silent.Store(true)
+		u.close()
+		_ = u.SetReadDeadline(time.Now()) // It ends the read that is under way.
+	}
+	p.uplinks = nil
 }
 
 // IsolateSilently is Isolate for a node with a sidecar, where neither end is told.

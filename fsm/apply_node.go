@@ -178,6 +178,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 		node.Silent = false
 	} else if newest.Name != before.Name {
 		newCommandSession(&node, newest)
+		node.Aside = a.asideAfterDuplicate(old)
 	}
 	a.setNode(&node)
 	a.nodeChanged(node.ID)

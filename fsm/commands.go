@@ -25,6 +25,8 @@ var handlers = []handler{
 	byLeader(FlowSchema, (*applier).moveLink),
 	byAnybody(BypassSchema, (*applier).stepAside),
 	byLeader(BypassSchema, (*applier).setAside),
+	byLeader(DuplicateSchema, (*applier).markSessions),
+	byLeader(DuplicateSchema, (*applier).passCommands),
 	byLeader(WitnessSchema, (*applier).setSiblingFaults),
 	byLeader(WitnessSchema, (*applier).released),
 	byAnybody(anySchema, (*applier).forgetNode),

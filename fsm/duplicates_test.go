@@ -3,7 +3,22 @@ package fsm
 import (
 	"testing"
 	"time"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
+
+func markSessionsCommand(id string, duplicate bool, sessions ...SessionName) *slimcppb.Command {
+	mark := &slimcppb.MarkSessions{NodeId: id, Duplicate: duplicate}
+	for _, session := range sessions {
+		mark.Sessions = append(mark.Sessions, session.Proto())
+	}
+	return &slimcppb.Command{Schema: DuplicateSchema, Term: testTerm, Payload: &slimcppb.Command_MarkSessions{MarkSessions: mark}}
+}
+
+func passCommand(id string, from SessionName) *slimcppb.Command {
+	pass := &slimcppb.PassCommands{NodeId: id, Session: from.Proto()}
+	return &slimcppb.Command{Schema: DuplicateSchema, Term: testTerm, Payload: &slimcppb.Command_PassCommands{PassCommands: pass}}
+}
 
 func TestTwoProcessesWithOneID(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -36,4 +51,47 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 			equal(t, "double after one is gone", double, false)
 		})
 	}
+}
+
+func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
+	h := newHistoryOf(t, DuplicateSchema)
+	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	equal(t, "before the mark", h.node("a/n").SharesID(), false)
+	h.must(markSessionsCommand("a/n", true, original, copied))
+	equal(t, "with the mark", h.node("a/n").SharesID(), true)
+	h.must(markSessionsCommand("a/n", false, copied))
+	equal(t, "with a copy that does not answer", h.node("a/n").SharesID(), false)
+	_, _, overlaps := h.node("a/n").Overlap(h.clock.Add(time.Hour))
+	equal(t, "overlap with a half-open session", overlaps, false)
+	h.must(markSessionsCommand("a/n", true, original, copied))
+	h.lose(copied)
+	h.refuse(markSessionsCommand("a/n", true, original, copied), ErrStale)
+	h.refuse(markSessionsCommand("a/other", true, original), ErrUnknownNode)
+	h.registerHeld("a", "n", true)
+	equal(t, "after the copy's end and a reconnect", h.node("a/n").SharesID(), false)
+}
+
+func TestCommandsPassOnceToEachOtherProcess(t *testing.T) {
+	h := newHistoryOf(t, DuplicateSchema)
+	original, first, second := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	h.refuse(passCommand("a/n", second), ErrStale)
+	h.must(markSessionsCommand("a/n", true, original, first, second))
+	h.refuse(passCommand("a/n", first), ErrStale)
+	for _, step := range [][2]SessionName{{second, first}, {first, original}} {
+		h.must(passCommand("a/n", step[0]))
+		command, _ := h.node("a/n").CommandSession()
+		equal(t, "the command session", command.Name, step[1])
+	}
+	h.refuse(passCommand("a/n", original), ErrStale)
+	h.check()
+}
+
+func TestEndOfACopyLeavesTheOriginalHeldAndNotStopping(t *testing.T) {
+	h := newHistoryOf(t, DuplicateSchema)
+	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	h.must(markSessionsCommand("a/n", true, original, copied))
+	h.must(stepAsideCommand(copied))
+	h.must(goneCommand("a/n", copied))
+	equal(t, "held", h.node("a/n").Held(), true)
+	equal(t, "the mark", h.node("a/n").Aside.State, Returning)
 }

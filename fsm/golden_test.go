@@ -192,6 +192,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenHold()
 	h.goldenAside()
 	h.goldenGoodbye()
+	h.goldenDuplicates()
 	h.goldenGuard()
 	h.goldenTemplate()
 	h.goldenGroups()
@@ -393,6 +394,14 @@ func (h *history) goldenGoodbye() {
 	first, last := h.registerHeld("pods", "first", false), h.registerHeld("pods", "last", false)
 	h.must(goodbyeCommand("pods/first", first))
 	h.must(goodbyeCommand("pods/last", last))
+}
+
+// goldenDuplicates leaves a node with a half-open session, and two processes of which the later has lost the commands.
+func (h *history) goldenDuplicates() {
+	dead, original, copied := h.registerHeld("copied", "n", false), h.registerHeld("copied", "n", true), h.registerHeld("copied", "n", false)
+	h.must(markSessionsCommand("copied/n", false, dead))
+	h.must(markSessionsCommand("copied/n", true, original, copied))
+	h.must(passCommand("copied/n", copied))
 }
 
 // goldenRelease leaves a node that is releasing and whose routes wait, beside one that has released.

@@ -55,6 +55,7 @@ func (t *tables) SessionHeld(name SessionName) bool {
 
 // nodeGone ends the hold of a node whose sidecar has lost it. The leader may have ended the session
 // that brings the news already. And an older session may outlast it, if its replica has died.
+// The session of another process with the same id keeps its hold.
 func (a *applier) nodeGone(id string, name SessionName) {
 	old, ok := a.Node(id)
 	if !ok || !old.Held() {
@@ -62,8 +63,9 @@ func (a *applier) nodeGone(id string, name SessionName) {
 	}
 	node := *old
 	node.Sessions = slices.Clone(old.Sessions)
-	for i := range old.sessionIndex(name) + 1 {
-		node.Sessions[i].Held = false
+	for i, session := range old.Sessions[:old.sessionIndex(name)+1] {
+		isOtherProcess := session.Name != name && session.Duplicate && old.SharesID()
+		node.Sessions[i].Held = session.Held && isOtherProcess
 	}
 	node.LastSession.Held = node.LastSession.Held && node.LastSession.Name != name
 	a.setNode(&node)

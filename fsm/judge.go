@@ -171,6 +171,7 @@ func (j *judge) judgeNodes() {
 			j.details(session.Details, node.ID)
 			j.since(WitnessSchema, session.Credential != "", "a session of node %q has a credential", node.ID)
 			j.since(LinkKeySchema, session.LinkKey, "a session of node %q has a link key", node.ID)
+			j.since(DuplicateSchema, session.Duplicate || session.HalfOpen || session.Demoted, "a session of node %q has a mark", node.ID)
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			j.session(last.Name, node.ID)

@@ -36,6 +36,9 @@ func (a *applier) withLoss(old *Link) *Link {
 	if !a.witnesses() || old.Status != LinkApplied {
 		return old
 	}
+	if source, ok := a.Node(old.SourceNode); ok && source.SharesID() {
+		return old // The other process may have dialled the link, which says nothing about the line.
+	}
 	link, before := *old, old.Losses
 	link.Losses = Losses{Count: before.Count, Last: a.now(), Node: old.DestNode}
 	if a.meta.ActiveSchema >= goodbyeSchema {

@@ -85,11 +85,14 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command {
 	link := f.drawLink(t)
 	end := rapid.SampledFrom([]string{link.SourceNode, link.EndpointNode, id}).Draw(t, "end")
-	var latest SessionName
+	var oldest, latest SessionName
 	var mark Aside
 	if node, ok := f.view().Node(end); ok {
 		session, _ := node.CommandSession()
 		latest, mark = cmp.Or(session.Name, node.LastSession.Name), node.Aside
+		if node.Connected() {
+			oldest = node.Sessions[0].Name
+		}
 	}
 	state := slimcppb.AsideState(rapid.Int32Range(0, 4).Draw(t, "aside"))
 	return rapid.SampledFrom([]*slimcppb.Command{
@@ -98,6 +101,7 @@ func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command 
 		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
 		siblingFaultsCommand(id, 1), siblingFaultsCommand(end, 0),
 		releasedCommand(end, link.SourceRevision), holdSessionCommand(f.drawSession(t)), goneCommand(id, f.drawSession(t)),
+		markSessionsCommand(end, true, oldest, latest), markSessionsCommand(end, false, oldest), passCommand(end, latest),
 	}).Draw(t, "maintenance")
 }
 

@@ -85,6 +85,11 @@ type Session struct {
 	// If a secret has proved it, a colon and that secret's fingerprint follow. It is empty for a
 	// session from before schema 6.
 	Credential string
+	// Duplicate says that another process has answered on another session of the node, and HalfOpen that
+	// nothing answers on this one (protocol S7).
+	Duplicate, HalfOpen bool
+	// Demoted says that the session has lost the commands to another process (protocol S8).
+	Demoted bool
 }
 
 // LostSession remembers how a node lost its last session.

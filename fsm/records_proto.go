@@ -86,6 +86,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 			Details: detailsToProto(session.Details), PeerAddress: session.PeerAddress,
 			Resumed: session.Resumed, RegisteredUnixNanos: timeToProto(session.RegisteredAt),
 			Held: session.Held, Continued: session.Continued, Credential: session.Credential, LinkKey: session.LinkKey,
+			Duplicate: session.Duplicate, HalfOpen: session.HalfOpen, Demoted: session.Demoted,
 		})
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
@@ -135,7 +136,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 			Details: detailsFromProto(session.GetDetails()), PeerAddress: session.GetPeerAddress(),
 			Resumed: session.GetResumed(), RegisteredAt: timeFromProto(session.GetRegisteredUnixNanos()),
 			Held: session.GetHeld(), Continued: session.GetContinued(), Credential: session.GetCredential(),
-			LinkKey: session.GetLinkKey(),
+			LinkKey: session.GetLinkKey(), Duplicate: session.GetDuplicate(), HalfOpen: session.GetHalfOpen(), Demoted: session.GetDemoted(),
 		})
 	}
 	if last := record.GetLastSession(); last != nil {

@@ -204,14 +204,15 @@ func (v *View) LacksLink(node *Node) bool {
 	return false
 }
 
-// ReturningHub returns a node of another group that is about to step back. One that is held down counts only
-// until it has its links and routes.
+// ReturningHub returns a node of another group that is about to step back. One that is held down, or whose
+// id two processes use, counts only until it has its links and routes.
 func (v *View) ReturningHub(besides string) (*Node, bool) {
 	for _, group := range slices.Sorted(maps.Keys(v.graph.Bypassed())) {
 		for id := range v.ConnectedMembers(group) {
 			node, _ := v.Node(id)
 			isReturning := group != besides && node.Aside.State == Returning && !node.Silent
-			if isReturning && (!node.IsHeldDown() || v.LacksLink(node) || !v.FollowsPaths(node)) {
+			staysAside := node.IsHeldDown() || node.SharesID()
+			if isReturning && (!staysAside || v.LacksLink(node) || !v.FollowsPaths(node)) {
 				return node, true
 			}
 		}

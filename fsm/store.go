@@ -16,6 +16,9 @@ const SchemaVersion = 11
 // pins there, and would replace them with plain routes in a full state.
 const PeerPinSchema = 11
 
+// DuplicateSchema is the first in which the state knows which of a node's sessions are those of two processes.
+const DuplicateSchema = 11
+
 // RouteWaitSchema is the first in which every leader confirms routes to sidecars, and can delete a pinned route.
 const RouteWaitSchema = 10
 

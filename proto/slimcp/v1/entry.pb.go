@@ -128,6 +128,8 @@ type Command struct {
 	//	*Command_MarkReplica
 	//	*Command_StepAside
 	//	*Command_SetAside
+	//	*Command_MarkSessions
+	//	*Command_PassCommands
 	//	*Command_SetSiblingFaults
 	//	*Command_Released
 	//	*Command_HoldSession
@@ -608,6 +610,24 @@ func (x *Command) GetSetAside() *SetAside {
 	return nil
 }
 
+func (x *Command) GetMarkSessions() *MarkSessions {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_MarkSessions); ok {
+			return x.MarkSessions
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetPassCommands() *PassCommands {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_PassCommands); ok {
+			return x.PassCommands
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetSiblingFaults() *SetSiblingFaults {
 	if x != nil {
 		if x, ok := x.Payload.(*Command_SetSiblingFaults); ok {
@@ -879,6 +899,14 @@ type Command_SetAside struct {
 	SetAside *SetAside `protobuf:"bytes,68,opt,name=set_aside,json=setAside,proto3,oneof"`
 }
 
+type Command_MarkSessions struct {
+	MarkSessions *MarkSessions `protobuf:"bytes,76,opt,name=mark_sessions,json=markSessions,proto3,oneof"`
+}
+
+type Command_PassCommands struct {
+	PassCommands *PassCommands `protobuf:"bytes,77,opt,name=pass_commands,json=passCommands,proto3,oneof"`
+}
+
 type Command_SetSiblingFaults struct {
 	SetSiblingFaults *SetSiblingFaults `protobuf:"bytes,75,opt,name=set_sibling_faults,json=setSiblingFaults,proto3,oneof"`
 }
@@ -1006,6 +1034,10 @@ func (*Command_MarkReplica) isCommand_Payload() {}
 func (*Command_StepAside) isCommand_Payload() {}
 
 func (*Command_SetAside) isCommand_Payload() {}
+
+func (*Command_MarkSessions) isCommand_Payload() {}
+
+func (*Command_PassCommands) isCommand_Payload() {}
 
 func (*Command_SetSiblingFaults) isCommand_Payload() {}
 
@@ -1754,6 +1786,123 @@ func (x *SetAside) GetHoldMs() uint32 {
 	return 0
 }
 
+// MarkSessions records what the leader has learnt by asking the overlapping sessions of a node (protocol S7).
+// It has no effect if one of them has ended. Schema 11.
+type MarkSessions struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	NodeId   string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Sessions []*SessionName         `protobuf:"bytes,2,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	// True: two processes have answered on them. False: they do not answer.
+	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkSessions) Reset() {
+	*x = MarkSessions{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkSessions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkSessions) ProtoMessage() {}
+
+func (x *MarkSessions) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkSessions.ProtoReflect.Descriptor instead.
+func (*MarkSessions) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *MarkSessions) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *MarkSessions) GetSessions() []*SessionName {
+	if x != nil {
+		return x.Sessions
+	}
+	return nil
+}
+
+func (x *MarkSessions) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+// PassCommands takes the commands from a duplicate that lacks the node's links, and gives them to another
+// process with its id (protocol S8). Schema 11.
+type PassCommands struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Session       *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"` // the command session, as seen when decided
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PassCommands) Reset() {
+	*x = PassCommands{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PassCommands) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PassCommands) ProtoMessage() {}
+
+func (x *PassCommands) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PassCommands.ProtoReflect.Descriptor instead.
+func (*PassCommands) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *PassCommands) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *PassCommands) GetSession() *SessionName {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
 // MoveLink replaces a link of a drained node by one of a sibling (protocol D7). Schema 5.
 type MoveLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1766,7 +1915,7 @@ type MoveLink struct {
 
 func (x *MoveLink) Reset() {
 	*x = MoveLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1778,7 +1927,7 @@ func (x *MoveLink) String() string {
 func (*MoveLink) ProtoMessage() {}
 
 func (x *MoveLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1791,7 +1940,7 @@ func (x *MoveLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLink.ProtoReflect.Descriptor instead.
 func (*MoveLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MoveLink) GetNodeId() string {
@@ -1826,7 +1975,7 @@ type SetSiblingFaults struct {
 
 func (x *SetSiblingFaults) Reset() {
 	*x = SetSiblingFaults{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1987,7 @@ func (x *SetSiblingFaults) String() string {
 func (*SetSiblingFaults) ProtoMessage() {}
 
 func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +2000,7 @@ func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSiblingFaults.ProtoReflect.Descriptor instead.
 func (*SetSiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SetSiblingFaults) GetNodeId() string {
@@ -1878,7 +2027,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +2039,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2052,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ForgetNode) GetNodeId() string {
@@ -1924,7 +2073,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1936,7 +2085,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1949,7 +2098,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ForgetGroup) GetGroup() string {
@@ -1970,7 +2119,7 @@ type MarkReplica struct {
 
 func (x *MarkReplica) Reset() {
 	*x = MarkReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2131,7 @@ func (x *MarkReplica) String() string {
 func (*MarkReplica) ProtoMessage() {}
 
 func (x *MarkReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2144,7 @@ func (x *MarkReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplica.ProtoReflect.Descriptor instead.
 func (*MarkReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *MarkReplica) GetReplicaId() string {
@@ -2022,7 +2171,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2034,7 +2183,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2047,7 +2196,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -2069,7 +2218,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2081,7 +2230,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2094,7 +2243,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -2133,7 +2282,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2294,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2307,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -2203,7 +2352,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2215,7 +2364,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2228,7 +2377,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -2284,7 +2433,7 @@ type NodeReconciled struct {
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2296,7 +2445,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2309,7 +2458,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -2387,7 +2536,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2548,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2561,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Released) GetNodeId() string {
@@ -2441,7 +2590,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2453,7 +2602,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2466,7 +2615,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -2509,7 +2658,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2670,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2683,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -2584,7 +2733,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2596,7 +2745,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2609,7 +2758,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2677,7 +2826,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2689,7 +2838,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2702,7 +2851,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2749,7 +2898,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2910,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2923,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2854,7 +3003,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2866,7 +3015,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2879,7 +3028,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2942,7 +3091,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2954,7 +3103,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2967,7 +3116,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2995,7 +3144,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3156,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3169,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -3057,7 +3206,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3218,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3231,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -3124,7 +3273,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3136,7 +3285,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3149,7 +3298,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -3200,7 +3349,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3212,7 +3361,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3225,7 +3374,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -3259,7 +3408,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3271,7 +3420,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3284,7 +3433,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddSegment) GetName() string {
@@ -3303,7 +3452,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3315,7 +3464,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3328,7 +3477,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -3350,7 +3499,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3511,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3524,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -3410,7 +3559,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3422,7 +3571,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3435,7 +3584,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -3471,7 +3620,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3483,7 +3632,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3496,7 +3645,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -3531,7 +3680,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3692,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3705,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -3584,7 +3733,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3596,7 +3745,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3609,7 +3758,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Evict) GetGroup() string {
@@ -3637,7 +3786,7 @@ type Allow struct {
 
 func (x *Allow) Reset() {
 	*x = Allow{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3649,7 +3798,7 @@ func (x *Allow) String() string {
 func (*Allow) ProtoMessage() {}
 
 func (x *Allow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3662,7 +3811,7 @@ func (x *Allow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allow.ProtoReflect.Descriptor instead.
 func (*Allow) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Allow) GetGroup() string {
@@ -3692,7 +3841,7 @@ type Invite struct {
 
 func (x *Invite) Reset() {
 	*x = Invite{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3704,7 +3853,7 @@ func (x *Invite) String() string {
 func (*Invite) ProtoMessage() {}
 
 func (x *Invite) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3717,7 +3866,7 @@ func (x *Invite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invite.ProtoReflect.Descriptor instead.
 func (*Invite) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Invite) GetGroup() string {
@@ -3758,7 +3907,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3770,7 +3919,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3783,7 +3932,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Revoke) GetId() string {
@@ -3804,7 +3953,7 @@ type Redeem struct {
 
 func (x *Redeem) Reset() {
 	*x = Redeem{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3816,7 +3965,7 @@ func (x *Redeem) String() string {
 func (*Redeem) ProtoMessage() {}
 
 func (x *Redeem) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3829,7 +3978,7 @@ func (x *Redeem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redeem.ProtoReflect.Descriptor instead.
 func (*Redeem) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Redeem) GetCodeHash() []byte {
@@ -3856,7 +4005,7 @@ type NoteLockouts struct {
 
 func (x *NoteLockouts) Reset() {
 	*x = NoteLockouts{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3868,7 +4017,7 @@ func (x *NoteLockouts) String() string {
 func (*NoteLockouts) ProtoMessage() {}
 
 func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3881,7 +4030,7 @@ func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLockouts.ProtoReflect.Descriptor instead.
 func (*NoteLockouts) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *NoteLockouts) GetLockouts() []*Lockout {
@@ -3901,7 +4050,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3913,7 +4062,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3926,7 +4075,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3958,7 +4107,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3970,7 +4119,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3983,7 +4132,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -4060,7 +4209,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4072,7 +4221,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4085,7 +4234,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -4112,7 +4261,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4124,7 +4273,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4137,7 +4286,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -4157,7 +4306,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4169,7 +4318,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4182,7 +4331,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -4204,7 +4353,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4216,7 +4365,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4229,7 +4378,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -4264,7 +4413,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4276,7 +4425,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4289,7 +4438,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -4316,7 +4465,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4328,7 +4477,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4341,7 +4490,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -4356,7 +4505,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4368,7 +4517,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4381,7 +4530,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -4413,7 +4562,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4425,7 +4574,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4438,7 +4587,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -4466,7 +4615,7 @@ type SetClockBack struct {
 
 func (x *SetClockBack) Reset() {
 	*x = SetClockBack{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4627,7 @@ func (x *SetClockBack) String() string {
 func (*SetClockBack) ProtoMessage() {}
 
 func (x *SetClockBack) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4640,7 @@ func (x *SetClockBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockBack.ProtoReflect.Descriptor instead.
 func (*SetClockBack) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *SetClockBack) GetPosition() uint64 {
@@ -4511,7 +4660,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4523,7 +4672,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4536,7 +4685,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -4549,7 +4698,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4710,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4723,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{61}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -4588,7 +4737,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4600,7 +4749,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4613,7 +4762,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -4644,7 +4793,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4656,7 +4805,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4669,7 +4818,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{61}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -4712,7 +4861,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4724,7 +4873,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4737,7 +4886,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{62}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -4760,7 +4909,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x91\x1a\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x91\x1b\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4824,7 +4973,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x125\n" +
 	"\n" +
 	"step_aside\x18C \x01(\v2\x14.slimcp.v1.StepAsideH\x00R\tstepAside\x122\n" +
-	"\tset_aside\x18D \x01(\v2\x13.slimcp.v1.SetAsideH\x00R\bsetAside\x12K\n" +
+	"\tset_aside\x18D \x01(\v2\x13.slimcp.v1.SetAsideH\x00R\bsetAside\x12>\n" +
+	"\rmark_sessions\x18L \x01(\v2\x17.slimcp.v1.MarkSessionsH\x00R\fmarkSessions\x12>\n" +
+	"\rpass_commands\x18M \x01(\v2\x17.slimcp.v1.PassCommandsH\x00R\fpassCommands\x12K\n" +
 	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaults\x121\n" +
 	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleased\x12;\n" +
 	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSession\x12(\n" +
@@ -4893,7 +5044,14 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12+\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x15.slimcp.v1.AsideStateR\x05state\x12\x1a\n" +
 	"\breplaces\x18\x04 \x01(\x04R\breplaces\x12\x17\n" +
-	"\ahold_ms\x18\x05 \x01(\rR\x06holdMs\"X\n" +
+	"\ahold_ms\x18\x05 \x01(\rR\x06holdMs\"y\n" +
+	"\fMarkSessions\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x122\n" +
+	"\bsessions\x18\x02 \x03(\v2\x16.slimcp.v1.SessionNameR\bsessions\x12\x1c\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\"Y\n" +
+	"\fPassCommands\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
+	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"X\n" +
 	"\bMoveLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
@@ -5113,7 +5271,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 65)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -5128,172 +5286,178 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*DrainNode)(nil),        // 10: slimcp.v1.DrainNode
 	(*StepAside)(nil),        // 11: slimcp.v1.StepAside
 	(*SetAside)(nil),         // 12: slimcp.v1.SetAside
-	(*MoveLink)(nil),         // 13: slimcp.v1.MoveLink
-	(*SetSiblingFaults)(nil), // 14: slimcp.v1.SetSiblingFaults
-	(*ForgetNode)(nil),       // 15: slimcp.v1.ForgetNode
-	(*ForgetGroup)(nil),      // 16: slimcp.v1.ForgetGroup
-	(*MarkReplica)(nil),      // 17: slimcp.v1.MarkReplica
-	(*NodeLeft)(nil),         // 18: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 19: slimcp.v1.Announce
-	(*NameChange)(nil),       // 20: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 21: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 22: slimcp.v1.NodeReconciled
-	(*Released)(nil),         // 23: slimcp.v1.Released
-	(*LinkAck)(nil),          // 24: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 25: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 26: slimcp.v1.Observed
-	(*Audit)(nil),            // 27: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 28: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 29: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 30: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 31: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 32: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 33: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 34: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 35: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 36: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 37: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 38: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 39: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 40: slimcp.v1.RemoveGroup
-	(*Evict)(nil),            // 41: slimcp.v1.Evict
-	(*Allow)(nil),            // 42: slimcp.v1.Allow
-	(*Invite)(nil),           // 43: slimcp.v1.Invite
-	(*Revoke)(nil),           // 44: slimcp.v1.Revoke
-	(*Redeem)(nil),           // 45: slimcp.v1.Redeem
-	(*NoteLockouts)(nil),     // 46: slimcp.v1.NoteLockouts
-	(*ExpireNodes)(nil),      // 47: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 48: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 49: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 50: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 51: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 52: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 53: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 54: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 55: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 56: slimcp.v1.Probe
-	(*SetClockBack)(nil),     // 57: slimcp.v1.SetClockBack
-	(*MakeLinks)(nil),        // 58: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 59: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 60: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 61: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 62: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 63: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 64: slimcp.v1.RenderedSegments
-	(*NameLimit)(nil),        // 65: slimcp.v1.NameLimit
-	(*SessionName)(nil),      // 66: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 67: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 68: slimcp.v1.LossReason
-	(AsideState)(0),          // 69: slimcp.v1.AsideState
-	(*SiblingFaults)(nil),    // 70: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 71: slimcp.v1.Name
-	(*RouteWait)(nil),        // 72: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 73: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 74: slimcp.v1.GroupSecret
-	(*Lockout)(nil),          // 75: slimcp.v1.Lockout
+	(*MarkSessions)(nil),     // 13: slimcp.v1.MarkSessions
+	(*PassCommands)(nil),     // 14: slimcp.v1.PassCommands
+	(*MoveLink)(nil),         // 15: slimcp.v1.MoveLink
+	(*SetSiblingFaults)(nil), // 16: slimcp.v1.SetSiblingFaults
+	(*ForgetNode)(nil),       // 17: slimcp.v1.ForgetNode
+	(*ForgetGroup)(nil),      // 18: slimcp.v1.ForgetGroup
+	(*MarkReplica)(nil),      // 19: slimcp.v1.MarkReplica
+	(*NodeLeft)(nil),         // 20: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 21: slimcp.v1.Announce
+	(*NameChange)(nil),       // 22: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 23: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 24: slimcp.v1.NodeReconciled
+	(*Released)(nil),         // 25: slimcp.v1.Released
+	(*LinkAck)(nil),          // 26: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 27: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 28: slimcp.v1.Observed
+	(*Audit)(nil),            // 29: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 30: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 31: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 32: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 33: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 34: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 35: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 36: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 37: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 38: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 39: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 40: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 41: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 42: slimcp.v1.RemoveGroup
+	(*Evict)(nil),            // 43: slimcp.v1.Evict
+	(*Allow)(nil),            // 44: slimcp.v1.Allow
+	(*Invite)(nil),           // 45: slimcp.v1.Invite
+	(*Revoke)(nil),           // 46: slimcp.v1.Revoke
+	(*Redeem)(nil),           // 47: slimcp.v1.Redeem
+	(*NoteLockouts)(nil),     // 48: slimcp.v1.NoteLockouts
+	(*ExpireNodes)(nil),      // 49: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 50: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 51: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 52: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 53: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 54: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 55: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 56: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 57: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 58: slimcp.v1.Probe
+	(*SetClockBack)(nil),     // 59: slimcp.v1.SetClockBack
+	(*MakeLinks)(nil),        // 60: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 61: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 62: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 63: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 64: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 65: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 66: slimcp.v1.RenderedSegments
+	(*NameLimit)(nil),        // 67: slimcp.v1.NameLimit
+	(*SessionName)(nil),      // 68: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 69: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 70: slimcp.v1.LossReason
+	(AsideState)(0),          // 71: slimcp.v1.AsideState
+	(*SiblingFaults)(nil),    // 72: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 73: slimcp.v1.Name
+	(*RouteWait)(nil),        // 74: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 75: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 76: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 77: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
-	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	63, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
-	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
-	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
-	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
-	7,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	18, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	19, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	21, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	22, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	26, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	29, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	30, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	32, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	33, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	34, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	35, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	36, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	37, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	38, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	39, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	40, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	47, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	48, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	49, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	53, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	54, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	55, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	64, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	56, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	58, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	59, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	50, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	51, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	61, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
-	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
-	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
-	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
-	13, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
-	15, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
-	16, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
-	17, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
-	11, // 42: slimcp.v1.Command.step_aside:type_name -> slimcp.v1.StepAside
-	12, // 43: slimcp.v1.Command.set_aside:type_name -> slimcp.v1.SetAside
-	14, // 44: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
-	23, // 45: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
-	3,  // 46: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
-	41, // 47: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
-	42, // 48: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
-	46, // 49: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
-	43, // 50: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
-	44, // 51: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
-	45, // 52: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
-	57, // 53: slimcp.v1.Command.set_clock_back:type_name -> slimcp.v1.SetClockBack
-	65, // 54: slimcp.v1.Command.name_limit:type_name -> slimcp.v1.NameLimit
-	66, // 55: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	67, // 56: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	4,  // 57: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	66, // 58: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
-	66, // 59: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	68, // 60: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	66, // 61: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	66, // 62: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	66, // 63: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	66, // 64: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	66, // 65: slimcp.v1.StepAside.session:type_name -> slimcp.v1.SessionName
-	66, // 66: slimcp.v1.SetAside.session:type_name -> slimcp.v1.SessionName
-	69, // 67: slimcp.v1.SetAside.state:type_name -> slimcp.v1.AsideState
-	70, // 68: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	66, // 69: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	20, // 70: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	71, // 71: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	66, // 72: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	66, // 73: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	24, // 74: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	25, // 75: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	72, // 76: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	71, // 77: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	66, // 78: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	28, // 79: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	27, // 80: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	71, // 81: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	71, // 82: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	71, // 83: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	31, // 84: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	71, // 85: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	73, // 86: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	64, // 87: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	74, // 88: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	74, // 89: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
-	75, // 90: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
-	52, // 91: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	74, // 92: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	60, // 93: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	62, // 94: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	74, // 95: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	96, // [96:96] is the sub-list for method output_type
-	96, // [96:96] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	1,   // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
+	65,  // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	2,   // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
+	5,   // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
+	6,   // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
+	7,   // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
+	20,  // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	21,  // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	23,  // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	24,  // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	28,  // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	31,  // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	32,  // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	34,  // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	35,  // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	36,  // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	37,  // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	38,  // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	39,  // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	40,  // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	41,  // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	42,  // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	49,  // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	50,  // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	51,  // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	55,  // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	56,  // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	57,  // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	66,  // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	58,  // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	60,  // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	61,  // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	52,  // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	53,  // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	63,  // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	9,   // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
+	8,   // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
+	10,  // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
+	15,  // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
+	17,  // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
+	18,  // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
+	19,  // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
+	11,  // 42: slimcp.v1.Command.step_aside:type_name -> slimcp.v1.StepAside
+	12,  // 43: slimcp.v1.Command.set_aside:type_name -> slimcp.v1.SetAside
+	13,  // 44: slimcp.v1.Command.mark_sessions:type_name -> slimcp.v1.MarkSessions
+	14,  // 45: slimcp.v1.Command.pass_commands:type_name -> slimcp.v1.PassCommands
+	16,  // 46: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
+	25,  // 47: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
+	3,   // 48: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
+	43,  // 49: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
+	44,  // 50: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
+	48,  // 51: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
+	45,  // 52: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
+	46,  // 53: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
+	47,  // 54: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
+	59,  // 55: slimcp.v1.Command.set_clock_back:type_name -> slimcp.v1.SetClockBack
+	67,  // 56: slimcp.v1.Command.name_limit:type_name -> slimcp.v1.NameLimit
+	68,  // 57: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	69,  // 58: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,   // 59: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	68,  // 60: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	68,  // 61: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	70,  // 62: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	68,  // 63: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	68,  // 64: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	68,  // 65: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	68,  // 66: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	68,  // 67: slimcp.v1.StepAside.session:type_name -> slimcp.v1.SessionName
+	68,  // 68: slimcp.v1.SetAside.session:type_name -> slimcp.v1.SessionName
+	71,  // 69: slimcp.v1.SetAside.state:type_name -> slimcp.v1.AsideState
+	68,  // 70: slimcp.v1.MarkSessions.sessions:type_name -> slimcp.v1.SessionName
+	68,  // 71: slimcp.v1.PassCommands.session:type_name -> slimcp.v1.SessionName
+	72,  // 72: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	68,  // 73: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	22,  // 74: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	73,  // 75: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	68,  // 76: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	68,  // 77: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	26,  // 78: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	27,  // 79: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	74,  // 80: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	73,  // 81: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	68,  // 82: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	30,  // 83: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	29,  // 84: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	73,  // 85: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	73,  // 86: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	73,  // 87: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	33,  // 88: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	73,  // 89: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	75,  // 90: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	66,  // 91: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	76,  // 92: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	76,  // 93: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
+	77,  // 94: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	54,  // 95: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	76,  // 96: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	62,  // 97: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	64,  // 98: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	76,  // 99: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	100, // [100:100] is the sub-list for method output_type
+	100, // [100:100] is the sub-list for method input_type
+	100, // [100:100] is the sub-list for extension type_name
+	100, // [100:100] is the sub-list for extension extendee
+	0,   // [0:100] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -5345,6 +5509,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_MarkReplica)(nil),
 		(*Command_StepAside)(nil),
 		(*Command_SetAside)(nil),
+		(*Command_MarkSessions)(nil),
+		(*Command_PassCommands)(nil),
 		(*Command_SetSiblingFaults)(nil),
 		(*Command_Released)(nil),
 		(*Command_HoldSession)(nil),
@@ -5357,8 +5523,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_SetClockBack)(nil),
 		(*Command_NameLimit)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[28].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[28].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[30].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -5368,7 +5534,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   65,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -976,10 +976,13 @@ type SessionRecord struct {
 	PeerAddress         string                 `protobuf:"bytes,5,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	Resumed             bool                   `protobuf:"varint,6,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	RegisteredUnixNanos int64                  `protobuf:"varint,7,opt,name=registered_unix_nanos,json=registeredUnixNanos,proto3" json:"registered_unix_nanos,omitempty"`
-	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`                       // Schema 6.
-	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"`             // Schema 6.
-	Credential          string                 `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`           // Schema 6.
-	LinkKey             bool                   `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"` // Schema 7.
+	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`                          // Schema 6.
+	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"`                // Schema 6.
+	Credential          string                 `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`              // Schema 6.
+	LinkKey             bool                   `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"`    // Schema 7.
+	Duplicate           bool                   `protobuf:"varint,22,opt,name=duplicate,proto3" json:"duplicate,omitempty"`               // Schema 11.
+	HalfOpen            bool                   `protobuf:"varint,23,opt,name=half_open,json=halfOpen,proto3" json:"half_open,omitempty"` // Schema 11.
+	Demoted             bool                   `protobuf:"varint,24,opt,name=demoted,proto3" json:"demoted,omitempty"`                   // Schema 11.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -1087,6 +1090,27 @@ func (x *SessionRecord) GetCredential() string {
 func (x *SessionRecord) GetLinkKey() bool {
 	if x != nil {
 		return x.LinkKey
+	}
+	return false
+}
+
+func (x *SessionRecord) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+func (x *SessionRecord) GetHalfOpen() bool {
+	if x != nil {
+		return x.HalfOpen
+	}
+	return false
+}
+
+func (x *SessionRecord) GetDemoted() bool {
+	if x != nil {
+		return x.Demoted
 	}
 	return false
 }
@@ -2613,7 +2637,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vaside_index\x18$ \x01(\x04R\n" +
 	"asideIndex\x121\n" +
 	"\x15held_until_unix_nanos\x18% \x01(\x03R\x12heldUntilUnixNanos\x12,\n" +
-	"\x12started_unix_nanos\x18& \x01(\x03R\x10startedUnixNanos\"\x88\x03\n" +
+	"\x12started_unix_nanos\x18& \x01(\x03R\x10startedUnixNanos\"\xdd\x03\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2627,7 +2651,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"credential\x18\x14 \x01(\tR\n" +
 	"credential\x12\x19\n" +
-	"\blink_key\x18\x15 \x01(\bR\alinkKey\"\xee\x01\n" +
+	"\blink_key\x18\x15 \x01(\bR\alinkKey\x12\x1c\n" +
+	"\tduplicate\x18\x16 \x01(\bR\tduplicate\x12\x1b\n" +
+	"\thalf_open\x18\x17 \x01(\bR\bhalfOpen\x12\x18\n" +
+	"\ademoted\x18\x18 \x01(\bR\ademoted\"\xee\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
@@ -42,11 +43,29 @@ func (d *routeDriver) connectionMissing(sent *fsm.View, linkID string) {
 	d.logger.Info("node has no connection for a link", "link", linkID, "times", state.Missing)
 	// A source that has said nothing since it was asked does not disagree: it may have lost power.
 	if state.Missing >= disagreeAfter && d.l.silence.AnsweredSince(link.SourceNode, asked) {
-		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), timerKey(timerMark, d.id))
+		d.endsDisagree(view, link)
 		return
 	}
 	if link.SourceNode != d.id {
 		d.l.timers.Add(readTimer(resync.LinkInDoubt, linkID))
+	}
+}
+
+// endsDisagree replaces a link of which the node has no connection, although the other end has one. If two
+// processes use the id of the accepting node, the other one has that connection, and would get the next one too.
+// So the commands go there, and the link stays (protocol S8).
+func (d *routeDriver) endsDisagree(view *fsm.View, link *fsm.Link) {
+	again := timerKey(timerMark, d.id)
+	node, ok := view.Node(d.id)
+	switch {
+	case !ok || link.SourceNode == d.id || !node.SharesID():
+		d.l.hubs.OnLinkMissing(d.id)
+		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), again)
+	case node.CanPassCommands() && time.Since(d.passedAt) >= proposeRetryDelay: // One answer may be about many links.
+		d.passedAt = time.Now()
+		d.logger.Info("passing the commands to another process with the node's id", "missing_link", link.ID)
+		pass := &slimcppb.Command_PassCommands{PassCommands: &slimcppb.PassCommands{NodeId: d.id, Session: d.session.Name.Proto()}}
+		d.l.proposeWithRetry(&slimcppb.Command{Schema: fsm.DuplicateSchema, Payload: pass}, again)
 	}
 }
 

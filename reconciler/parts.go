@@ -50,7 +50,7 @@ func (l *leadership) newTracker() *liveness.Tracker {
 
 func (l *leadership) newHubWatcher() *hubs.Watcher {
 	return hubs.New(hubs.Options{
-		View: l.view, Logger: l.Logger, Probe: l.probeLink,
+		View: l.view, Logger: l.Logger, Probe: l.probeLink, Ask: l.askSession,
 		CheckAfter: func(nodeID string, delay time.Duration) { l.timers.AddAfter(timerKey(timerAside, nodeID), delay) },
 		Propose: func(nodeID string, command *slimcppb.Command) {
 			l.proposeWithRetry(command, timerKey(timerAside, nodeID))
@@ -71,6 +71,18 @@ func (l *leadership) probeLink(node *fsm.Node, probe *slimcppb.LinkProbe, done f
 			done(cmp.Or(note.Of(answer.Ack).GetLinkProbeResult(), &slimcppb.LinkProbeResult{}))
 		}
 	})
+}
+
+// askSession asks for any answer on a session, which may have no driver. A sidecar gives it without its node,
+// which may be busy with a dial.
+func (l *leadership) askSession(nodeID string, session fsm.Session, done func(answered bool)) {
+	call := southbound.Call{NodeID: nodeID, Session: session.Name, Term: l.term, Timeout: hubs.AskTimeout}
+	if session.Held {
+		call.Command = note.Attach(&controllerpb.ConfigurationCommand{}, &slimcppb.SidecarNote{Ping: &slimcppb.PingStep{End: true}})
+	} else {
+		call.ListConnections, call.Brief = true, true
+	}
+	l.Nodes.Call(call, func(answer southbound.Answer) { done(answer.Err == nil) })
 }
 
 func (l *leadership) withMirror(nodeID string, read func(*mirror.Mirror)) {

@@ -37,6 +37,8 @@ type routeDriver struct {
 	peersAnswered uint64
 	// ackedAtStart is the index that the node had confirmed when the driver began.
 	ackedAtStart uint64
+	// passedAt is when the driver last proposed that another process get the commands (protocol S8).
+	passedAt time.Time
 }
 
 // atRest reports whether no route waits or has failed.

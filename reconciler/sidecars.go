@@ -36,5 +36,8 @@ func (d *target) manages(view *fsm.View, linkID string) bool {
 }
 
 // keptRoutes reports whether the node's own stream is older than the session, so that the node can
-// still delete the routes that it had before (protocol N6).
-func (d *target) keptRoutes() bool { return d.stage == stageContinued || d.session.Continued }
+// still delete the routes that it had before (protocol N6). So can a duplicate, whose stream has only been
+// without the commands for a while.
+func (d *target) keptRoutes() bool {
+	return d.stage == stageContinued || d.session.Continued || d.session.Duplicate
+}

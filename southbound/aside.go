@@ -48,6 +48,9 @@ func (st *stream) answerStop(request *slimcppb.StopRequest) *slimcppb.StopAnswer
 	if !registered {
 		return &slimcppb.StopAnswer{WaitsFor: "its registration"}
 	}
+	if command, _ := node.CommandSession(); command.Name != session && node.SharesID() {
+		return &slimcppb.StopAnswer{WhyNot: "another process has its id, and gets the commands"}
+	}
 	if answer := judgeStop(view, node, request.GetImpatient(), time.Since(st.sidecar.steppedAt) < renewAfter); answer != nil {
 		return answer
 	}

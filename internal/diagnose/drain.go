@@ -118,6 +118,12 @@ func (c *checker) aside(node *fsm.Node) *Finding {
 	if !node.IsAside() || !node.Connected() {
 		return nil
 	}
+	if node.SharesID() && node.Aside.State == fsm.Returning {
+		f := aboutNode(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can, since two processes use its id", node.ID).
+			withRemedy(stopDuplicate, node.ID)
+		f.Blocking = false // No wait ends it.
+		return f
+	}
 	if node.IsHeldDown() {
 		return c.heldDown(node)
 	}

@@ -129,6 +129,7 @@ func (c *checker) faults(waitIndex uint64) *Report {
 	r.Findings.add(c.stalls()...)
 	r.Findings.add(c.unguardedLinks()...)
 	c.excuseSpares(r.Findings)
+	c.blameDuplicates(r.Findings)
 	c.endWait(r, waitIndex, confirmed)
 	return r
 }
@@ -252,5 +253,6 @@ func Node(in Input, id string) Findings {
 	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node), c.cannotWrite(node), c.unreachedReplicas(node))
 	all.add(slices.Concat(c.stalls(), c.unguardedLinks(), c.refusedTenants(), c.outsideSegments()).Where(func(f *Finding) bool { return f.Concerns(node.Group) })...)
 	c.excuseSpares(all)
+	c.blameDuplicates(all)
 	return all.WorstFirst()
 }

@@ -100,44 +100,6 @@ func IsCutOff(node *fsm.Node) bool {
 // isUnheard reports whether a node stays although it reports nothing and takes no commands.
 func isUnheard(node *fsm.Node) bool { return IsCutOff(node) || node.Connected() && node.Silent }
 
-// duplicate finds a node whose id seems to be that of two processes (protocol S4). The applications of
-// the earlier process get no routes.
-func (c *checker) duplicate(node *fsm.Node) *Finding {
-	older, newer, certain := node.Duplicate(c.view.Clock())
-	overlap := certain
-	if !certain {
-		older, newer, overlap = node.Overlap(c.view.Clock())
-	}
-	if !overlap {
-		return nil
-	}
-	f := aboutNode(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s", node.ID).
-		withDetail("it has been connected from %s since %s and from %s since %s; the later one gets the commands",
-			older.PeerAddress, c.at(older.RegisteredAt), newer.PeerAddress, c.at(newer.RegisteredAt))
-	switch {
-	case certain:
-		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
-	case older.Held || newer.Held: // A sidecar has only one stream at a time.
-		f.Cause = fmt.Sprintf("node %s has two sidecars connected, so probably two processes have its id", node.ID)
-		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
-	default:
-		f.Cause = fmt.Sprintf("node %s has two streams from one address, so its machine may have a clone", node.ID)
-		f.withImpact(None).withRemedy("give a clone another node_id, and each node only one entry in controller.clients")
-	}
-	return f
-}
-
-// Duplicates returns the findings about ids that two processes use. It costs a pass over the nodes.
-func Duplicates(in Input) Findings { return newChecker(in).duplicates() }
-
-func (c *checker) duplicates() Findings {
-	var all Findings
-	for node := range c.view.Nodes() {
-		all.add(c.duplicate(node))
-	}
-	return all.Where(func(f *Finding) bool { return f.Impact > None })
-}
-
 // staleRoutes finds a node that keeps routes which mislead messages.
 func (c *checker) staleRoutes(node *fsm.Node) *Finding {
 	for _, id := range node.StaleLinks {

@@ -25,6 +25,9 @@ const (
 	linksLimit, routesLimit = 15 * time.Second, time.Minute
 	// returnPause is the time between two looks at a returning hub. The feed does not tell of confirmations.
 	returnPause = 100 * time.Millisecond
+	// duplicateDoubt is how long a hub that has had a duplicate does not step back with two sessions. One of the
+	// two processes may only have reconnected, and its new session has yet to be asked.
+	duplicateDoubt = 15 * time.Second
 )
 
 // Options are what a Watcher needs. No function may block, and none is called with the watcher's lock held.
@@ -38,6 +41,8 @@ type Options struct {
 	// Probe asks the sidecar of a connected node. It calls done once, from another goroutine, within
 	// ProbeTimeout. The result is nil if there is no answer, and empty if the sidecar is too old for the question.
 	Probe func(node *fsm.Node, probe *slimcppb.LinkProbe, done func(*slimcppb.LinkProbeResult))
+	// Ask asks for any answer on one session of a node. It calls done once, from another goroutine, within AskTimeout.
+	Ask func(nodeID string, session fsm.Session, done func(answered bool))
 }
 
 // Watcher follows the hubs for one leadership. Create it with New.
@@ -48,17 +53,20 @@ type Watcher struct {
 	// outdated says that the hubs may be others by now.
 	outdated atomic.Bool
 
-	mu    sync.Mutex
-	marks map[string]mark
-	hubs  map[string]*hub // by group
+	mu       sync.Mutex
+	marks    map[string]mark
+	hubs     map[string]*hub    // by group
+	overlaps map[string]overlap // by node id
 }
 
 // mark is what a leader knows of the mark of a connected node.
 type mark struct {
 	index   uint64
 	session fsm.SessionName
-	// since is when this leader first saw the mark together with that session.
+	// since is when this leader first saw the mark together with that session, or when the node's wait began anew.
 	since time.Time
+	// sharedAt is when two processes were last known to use the node's id. It outlasts changes of the mark.
+	sharedAt time.Time
 	// unreachableAt outlasts the change of the mark to returning. It is zero for a hub that has stopped.
 	unreachableAt time.Time
 	asking        bool
@@ -66,14 +74,14 @@ type mark struct {
 
 // New returns a watcher for a leadership that begins now.
 func New(options Options) *Watcher {
-	return &Watcher{Options: options, marks: map[string]mark{}, hubs: map[string]*hub{}}
+	return &Watcher{Options: options, marks: map[string]mark{}, hubs: map[string]*hub{}, overlaps: map[string]overlap{}}
 }
 
 // Follow has those nodes checked whose marks the changes concern.
 func (w *Watcher) Follow(changes fsm.Changes, view *fsm.View) {
 	for _, id := range changes.Nodes {
 		node, ok := view.Node(id)
-		if ok && (w.countFailure(w.followed, view, node) || node.IsAside()) || w.knows(id) {
+		if ok && (w.countFailure(w.followed, view, node) || needsCheck(node)) || w.knows(id) {
 			w.CheckAfter(id, 0)
 		}
 	}
@@ -83,12 +91,14 @@ func (w *Watcher) Follow(changes fsm.Changes, view *fsm.View) {
 	}
 	if changes.All {
 		for node := range view.Nodes() {
-			if node.IsAside() {
+			if needsCheck(node) {
 				w.CheckAfter(node.ID, 0)
 			}
 		}
 	}
 }
+
+func needsCheck(node *fsm.Node) bool { return node.IsAside() || len(node.Sessions) > 1 }
 
 func (w *Watcher) knows(nodeID string) bool {
 	w.mu.Lock()
@@ -101,7 +111,8 @@ func (w *Watcher) knows(nodeID string) bool {
 func (w *Watcher) Check(nodeID string) {
 	view := w.View()
 	node, ok := view.Node(nodeID)
-	if ok && node.Connected() && w.beginHold(node) {
+	w.askSessions(view, nodeID)
+	if ok && node.Connected() && (w.beginHold(node) || w.avoidDuplicate(view, node)) {
 		return
 	}
 	if !ok || !node.IsAside() || !node.Connected() {
@@ -120,7 +131,7 @@ func (w *Watcher) Check(nodeID string) {
 	case fsm.Unreachable:
 		w.askHub(node)
 	case fsm.Returning:
-		if w.awaitsPredecessor(view, node) || !w.isDue(nodeID, holdLeft(node, age)) {
+		if w.awaitsDuplicate(node) || w.awaitsPredecessor(view, node) || !w.isDue(nodeID, holdLeft(node, age)) {
 			return
 		}
 		if time.Since(known.unreachableAt) >= unreachableHold && mayStepBack(view, node, age) {
@@ -128,6 +139,40 @@ func (w *Watcher) Check(nodeID string) {
 		} else {
 			w.CheckAfter(nodeID, returnPause)
 		}
+	}
+}
+
+// avoidDuplicate reports whether it has proposed to set a hub aside whose id two processes use.
+func (w *Watcher) avoidDuplicate(view *fsm.View, node *fsm.Node) bool {
+	isDue := node.SharesID() && !node.IsAside() && view.Relays(node.Group)
+	if isDue {
+		w.set(node, fsm.Returning, "routes lead around a hub whose id two processes use")
+	}
+	return isDue
+}
+
+// awaitsDuplicate keeps a hub aside while two processes use its id: the sites may dial one, while the other gets
+// the routes. The wait for its links and routes begins only afterwards. askSessions has the node checked again.
+func (w *Watcher) awaitsDuplicate(node *fsm.Node) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known := w.marks[node.ID]
+	if node.SharesID() {
+		known.since, known.sharedAt = time.Now(), time.Now()
+		w.marks[node.ID] = known
+	}
+	return len(node.Sessions) > 1 && time.Since(known.sharedAt) < duplicateDoubt
+}
+
+// OnLinkMissing is for a node that keeps lacking the connection of a link which the other end has. A returning
+// hub then begins its wait anew, since the sites may dial a process with its id that reaches no replica.
+func (w *Watcher) OnLinkMissing(nodeID string) {
+	node, ok := w.View().Node(nodeID)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if known, marked := w.marks[nodeID]; marked && ok && node.Aside.State == fsm.Returning {
+		known.since = time.Now()
+		w.marks[nodeID] = known
 	}
 }
 
@@ -156,7 +201,7 @@ func (w *Watcher) markOf(node *fsm.Node) mark {
 	defer w.mu.Unlock()
 	known := w.marks[node.ID]
 	if known.index != node.Aside.Index || known.session != session.Name {
-		known = mark{index: node.Aside.Index, session: session.Name, since: time.Now(), unreachableAt: known.unreachableAt}
+		known = mark{index: node.Aside.Index, session: session.Name, since: time.Now(), sharedAt: known.sharedAt, unreachableAt: known.unreachableAt}
 		if node.Aside.State == fsm.Unreachable {
 			known.unreachableAt = known.since
 		}

@@ -262,8 +262,8 @@ linters:
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/diagnose, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/diagnose, internal/nearest and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/diagnose, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/troubleshooting]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/diagnose, internal/nearest, internal/troubleshooting and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "!$test"]

@@ -58,7 +58,7 @@ func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.Hi
 	}))
 	state := make(turns, 1)
 	for path, ask := range map[string]query{
-		"/status": api.status, "/explain": api.explain,
+		"/status": api.status, "/explain": api.explain, "/help": help,
 		"/map":   func(context.Context, url.Values) (any, error) { return newMap(api.latest()), nil },
 		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
 		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),

@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/cmd/operator"
 	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/internal/troubleshooting"
 	"github.com/slim-cp/slim-cp/northbound"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/findings"
@@ -134,7 +135,11 @@ func (r readers) checkStatus() {
 	if f == nil || f.GetRoutine() {
 		return
 	}
-	for _, part := range []string{"[" + code(r.Reason) + "]", "fix: " + cmp.Or(f.GetRemedy(), "?"), "see: " + f.GetHelp()} {
+	section, ok := troubleshooting.Find(f.GetHelp())
+	if !ok || !strings.HasPrefix(f.GetHelp(), "docs/troubleshooting.md#") {
+		r.t.Errorf("the help is %q", f.GetHelp())
+	}
+	for _, part := range []string{"[" + code(r.Reason) + "]", "fix: " + cmp.Or(f.GetRemedy(), "?"), "see: slim-cp troubleshoot " + section.Name} {
 		if !strings.Contains(text, part) {
 			r.t.Errorf("status does not print %q", part)
 		}

@@ -12,7 +12,7 @@ import (
 const briefFindings = 5
 
 // findingStyle writes findings for people: a line for what is wrong, one for what to do, and the
-// section of the manual. Neighbours with the same remedy or section share that line.
+// command that prints their help. Neighbours with the same remedy or help share that line.
 type findingStyle struct {
 	warning bool // The findings block nothing.
 	details bool
@@ -35,7 +35,7 @@ func (s findingStyle) lines(findings []*slimcppb.Finding) (lines []string) {
 			lines = append(lines, "  fix: "+finding.GetRemedy())
 		}
 		if finding.GetHelp() != next.GetHelp() {
-			lines = append(lines, "  see: "+finding.GetHelp())
+			lines = append(lines, "  see: "+helpText(finding.GetHelp()))
 		}
 	}
 	return lines

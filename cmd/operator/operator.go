@@ -67,7 +67,7 @@ func NewCommands(options Options) []*cobra.Command {
 		}
 	}
 	if options.Dialect == SlimCP { // these ask no control plane
-		commands = append(commands, t.contextCommand(), t.replicaConfigCommand())
+		commands = append(commands, t.contextCommand(), t.replicaConfigCommand(), troubleshootCommand())
 	}
 	for _, command := range commands {
 		t.format.define(command, t.vocabulary.outputShorthand)

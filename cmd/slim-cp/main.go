@@ -107,7 +107,7 @@ func groupCommands(root *cobra.Command) {
 	for _, group := range [][2]string{
 		{"Start", "dev config group serve"},
 		{"Sites and tenants", "invitation eviction node sidecar topology link segment"},
-		{"Find out whether messages arrive", "status console ping explain events name route connection"},
+		{"Find out whether messages arrive", "status console ping explain troubleshoot events name route connection"},
 		{"Run the cluster", "cluster snapshot context whoami audit monitor log-level debug import"},
 	} {
 		root.AddGroup(&cobra.Group{ID: group[0], Title: group[0] + ":"})

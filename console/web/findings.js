@@ -1,6 +1,7 @@
 // Findings as people read them: what is wrong, what to do, and the rest in a fold.
 
 import { badge, html, list, note, number } from "./dom.js";
+import { helpLink } from "./help.js";
 import { groupLink, prose } from "./parts.js";
 
 /** @import { Mentions } from "./parts.js" */
@@ -56,7 +57,7 @@ const section = (same, count, mentions) => html("div", { class: "findings" },
     fold(`${reason} ${subject.name} ${subject.peer}`, "Details", details, mentions),
   ])),
   count > examples && note(`and ${number(count - examples)} more`),
-  note(["See ", html("code", {}, same[0].help)]));
+  [...new Set(same.slice(0, examples).map(({ help }) => help))].map((help) => note(helpLink(help))));
 
 /**
  * causes lists what is wrong, the worst first, and then what one more failure would cost. Routine work

@@ -2,6 +2,7 @@
 
 import { follow, report } from "./api.js";
 import { badge, escaped, html, link, replace } from "./dom.js";
+import { help } from "./help.js";
 import * as lists from "./lists.js";
 import { map } from "./map.js";
 import * as pages from "./pages.js";
@@ -14,7 +15,7 @@ const sections = {
   Configuration: { segments, rules },
   Operations: { explain, events, audit, cluster },
 };
-const views = Object.assign({}, ...Object.values(sections));
+const views = Object.assign({ help }, ...Object.values(sections));
 const title = (name) => name[0].toUpperCase() + name.slice(1);
 const main = document.querySelector("main"), nav = document.querySelector("nav");
 let shown;

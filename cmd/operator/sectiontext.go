@@ -1,0 +1,110 @@
+package operator
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+)
+
+// sectionWriter lays out a section of Troubleshooting for a terminal.
+type sectionWriter struct {
+	// references say where the links lead. The text has their numbers, which count from 1.
+	references []string
+}
+
+// sectionText returns the title, the wrapped text, and a numbered list of what its links lead to.
+func sectionText(section troubleshooting.Section, colours palette) string {
+	var w sectionWriter
+	lines := append([]string{colours.paint(bold, section.Title), ""}, w.blocks(section.Content, "")...)
+	if len(w.references) > 0 {
+		lines = append(lines, "")
+	}
+	for i, reference := range w.references {
+		lines = append(lines, fmt.Sprintf("[%d] %s", i+1, reference))
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// blocks returns the lines of paragraphs, lists, tables and code, with an empty line between any two.
+func (w *sectionWriter) blocks(elements []troubleshooting.Element, indent string) (lines []string) {
+	for i, element := range elements {
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		switch element.Tag {
+		case "pre":
+			for line := range strings.SplitSeq(element.Text, "\n") {
+				lines = append(lines, indent+continued+line)
+			}
+		case "ul", "ol":
+			lines = append(lines, w.list(element, indent)...)
+		case "table":
+			lines = append(lines, w.table(element.Children, indent)...)
+		default:
+			lines = append(lines, wrap(indent+w.inline(element.Children), lineWidth, indent)...)
+		}
+	}
+	return lines
+}
+
+func (w *sectionWriter) list(list troubleshooting.Element, indent string) (lines []string) {
+	for i, item := range list.Children {
+		marker := indent + "- "
+		if list.Tag == "ol" {
+			marker = fmt.Sprintf("%s%d. ", indent, i+1)
+		}
+		own := w.blocks(item.Children, strings.Repeat(" ", len(marker)))
+		if len(own) > 0 {
+			own[0] = marker + own[0][len(marker):]
+		}
+		lines = append(lines, own...)
+	}
+	return lines
+}
+
+// table gives each cell a line that begins with the heading of its column. The cells hold whole
+// sentences, so columns would not fit a terminal. The first row has the headings.
+func (w *sectionWriter) table(rows []troubleshooting.Element, indent string) (lines []string) {
+	for i, row := range rows[1:] {
+		if i > 0 {
+			lines = append(lines, "")
+		}
+		for column, cell := range row.Children {
+			line := w.inline(rows[0].Children[column].Children) + ": " + w.inline(cell.Children)
+			if column > 0 {
+				line = "  " + line
+			}
+			lines = append(lines, wrap(indent+line, lineWidth, indent+continued)...)
+		}
+	}
+	return lines
+}
+
+func (w *sectionWriter) inline(elements []troubleshooting.Element) string {
+	var text strings.Builder
+	for _, element := range elements {
+		words := element.Text + w.inline(element.Children)
+		switch element.Tag {
+		case "code":
+			words = "`" + words + "`"
+		case "a":
+			words += fmt.Sprintf("[%d]", w.reference(element))
+		}
+		text.WriteString(words)
+	}
+	return text.String()
+}
+
+// reference returns the number of a link. Links to the same place share one.
+func (w *sectionWriter) reference(link troubleshooting.Element) int {
+	target := link.File
+	if link.Section != "" {
+		target = troubleshootLine + link.Section
+	}
+	if !slices.Contains(w.references, target) {
+		w.references = append(w.references, target)
+	}
+	return slices.Index(w.references, target) + 1
+}

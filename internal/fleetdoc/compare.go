@@ -177,7 +177,9 @@ func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.R
 	}
 	groups := NamedGroups(wanted, rendered)
 	var known []string
+	inFile := map[string]bool{}
 	for group := range view.Groups() {
+		_, inFile[group.Name] = groups[group.Name]
 		delete(groups, group.Name)
 		known = append(known, group.Name)
 	}
@@ -185,7 +187,8 @@ func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.R
 		if i == maxWarned {
 			return append(warnings, fmt.Sprintf("no node has %d more groups of the file", len(groups)-i))
 		}
-		warnings = append(warnings, fmt.Sprintf("no node has group %.253q%s", group, nearest.Hint(group, slices.Values(known))))
+		candidates := nearest.Beside(group, known, func(other string) bool { return inFile[other] })
+		warnings = append(warnings, fmt.Sprintf("no node has group %.253q%s", group, nearest.Hint(group, candidates)))
 	}
 	return warnings
 }

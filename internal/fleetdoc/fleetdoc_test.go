@@ -251,3 +251,26 @@ func TestReferenceIsNoMarker(t *testing.T) {
 		t.Error("the variable's value counts as the marker")
 	}
 }
+
+func TestSecondHubThatHasNotJoinedIsNotTakenForTheFirst(t *testing.T) {
+	store, session := fsm.New(), &slimcppb.SessionName{ReplicaId: "cp-1", BootId: "boot", Counter: 1}
+	for i, command := range []*slimcppb.Command{
+		{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: 1}}},
+		{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{Term: 2, ReplicaId: "cp-1", BootId: "boot"}}},
+		{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session, Group: "hub-a", Node: "n"}}},
+	} {
+		command.Schema, command.Generation, command.TimeUnixNanos = 1, 1, 1
+		if err := store.Apply(uint64(i+1), 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	for link, want := range map[string]string{
+		"{group: hub-a, neighbors: [hub-b]}": `no node has group "hub-b"`,
+		"{group: hub-a, neighbors: [hbu-a]}": `no node has group "hbu-a"; did you mean hub-a?`,
+		"{group: hub-b, neighbors: ['*']}":   `no node has group "hub-b"; did you mean hub-a?`,
+	} {
+		if got := Warnings(store.View(), parse(t, "topology: {links: ["+link+"]}"), nil); !slices.Equal(got, []string{want}) {
+			t.Errorf("the warnings for %s are %q", link, got)
+		}
+	}
+}

@@ -2,6 +2,7 @@ package nearest
 
 import (
 	"iter"
+	"regexp"
 	"strings"
 )
 
@@ -89,4 +90,28 @@ func Distance(a, b string) int {
 		beforeLast, last = last, row
 	}
 	return last[len(b)]
+}
+
+// counter matches the end of a name that counts the members of a series: a number, or a letter behind a separator.
+var counter = regexp.MustCompile(`(?:[-_.]?[0-9]+|[-_.][a-zA-Z])$`)
+
+// sameSeries reports whether two names differ only in a counter at their end, as hub-a and hub-b, or
+// site and site-2. Somebody who writes both has misspelt neither.
+func sameSeries(a, b string) bool {
+	return !strings.EqualFold(a, b) && counter.ReplaceAllString(a, "") == counter.ReplaceAllString(b, "")
+}
+
+// Beside yields the candidates for a text that was written beside other names. It leaves out each
+// candidate that was written too, and is of the text's series.
+func Beside(text string, candidates []string, written func(string) bool) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, candidate := range candidates {
+			if written(candidate) && sameSeries(text, candidate) {
+				continue
+			}
+			if !yield(candidate) {
+				return
+			}
+		}
+	}
 }

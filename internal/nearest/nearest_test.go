@@ -22,3 +22,15 @@ func TestMatch(t *testing.T) {
 		}
 	}
 }
+
+func TestNextNameOfASeriesIsNoMisspelling(t *testing.T) {
+	known, written := []string{"berlin", "hub", "hub-a", "site1", "zone-a"}, []string{"berlin", "hub", "hub-a", "site1"}
+	for text, want := range map[string]string{
+		"hub-b": "", "site2": "", "berlin-2": "",
+		"berlni": "berlin", "Hub-A": "hub-a", "hub-A": "hub-a", "stie1": "site1", "zone-b": "zone-a",
+	} {
+		if got := Match(text, Beside(text, known, func(name string) bool { return slices.Contains(written, name) })); got != want {
+			t.Errorf("%s is taken for %q, want %q", text, got, want)
+		}
+	}
+}

@@ -72,6 +72,9 @@ var statusPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 // failedDial matches gRPC's wrapping of a failed dial, which repeats the address. Its group is the cause.
 var failedDial = regexp.MustCompile(`^connection error: desc = "transport: Error while dialing: dial \w+ \S+: connect: ([^"]+)"$`)
 
+// noPreface matches gRPC's words for a server that ends a connection before it has said anything in HTTP/2.
+var noPreface = regexp.MustCompile(`^connection error: desc = "error reading server preface: (?:(?:unexpected )?EOF|.*connection reset by peer)"$`)
+
 // reason is the status, with its code as documentation and logs name it, in
 // capitals. The words of gRPC's own about time and streams say nothing to people:
 // the end of our time has many of them, depending on which side noticed it first.
@@ -79,6 +82,7 @@ func (e *callError) reason() string {
 	answer := status.Convert(e.cause)
 	text := statusPrefix.ReplaceAllString(answer.Message(), "")
 	text = failedDial.ReplaceAllString(text, "$1")
+	text = noPreface.ReplaceAllString(text, "the server closed the connection")
 	reset := strings.Contains(text, "RST_STREAM")
 	if answer.Code() == codes.DeadlineExceeded && (reset || strings.Contains(text, context.DeadlineExceeded.Error())) {
 		return "no answer within " + limitText(e.limit)
@@ -107,7 +111,7 @@ func (e *callError) hint() string {
 		}
 	case codes.Unavailable:
 		if atTheBeginning(answer.Message()) {
-			return e.asked.connectionHint(answer.Message())
+			return e.asked.connectionHint(answer.Message(), e.vocabulary)
 		}
 	}
 	return ""
@@ -127,12 +131,12 @@ func atTheBeginning(problem string) bool {
 // connectionHint says why a connection may have failed at its beginning. A server
 // that wants TLS, or a certificate, tells a client so in no other way than by hanging
 // up.
-func (e endpoint) connectionHint(problem string) string {
+func (e endpoint) connectionHint(problem string, v vocabulary) string {
 	hungUp := containsAny(problem, "server preface", "EOF", "connection reset by peer", "broken pipe", "certificate required")
 	own, now := e.certificate(), time.Now()
 	switch {
 	case e.TLS == nil && hungUp:
-		return fmt.Sprintf("the server may want TLS: see --%s, or this is not its northbound port", caFileFlag)
+		return "the server may want TLS: " + v.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:
 		return ""
 	case own != nil && now.After(own.NotAfter) && !containsAny(problem, "while dialing", "x509: "): // Those fail before it is shown.

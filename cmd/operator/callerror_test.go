@@ -44,7 +44,9 @@ func TestConnectionHints(t *testing.T) {
 	secured := func(t *testing.T, auth tls.ClientAuthType) string {
 		return serve(t, &stub{}, grpc.Creds(credentials.NewTLS(&tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: auth})))
 	}
-	const wantsTLS, noTLS = "the server may want TLS: see --tls.ca_file", "the server may not speak TLS: ask http://"
+	const wantsTLS = "the server may want TLS: use a context, as with SLIM_CP_CONTEXTS_FILE=operators/admin/contexts.yaml " +
+		"in a generated directory, or see --tls.ca_file"
+	const noTLS = "the server may not speak TLS: ask http://"
 	for name, c := range map[string]struct {
 		address func(*testing.T) string
 		flags   string
@@ -69,6 +71,9 @@ func TestConnectionHints(t *testing.T) {
 				t.Errorf("exit code %d", got.code)
 			}
 			checkErrorLine(t, got.stderr, "UNAVAILABLE", " ("+c.want)
+			if c.want == wantsTLS && strings.Contains(got.stderr, "preface") {
+				t.Errorf("the error has gRPC's words: %s", got.stderr)
+			}
 		})
 	}
 }

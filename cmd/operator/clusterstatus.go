@@ -19,8 +19,9 @@ func (t *tree) clusterStatusCommand() *cobra.Command {
 	var wait, exitCode bool
 	var expected uint
 	command := &cobra.Command{
-		Use:   "status",
-		Short: "Show the replicas, who leads, and how many may fail",
+		Use:     "status",
+		Aliases: []string{"members", "list", "ls"},
+		Short:   "Show the replicas, who leads, and how many may fail",
 		Long: "Show the replicas, who leads, and how many may fail, as the replica at --server sees it. It needs no leader.\n\n" +
 			"With --wait it returns as soon as somebody leads and every replica is healthy, ready and, unless an operator demoted it, " +
 			"votes, which is when the next one may be restarted; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
@@ -56,7 +57,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool, expe
 		err = t.printMessage(command, "", answer)
 	}
 	if problem := clusterProblem(answer, expected); err == nil && judged && problem != "" {
-		return notConverged(problem)
+		return notConverged(t.replicaIDsToNames(answer).Replace(problem))
 	}
 	return err
 }
@@ -141,24 +142,24 @@ func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 		wide:    "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparse: "REFUSED CERTIFICATE",
 		heading: t.clusterHeading(answer),
 	}
-	replicas := answer.GetReplicas()
+	replicas, names := answer.GetReplicas(), t.replicaIDsToNames(answer)
 	slices.SortStableFunc(replicas, func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for _, replica := range replicas {
 		added := list.add(replica, replicaRow(replica)...)
-		if slices.ContainsFunc(replicas, func(r *slimcppb.ReplicaStatus) bool { return r != replica && r.GetName() == replica.GetName() }) && t.format == formatTable {
+		if sharesName(replica, replicas) && t.format == formatTable {
 			added.rows[0][0] = replica.GetReplicaId() // Commands need the id to tell the two apart.
 		}
 		if !replica.GetHealthy() && replica.GetProblem() != "" {
-			list.footer = append(list.footer, added.rows[0][0]+": "+replica.GetProblem())
+			list.footer = append(list.footer, added.rows[0][0]+": "+names.Replace(replica.GetProblem()))
 		}
 	}
 	return list
 }
 
 func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
-	notes := ""
+	notes, names := "", t.replicaIDsToNames(answer)
 	for _, note := range answer.GetNotes() {
-		notes += "\n" + printable(note)
+		notes += "\n" + printable(names.Replace(note))
 	}
 	if len(answer.GetReplicas()) == 0 {
 		advice := cmp.Or(printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
@@ -191,6 +192,25 @@ func knowsActiveSchema(answer *slimcppb.ClusterStatusResponse) bool {
 // replicaText is the name of a replica, or with -o wide its id.
 func (t *tree) replicaText(id string) string {
 	return cmp.Or(t.onlyWide("%s", id), fsm.ReplicaName(id))
+}
+
+// replicaIDsToNames makes a replica's texts call the members what the default table calls them. In
+// other formats the ids stay, and so do those of members that share a name. The answer may be nil.
+func (t *tree) replicaIDsToNames(answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
+	var pairs []string
+	replicas := answer.GetReplicas()
+	for _, replica := range replicas {
+		if t.format == formatTable && replica.GetReplicaId() != "" && !sharesName(replica, replicas) {
+			pairs = append(pairs, replica.GetReplicaId(), replica.GetName())
+		}
+	}
+	return strings.NewReplacer(pairs...)
+}
+
+func sharesName(replica *slimcppb.ReplicaStatus, all []*slimcppb.ReplicaStatus) bool {
+	return slices.ContainsFunc(all, func(other *slimcppb.ReplicaStatus) bool {
+		return other != replica && other.GetName() == replica.GetName()
+	})
 }
 
 // schemaSides returns the names of the members that know a newer schema, and of the others.

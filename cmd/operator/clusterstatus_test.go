@@ -53,7 +53,7 @@ func TestClusterStatusSaysWhenTheNextReplicaMayGo(t *testing.T) {
 		says   string
 	}{
 		"all is well":      {func(*slimcppb.ClusterStatusResponse) {}, 0, ""},
-		"one is not ready": {func(a *slimcppb.ClusterStatusResponse) { a.Replicas[2].Ready = &no }, ExitNotConverged, "cp-3-1 is not ready"},
+		"one is not ready": {func(a *slimcppb.ClusterStatusResponse) { a.Replicas[2].Ready = &no }, ExitNotConverged, "cp-3 is not ready"},
 		"one is not healthy": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Healthy, a.Replicas[1].Problem = false, "its disk is full"
 		}, ExitNotConverged, "its disk is full"},
@@ -63,7 +63,7 @@ func TestClusterStatusSaysWhenTheNextReplicaMayGo(t *testing.T) {
 		}, ExitNotConverged, "the quorum is lost"},
 		"one does not vote yet": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Role = slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER
-		}, ExitNotConverged, "cp-2-1 does not vote yet"},
+		}, ExitNotConverged, "cp-2 does not vote yet"},
 		"one is demoted": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Role = slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED
 		}, 0, ""},
@@ -103,7 +103,7 @@ func TestClusterStatusWaits(t *testing.T) {
 		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) { a.Replicas[0].Ready = &no }), nil
 	}}
 	got = run(t, Options{}, "cluster", "status", "--wait", "--timeout", "1s", "--server", serve(t, never))
-	if got.code != ExitNotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1-1 is not ready") {
+	if got.code != ExitNotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1 is not ready") {
 		t.Errorf("exit code %d after %d looks: %s", got.code, never.asked.Load(), got.stderr)
 	}
 }

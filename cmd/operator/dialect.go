@@ -43,6 +43,8 @@ type vocabulary struct {
 	// the server's.
 	configVariable  string
 	credentialsHint string
+	// tlsHint says how to give a command the settings for TLS.
+	tlsHint string
 	// ownTables: headings, gaps and statuses say more than those of upstream's tables.
 	ownTables bool
 }
@@ -58,6 +60,7 @@ func (d Dialect) vocabulary() vocabulary {
 			userAgent:         "slimctl",
 			configVariable:    "SLIMCTL_CONFIG",
 			credentialsHint:   "give --basic-auth-creds, an auth block in the configuration file, or a valid token in ~/.slimctl/token",
+			tlsHint:           "see --" + caFileFlag,
 		}
 	}
 	return vocabulary{
@@ -68,6 +71,7 @@ func (d Dialect) vocabulary() vocabulary {
 		environmentPrefix: "SLIM_CP_",
 		userAgent:         "slim-cp",
 		credentialsHint:   "give --basic-auth-creds or --token-file",
+		tlsHint:           "use a context, as with SLIM_CP_CONTEXTS_FILE=operators/admin/contexts.yaml in a generated directory, or see --" + caFileFlag,
 		ownTables:         true,
 	}
 }

@@ -112,7 +112,7 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 	} {
 		s.fleet = fleet
 		got := runLine(t, server, "status", ExitDone).stdout
-		if strings.Count(got, "warning: cp-1-1: its own note") != 1 || strings.Count(got, "warning: cp-3-1: a restart would fail") != 1 {
+		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 {
 			t.Errorf("an answer with %s gives:\n%s", name, got)
 		}
 	}

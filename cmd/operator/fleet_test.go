@@ -171,6 +171,7 @@ func TestStatusExpectsNodesAndGroups(t *testing.T) {
 	runLine(t, address, "status --wait --expect-nodes 3 --expect-groups alpha", ExitDone)
 	checkErrorLine(t, runLine(t, address, "status --expect-nodes 4 --expect-groups alpha,beta,alpah", ExitNotConverged).stderr,
 		"group beta has no connected node, group alpah not found (did you mean alpha?), 3 of 4 expected nodes connected")
+	checkErrorLine(t, runLine(t, address, "status --expect-groups alpha,alpha-2,beta", ExitNotConverged).stderr, "group alpha-2 not found, group beta")
 	checkErrorLine(t, runLine(t, address, "status --wait --timeout 1s --expect-nodes 4", ExitNotConverged).stderr, "within 1s")
 }
 

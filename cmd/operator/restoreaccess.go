@@ -15,7 +15,7 @@ import (
 // accessWarnings say how a restore changes who reaches what. The command compares, since a dry run sends no file.
 // If it cannot, that is a warning too, and keeps nobody from restoring.
 func (t *tree) accessWarnings(command *cobra.Command, file savedFile) (warnings []string) {
-	const remedy = `after the restore, apply your fleet's file again with "slim-cp topology apply"`
+	const remedy = `if you need later ones, apply your fleet's file afterwards with "slim-cp topology apply"`
 	saved := fsm.New()
 	running, err := fetch(t, command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 	if err == nil {
@@ -25,13 +25,13 @@ func (t *tree) accessWarnings(command *cobra.Command, file savedFile) (warnings 
 	case status.Code(err) == codes.Unimplemented: // A replica of 0.1.0 has neither rules nor a guard.
 		return nil
 	case err != nil:
-		return []string{"the guard, the rules and the segments may differ from the snapshot's (" + oneLine(err.Error()) + "): " + remedy}
+		return []string{"the guard, the rules and the segments may differ from the snapshot's (" + oneLine(err.Error()) + "); " + remedy}
 	}
 	for _, change := range fleetdoc.AccessChanges(running, fleetdoc.Show(saved.View())) {
 		warnings = append(warnings, "the restore changes "+change)
 	}
 	if len(warnings) > 0 {
-		warnings = append(warnings, "unless you want these changes: "+remedy)
+		warnings = append(warnings, "the restore puts back the snapshot's settings; "+remedy)
 	}
 	return warnings
 }

@@ -27,8 +27,9 @@ func TestRestoreAndItsDryRunWarnOfALostGuard(t *testing.T) {
 	isolate(t)
 	writeFile(t, "saved", string(savedState(t)))
 	for warning, readError := range map[string]error{
-		"the restore changes the guard":  nil,
-		"may differ from the snapshot's": status.Error(codes.Internal, "broken"),
+		"the restore changes the guard":                                    nil,
+		"puts back the snapshot's settings; if you need later ones, apply": nil,
+		"may differ from the snapshot's":                                   status.Error(codes.Internal, "broken"),
 	} {
 		server := serve(t, guardedFleet{&stub{}, readError})
 		for _, line := range []string{"snapshot restore saved --force --dry-run", "snapshot restore saved --force"} {

@@ -128,7 +128,8 @@ func (e *expectation) missingGroups(ctx context.Context, c client) (missing []st
 	for _, group := range e.groups {
 		if is, known := connected[group]; !known {
 			text := "group " + group + " not found"
-			if match := nearest.Match(group, slices.Values(slices.Sorted(maps.Keys(connected)))); match != "" {
+			expected := func(other string) bool { return slices.Contains(e.groups, other) }
+			if match := nearest.Match(group, nearest.Beside(group, slices.Sorted(maps.Keys(connected)), expected)); match != "" {
 				text += " (did you mean " + match + "?)"
 			}
 			missing = append(missing, text)
@@ -142,6 +143,7 @@ func (e *expectation) missingGroups(ctx context.Context, c client) (missing []st
 func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
 	request := &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group}
 	var warnings diagnose.Findings
+	var cluster *slimcppb.ClusterStatusResponse
 	looked := false
 	last, limit, err := await(t, command, waitIf(wait), "status", func(ctx context.Context, c client) (*verdict, error) {
 		seen, err := expected.look(ctx, c, request)
@@ -150,7 +152,8 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 		}
 		request.WaitIndex = seen.answer.GetWaitIndex()
 		if !looked { // Once is enough, and each time may cost a second while a replica is down.
-			warnings, looked = furtherWarnings(ctx, c), true
+			warnings, cluster = furtherWarnings(ctx, c)
+			looked = true
 		}
 		return seen, nil
 	}, (*verdict).converged)
@@ -158,7 +161,7 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 		return err
 	}
 	addWarnings(last.answer, warnings)
-	if err := t.printStatus(command, last.answer, last.converged()); err != nil || last.converged() {
+	if err := t.printStatus(command, last.answer, cluster, last.converged()); err != nil || last.converged() {
 		return err
 	}
 	problem := "not converged"
@@ -176,7 +179,7 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 	return notConverged(problem)
 }
 
-func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, converged bool) error {
+func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool) error {
 	causes := t.causesOf(answer)
 	if !slices.ContainsFunc(causes, func(cause *slimcppb.Cause) bool {
 		return cause.GetReason() == slimcppb.Reason_REASON_GROUP_DISCONNECTED
@@ -194,7 +197,7 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	if notes := answer.GetSinglePointsOfFailure(); notes != nil {
 		causes = append(slices.Clip(causes), notes)
 	}
-	lines := causeLines(causes, t.showsAll())
+	lines := mapped(causeLines(causes, t.showsAll()), t.replicaIDsToNames(cluster).Replace)
 	if answer.GetBusy() && summary == nil {
 		lines = slices.Insert(lines, 0, "no fault: recent changes are on their way to the nodes, and --wait waits for them")
 	} else if answer.GetConverged() && answer.GetWaitIndex() > 0 {

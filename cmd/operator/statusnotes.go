@@ -15,7 +15,8 @@ const notesTimeout = 2 * time.Second
 
 // furtherWarnings returns what the replica does not know when it judges the fleet: the notes of the other
 // replicas, and the end of the caller's certificates. They change no verdict, so a failure is no error.
-func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings) {
+// It also returns the status of the cluster, or nil.
+func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings, cluster *slimcppb.ClusterStatusResponse) {
 	limit := notesTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)/2)
@@ -33,7 +34,7 @@ func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings)
 	for _, text := range own {
 		warnings = append(warnings, &diagnose.Finding{Reason: slimcppb.Reason_REASON_CALLER_CERTIFICATE, Cause: text})
 	}
-	return warnings
+	return warnings, cluster
 }
 
 // addWarnings puts warnings into each list of an answer that would have them if the replica had found them.

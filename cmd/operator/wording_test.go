@@ -68,3 +68,33 @@ func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
 		}
 	}
 }
+
+func TestNotesCallAReplicaWhatTheTableCallsIt(t *testing.T) {
+	isolate(t)
+	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
+		return threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
+			answer.Notes = []string{"cp-1-1: its note", "cp-3-1: a namesake's note"}
+			answer.Replicas[1].Healthy, answer.Replicas[1].Problem = false, "it cannot reach cp-1-1"
+			answer.Replicas = append(answer.Replicas, &slimcppb.ReplicaStatus{ReplicaId: "cp-3-2", Name: "cp-3"})
+		}), nil
+	}})
+	got := runLine(t, server, "cluster status --exit-code", ExitNotConverged)
+	wantParts(t, got.stdout, "\ncp-1: its note\n", "\ncp-3-1: a namesake's note\n", "\ncp-2: it cannot reach cp-1\n")
+	wantParts(t, got.stderr, "replica cp-2 is not healthy")
+	for _, format := range []string{"wide", "json"} {
+		wantParts(t, runLine(t, server, "cluster status -o "+format, ExitDone).stdout, "cp-1-1: its note")
+	}
+}
+
+func TestClusterMembersAndListAreItsStatus(t *testing.T) {
+	isolate(t)
+	server := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
+		return threeReplicas(func(*slimcppb.ClusterStatusResponse) {}), nil
+	}})
+	want := runLine(t, server, "cluster status", ExitDone).stdout
+	for _, line := range []string{"cluster members", "cluster list"} {
+		if got := runLine(t, server, line, ExitDone).stdout; got != want {
+			t.Errorf("%s prints %s", line, got)
+		}
+	}
+}

@@ -121,14 +121,22 @@ func (s *Security) Doubt() error {
 // Expires returns when a certificate of the chain, or the last of the clients' authorities, is
 // not valid any more; zero if there is none.
 func (s *Security) Expires() time.Time {
+	if first := s.FirstToExpire(); first != nil {
+		return first.NotAfter
+	}
+	return time.Time{}
+}
+
+// FirstToExpire returns the certificate whose end Expires is, or nil.
+func (s *Security) FirstToExpire() *x509.Certificate {
 	current := s.current.Load()
 	switch {
 	case current == nil:
-		return time.Time{}
+		return nil
 	case current.authority != nil && current.authority.NotAfter.Before(current.first.NotAfter):
-		return current.authority.NotAfter
+		return current.authority
 	}
-	return current.first.NotAfter
+	return current.first
 }
 
 // ExpiresSoon reports whether somebody should see to the renewal of what Expires is of.

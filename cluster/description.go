@@ -13,13 +13,15 @@ import (
 
 // reports are what the rest of the process tells about this replica, for its status.
 type reports struct {
-	draining atomic.Bool
-	sessions atomic.Pointer[func() int]
-	serving  atomic.Pointer[func() bool]
-	ports    atomic.Pointer[func() *slimcppb.PortCounters]
-	notes    atomic.Pointer[func() []string]
-	roles    atomic.Pointer[func() []string]
-	writes   writeTimes
+	draining    atomic.Bool
+	sessions    atomic.Pointer[func() int]
+	serving     atomic.Pointer[func() bool]
+	ports       atomic.Pointer[func() *slimcppb.PortCounters]
+	notes       atomic.Pointer[func() []string]
+	roles       atomic.Pointer[func() []string]
+	snapshots   atomic.Pointer[func() *slimcppb.SnapshotSchedule]
+	certificate atomic.Pointer[func() *slimcppb.CertificateExpiry]
+	writes      writeTimes
 }
 
 // CountSessions sets what counts the sessions on this replica, for its status.
@@ -38,6 +40,16 @@ func (r *Replica) ReportNotes(notes func() []string) { r.reports.notes.Store(&no
 
 // ReportRoles sets what returns the digests of the roles that this replica grants to operators.
 func (r *Replica) ReportRoles(digests func() []string) { r.reports.roles.Store(&digests) }
+
+// ReportSnapshots sets what describes this replica's scheduled snapshots, for its status.
+func (r *Replica) ReportSnapshots(schedule func() *slimcppb.SnapshotSchedule) {
+	r.reports.snapshots.Store(&schedule)
+}
+
+// ReportCertificate sets what finds the certificate of this replica that expires first, for its status.
+func (r *Replica) ReportCertificate(first func() *slimcppb.CertificateExpiry) {
+	r.reports.certificate.Store(&first)
+}
 
 // serves reports whether this replica has caught up and serves nodes.
 func (r *Replica) serves() bool {
@@ -68,6 +80,12 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	}
 	if digests := r.reports.roles.Load(); digests != nil {
 		d.Roles = (*digests)()
+	}
+	if schedule := r.reports.snapshots.Load(); schedule != nil {
+		d.Snapshots = (*schedule)()
+	}
+	if first := r.reports.certificate.Load(); first != nil {
+		d.FirstCertificate = (*first)()
 	}
 	var last raft.Log
 	if err := r.dir.Log.Logs.GetLog(r.raft.LastIndex(), &last); err == nil {
@@ -102,6 +120,9 @@ const maxRemarks = 16
 func shortenDescription(d *slimcppb.ReplicaDescription) {
 	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
 	d.Notes, d.Roles = shortenRemarks(d.GetNotes()), shortenRemarks(d.GetRoles())
+	if first := d.GetFirstCertificate(); first != nil {
+		first.Listener, first.Subject = peer.Shorten(first.GetListener()), peer.Shorten(first.GetSubject())
+	}
 	d.DialFailures = d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
 	for _, failure := range d.GetDialFailures() {
 		failure.ReplicaId, failure.Reason = peer.Shorten(failure.GetReplicaId()), peer.Shorten(failure.GetReason())

@@ -13,13 +13,14 @@ import (
 func TestDescriptionsAreBounded(t *testing.T) {
 	long := "\x1b[2J" + strings.Repeat("x", 1<<20)
 	description := &slimcppb.ReplicaDescription{ReplicaId: "b-00000001", Problem: long, Corruption: long, DiskProblem: long}
+	description.FirstCertificate = &slimcppb.CertificateExpiry{Listener: long, Subject: long}
 	for range 1000 {
 		description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 32)})
 	}
 	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
 	shortenDescription(description)
 	member := memberStatus(Member{ReplicaID: "b-00000001"}, description)
-	for _, text := range []string{member.reported, member.Corruption, member.DiskProblem} {
+	for _, text := range []string{member.reported, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
 		if len(text) > 3000 || strings.Contains(text, "\x1b") {
 			t.Errorf("%d bytes are kept: %.20q", len(text), text)
 		}

@@ -51,6 +51,10 @@ type MemberStatus struct {
 	Roles []string
 	// EncryptionKeys are the ids of the keys with which it has started; nil: they are not known.
 	EncryptionKeys *slimcppb.EncryptionKeyIDs
+	// Snapshots describes its scheduled snapshots; nil: it has no schedule, or does not say.
+	Snapshots *slimcppb.SnapshotSchedule
+	// FirstCertificate is the one of its certificates that expires first; nil: it has none, or does not say.
+	FirstCertificate *slimcppb.CertificateExpiry
 
 	time         time.Time // by its machine's clock
 	memoryLimit  int64     // in bytes; 0: none is known

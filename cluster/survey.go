@@ -128,6 +128,7 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
 		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Notes: d.GetNotes(), dialFailures: d.GetDialFailures(),
 		time: time.Unix(0, d.GetTimeUnixNanos()), memoryLimit: d.GetMemoryLimitBytes(), Roles: d.GetRoles(), term: d.GetTerm(),
+		Snapshots: d.GetSnapshots(), FirstCertificate: d.GetFirstCertificate(),
 	}
 	// An older version does not say whether it is ready. One that is stopping takes no nodes.
 	status.Ready = d != nil && !d.GetDraining() && (d.Ready == nil || d.GetReady())

@@ -84,6 +84,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		Role: roleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports, EncryptionKeys: member.EncryptionKeys,
+		Snapshots: member.Snapshots, FirstCertificate: member.FirstCertificate,
 	}
 	if member.Problem != "" {
 		shown.Reason = replicaReason(member).Enum()

@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/internal/expiry"
 	"github.com/slim-cp/slim-cp/metrics"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -146,6 +147,22 @@ func (c *certificates) notes() []string {
 		notes = append(notes, text+": renew it, or these listeners close: "+strings.Join(users[text], ", "))
 	}
 	return notes
+}
+
+// firstToExpire describes the certificate that expires first, and is nil without TLS. A listener
+// that has no valid certificate comes before all others.
+func (c *certificates) firstToExpire() (first *slimcppb.CertificateExpiry) {
+	for _, each := range c.all() {
+		own := &slimcppb.CertificateExpiry{Listener: each.listener, NeedsRenewal: true}
+		if certificate := each.security.FirstToExpire(); certificate != nil {
+			own.Subject, own.NotAfterUnixSeconds = expiry.Name(certificate), certificate.NotAfter.Unix()
+			own.NeedsRenewal = each.security.ExpiresSoon(time.Now())
+		}
+		if first == nil || own.GetNotAfterUnixSeconds() < first.GetNotAfterUnixSeconds() {
+			first = own
+		}
+	}
+	return first
 }
 
 func (c *certificates) collector() prometheus.Collector {

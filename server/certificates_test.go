@@ -13,9 +13,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/credentials"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/config"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/listener"
 	"github.com/slim-cp/slim-cp/test/authority"
 )
@@ -125,6 +127,37 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	if notes := c.certificates.notes(); len(notes) != 0 {
 		t.Errorf("notes: %q", notes)
 	}
+}
+
+func TestStatusNamesTheCertificateThatExpiresFirst(t *testing.T) {
+	if first := new(certificates).firstToExpire(); first != nil {
+		t.Errorf("without TLS it is %v", first)
+	}
+	c := newCertified(t)
+	other, err := auth.NewSecurity("northbound[0].tls", config.ServerTLS{Version: config.TLS13, Source: config.CertificateSource{
+		Type: config.SourceFile, CertFile: c.authority.Path("north.pem"), KeyFile: c.authority.Path("north.key"),
+	}}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.certificates.add("northbound[0]", other, func(bool) error { return nil })
+	want := func(expected *slimcppb.CertificateExpiry) {
+		t.Helper()
+		c.update(0)
+		if got := c.certificates.firstToExpire(); !proto.Equal(got, expected) {
+			t.Errorf("it is %v, want %v", got, expected)
+		}
+	}
+	issue := func(name string, age, left time.Duration) int64 {
+		c.authority.IssueWith(t, name, func(issued *x509.Certificate) { issued.NotBefore, issued.NotAfter = c.now.Add(-age), c.now.Add(left) })
+		return c.now.Add(left).Unix()
+	}
+	south := issue("south", time.Minute, 30*time.Minute)
+	want(&slimcppb.CertificateExpiry{Listener: "northbound[0]", NeedsRenewal: true})
+	north := issue("north", time.Hour, 10*time.Minute)
+	want(&slimcppb.CertificateExpiry{Listener: "northbound[0]", Subject: "CN=north", NotAfterUnixSeconds: north, NeedsRenewal: true})
+	issue("north", time.Minute, 40*time.Minute)
+	want(&slimcppb.CertificateExpiry{Listener: "southbound[0]", Subject: "CN=south", NotAfterUnixSeconds: south})
 }
 
 // shake has a client shake hands with the listener.

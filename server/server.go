@@ -276,12 +276,14 @@ func (s *Server) wire() (err error) {
 		schedule = s.settings.Cluster.Snapshots
 	}
 	s.snapshots = snapshots.NewSchedule(s.replica, schedule, s.logger.Named("snapshots"))
+	s.replica.ReportSnapshots(s.snapshots.Status)
 	s.history = watch.New(s.store)
 	s.grpcServers, err = s.listen()
 	if err != nil {
 		return err
 	}
 	s.replica.ReportRoles(s.grantedRoles)
+	s.replica.ReportCertificate(s.certificates.firstToExpire)
 	s.console = console.NewAPI(s.operators, s.store, s.history)
 	return nil
 }

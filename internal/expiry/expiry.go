@@ -21,12 +21,17 @@ func InLastQuarter(certificate *x509.Certificate, now time.Time) bool {
 	return certificate.NotAfter.Sub(now) < certificate.NotAfter.Sub(certificate.NotBefore)/4
 }
 
+// Name returns the subject of a certificate, or its first URI if it has one.
+func Name(certificate *x509.Certificate) string {
+	if len(certificate.URIs) > 0 { // The subjects of SPIRE's certificates are all alike.
+		return certificate.URIs[0].String()
+	}
+	return certificate.Subject.String()
+}
+
 // Text names a certificate and says when it ends, as in `"CN=admin" expires on 2027-01-01 at 10:00 UTC`.
 func Text(certificate *x509.Certificate, now time.Time) string {
-	name, verb := certificate.Subject.String(), "expires"
-	if len(certificate.URIs) > 0 { // The subjects of SPIRE's certificates are all alike.
-		name = certificate.URIs[0].String()
-	}
+	name, verb := Name(certificate), "expires"
 	if now.After(certificate.NotAfter) {
 		verb = "expired"
 	}

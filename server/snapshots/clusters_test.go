@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -102,4 +104,33 @@ func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
 	if got := s.clusters[filepath.Base(path)]; err != nil || got != "c" {
 		t.Errorf("the cluster of %s is %q: %v", path, got, err)
 	}
+}
+
+func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, dir := newBusyCluster("c"), filepath.Join(t.TempDir(), "saved")
+		if status := NewSchedule(c, config.Snapshots{}, hclog.NewNullLogger()).Status(); status != nil {
+			t.Errorf("without a schedule the status is %v", status)
+		}
+		schedule := NewSchedule(c, config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger())
+		go schedule.Run(t.Context())
+		after := func(passed time.Duration, want *slimcppb.SnapshotSchedule) {
+			t.Helper()
+			time.Sleep(passed)
+			if got := schedule.Status(); !proto.Equal(got, want) {
+				t.Errorf("the status is %v, want %v", got, want)
+			}
+		}
+		minutes := func(n int64) *int64 { return new(n * time.Minute.Milliseconds()) }
+		after(startDelay/2, &slimcppb.SnapshotSchedule{})
+		after(startDelay/2+10*time.Minute, &slimcppb.SnapshotSchedule{AgeMs: minutes(10)})
+		if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(70), Failing: true})
+		if err := os.Remove(dir); err != nil {
+			t.Fatal(err)
+		}
+		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(10)})
+	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/leftovers"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -45,6 +46,7 @@ type Schedule struct {
 	now      func() time.Time
 	savedAt  atomic.Pointer[time.Time] // when the newest file held the newest state; nil or zero: there is none
 	failures atomic.Uint64
+	failing  atomic.Bool       // the last attempt has failed
 	clusters map[string]string // It holds the cluster of each file that was read, by the file's name.
 
 	// The file that this process saved last, and the hash of its content.
@@ -78,7 +80,9 @@ func (s *Schedule) Run(ctx context.Context) {
 		if s.view().ClusterID() == "" {
 			continue // There is nothing to save before the replica is a member.
 		}
-		switch err := s.once(ctx); {
+		err := s.once(ctx)
+		s.failing.Store(err != nil && ctx.Err() == nil)
+		switch {
 		case ctx.Err() != nil:
 		case err == nil:
 			s.savedAt.Store(new(s.now()))
@@ -90,6 +94,18 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
 	}
+}
+
+// Status says how the schedule is doing. It is nil if the schedule saves nothing.
+func (s *Schedule) Status() *slimcppb.SnapshotSchedule {
+	if s.settings.Interval <= 0 {
+		return nil
+	}
+	status := &slimcppb.SnapshotSchedule{Failing: s.failing.Load()}
+	if last := s.savedAt.Load(); last != nil && !last.IsZero() {
+		status.AgeMs = new(max(0, s.now().Sub(*last).Milliseconds()))
+	}
+	return status
 }
 
 // once saves the state if it says anything else than the file that was saved last, and

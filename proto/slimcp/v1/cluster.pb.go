@@ -2069,8 +2069,12 @@ type ReplicaStatus struct {
 	Reason *Reason `protobuf:"varint,17,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
 	// The keys with which it has started. Absent: they are not known, or an older version answers.
 	EncryptionKeys *EncryptionKeyIDs `protobuf:"bytes,18,opt,name=encryption_keys,json=encryptionKeys,proto3,oneof" json:"encryption_keys,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Absent: it has no schedule, does not answer, or is of an older version.
+	Snapshots *SnapshotSchedule `protobuf:"bytes,19,opt,name=snapshots,proto3,oneof" json:"snapshots,omitempty"`
+	// The one that expires first. Absent: it has no TLS, does not answer, or is of an older version.
+	FirstCertificate *CertificateExpiry `protobuf:"bytes,20,opt,name=first_certificate,json=firstCertificate,proto3,oneof" json:"first_certificate,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -2225,6 +2229,20 @@ func (x *ReplicaStatus) GetReason() Reason {
 func (x *ReplicaStatus) GetEncryptionKeys() *EncryptionKeyIDs {
 	if x != nil {
 		return x.EncryptionKeys
+	}
+	return nil
+}
+
+func (x *ReplicaStatus) GetSnapshots() *SnapshotSchedule {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *ReplicaStatus) GetFirstCertificate() *CertificateExpiry {
+	if x != nil {
+		return x.FirstCertificate
 	}
 	return nil
 }
@@ -3759,7 +3777,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"quorumLost\x12\x1d\n" +
 	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01B\n" +
 	"\n" +
-	"\b_waiting\"\xda\x05\n" +
+	"\b_waiting\"\x8e\a\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -3780,12 +3798,17 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x05ports\x18\x0f \x01(\v2\x17.slimcp.v1.PortCountersR\x05ports\x124\n" +
 	"\x13certificate_unnamed\x18\x10 \x01(\bH\x02R\x12certificateUnnamed\x88\x01\x01\x12.\n" +
 	"\x06reason\x18\x11 \x01(\x0e2\x11.slimcp.v1.ReasonH\x03R\x06reason\x88\x01\x01\x12I\n" +
-	"\x0fencryption_keys\x18\x12 \x01(\v2\x1b.slimcp.v1.EncryptionKeyIDsH\x04R\x0eencryptionKeys\x88\x01\x01B\x12\n" +
+	"\x0fencryption_keys\x18\x12 \x01(\v2\x1b.slimcp.v1.EncryptionKeyIDsH\x04R\x0eencryptionKeys\x88\x01\x01\x12>\n" +
+	"\tsnapshots\x18\x13 \x01(\v2\x1b.slimcp.v1.SnapshotScheduleH\x05R\tsnapshots\x88\x01\x01\x12N\n" +
+	"\x11first_certificate\x18\x14 \x01(\v2\x1c.slimcp.v1.CertificateExpiryH\x06R\x10firstCertificate\x88\x01\x01B\x12\n" +
 	"\x10_last_contact_msB\b\n" +
 	"\x06_readyB\x16\n" +
 	"\x14_certificate_unnamedB\t\n" +
 	"\a_reasonB\x12\n" +
-	"\x10_encryption_keys\"$\n" +
+	"\x10_encryption_keysB\f\n" +
+	"\n" +
+	"_snapshotsB\x14\n" +
+	"\x12_first_certificate\"$\n" +
 	"\x10EncryptionKeyIDs\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\"\r\n" +
 	"\vInitRequest\"w\n" +
@@ -4038,7 +4061,9 @@ var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(*FleetConfig)(nil),                // 55: slimcp.v1.FleetConfig
 	(*Segment)(nil),                    // 56: slimcp.v1.Segment
 	(*PortCounters)(nil),               // 57: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 58: slimcp.v1.ChangeRecord
+	(*SnapshotSchedule)(nil),           // 58: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),          // 59: slimcp.v1.CertificateExpiry
+	(*ChangeRecord)(nil),               // 60: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
@@ -4072,55 +4097,57 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	57, // 28: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
 	0,  // 29: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
 	26, // 30: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	3,  // 31: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	46, // 32: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	45, // 33: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	50, // 34: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	45, // 35: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	58, // 36: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 37: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 38: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 39: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 40: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 41: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 42: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 43: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	27, // 44: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	29, // 45: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	31, // 46: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	33, // 47: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	35, // 48: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	37, // 49: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	39, // 50: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	41, // 51: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	43, // 52: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	52, // 53: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	47, // 54: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	49, // 55: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 56: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 57: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 58: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 59: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 60: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 61: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 62: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	28, // 63: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	30, // 64: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	32, // 65: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	34, // 66: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	36, // 67: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	38, // 68: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	40, // 69: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	42, // 70: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	44, // 71: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	53, // 72: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	48, // 73: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	51, // 74: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	56, // [56:75] is the sub-list for method output_type
-	37, // [37:56] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	58, // 31: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	59, // 32: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	3,  // 33: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	46, // 34: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	45, // 35: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	50, // 36: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	45, // 37: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	60, // 38: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 39: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 40: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 41: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 42: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 43: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 44: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 45: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	27, // 46: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	29, // 47: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	31, // 48: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	33, // 49: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	35, // 50: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	37, // 51: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	39, // 52: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	41, // 53: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	43, // 54: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	52, // 55: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	47, // 56: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	49, // 57: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 58: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 59: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 60: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 61: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 62: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 63: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 64: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	28, // 65: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	30, // 66: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	32, // 67: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	34, // 68: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	36, // 69: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	38, // 70: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	40, // 71: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	42, // 72: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	44, // 73: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	53, // 74: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	48, // 75: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	51, // 76: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	58, // [58:77] is the sub-list for method output_type
+	39, // [39:58] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }

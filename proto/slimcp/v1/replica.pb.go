@@ -722,9 +722,11 @@ type ReplicaDescription struct {
 	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0: an older version does not say
 	MemoryLimitBytes int64    `protobuf:"varint,39,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // 0: none is known
 	// Digests of the roles on its listeners for operators. Empty: an older version does not say.
-	Roles         []string `protobuf:"bytes,40,rep,name=roles,proto3" json:"roles,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Roles            []string           `protobuf:"bytes,40,rep,name=roles,proto3" json:"roles,omitempty"`
+	Snapshots        *SnapshotSchedule  `protobuf:"bytes,41,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                       // absent: it has none, or an older version does not say
+	FirstCertificate *CertificateExpiry `protobuf:"bytes,42,opt,name=first_certificate,json=firstCertificate,proto3" json:"first_certificate,omitempty"` // absent: it has no TLS, or an older version does not say
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReplicaDescription) Reset() {
@@ -956,6 +958,20 @@ func (x *ReplicaDescription) GetMemoryLimitBytes() int64 {
 func (x *ReplicaDescription) GetRoles() []string {
 	if x != nil {
 		return x.Roles
+	}
+	return nil
+}
+
+func (x *ReplicaDescription) GetSnapshots() *SnapshotSchedule {
+	if x != nil {
+		return x.Snapshots
+	}
+	return nil
+}
+
+func (x *ReplicaDescription) GetFirstCertificate() *CertificateExpiry {
+	if x != nil {
+		return x.FirstCertificate
 	}
 	return nil
 }
@@ -2096,7 +2112,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\x8f\b\n" +
+	"\x0fDescribeRequest\"\x95\t\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -2134,7 +2150,9 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x05notes\x18% \x03(\tR\x05notes\x12&\n" +
 	"\x0ftime_unix_nanos\x18& \x01(\x03R\rtimeUnixNanos\x12,\n" +
 	"\x12memory_limit_bytes\x18' \x01(\x03R\x10memoryLimitBytes\x12\x14\n" +
-	"\x05roles\x18( \x03(\tR\x05rolesB\x12\n" +
+	"\x05roles\x18( \x03(\tR\x05roles\x129\n" +
+	"\tsnapshots\x18) \x01(\v2\x1b.slimcp.v1.SnapshotScheduleR\tsnapshots\x12I\n" +
+	"\x11first_certificate\x18* \x01(\v2\x1c.slimcp.v1.CertificateExpiryR\x10firstCertificateB\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
 	"\x06_ready\"D\n" +
@@ -2294,7 +2312,9 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*MayStandRequest)(nil),          // 29: slimcp.v1.MayStandRequest
 	(*MayStandResponse)(nil),         // 30: slimcp.v1.MayStandResponse
 	(*PortCounters)(nil),             // 31: slimcp.v1.PortCounters
-	(*Part)(nil),                     // 32: slimcp.v1.Part
+	(*SnapshotSchedule)(nil),         // 32: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),        // 33: slimcp.v1.CertificateExpiry
+	(*Part)(nil),                     // 34: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2304,35 +2324,37 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	11, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
 	31, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
 	10, // 6: slimcp.v1.ReplicaDescription.dial_failures:type_name -> slimcp.v1.DialFailure
-	18, // 7: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 8: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 9: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	12, // 10: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	14, // 11: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	16, // 12: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	19, // 13: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	21, // 14: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	23, // 15: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	25, // 16: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	27, // 17: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	7,  // 18: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	29, // 19: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
-	9,  // 20: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 21: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	15, // 22: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	17, // 23: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	20, // 24: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	22, // 25: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	24, // 26: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	26, // 27: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	28, // 28: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	32, // 29: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	30, // 30: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
-	20, // [20:31] is the sub-list for method output_type
-	9,  // [9:20] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	32, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	33, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	18, // 9: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 10: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 11: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 12: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	14, // 13: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	16, // 14: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	19, // 15: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	21, // 16: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	23, // 17: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	25, // 18: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	27, // 19: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	7,  // 20: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	29, // 21: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 22: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 23: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	15, // 24: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	17, // 25: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	20, // 26: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	22, // 27: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	24, // 28: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	26, // 29: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	28, // 30: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	34, // 31: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	30, // 32: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	22, // [22:33] is the sub-list for method output_type
+	11, // [11:22] is the sub-list for method input_type
+	11, // [11:11] is the sub-list for extension type_name
+	11, // [11:11] is the sub-list for extension extendee
+	0,  // [0:11] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }

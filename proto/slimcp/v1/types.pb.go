@@ -1903,6 +1903,133 @@ func (x *PortCounters) GetOperators() *ConnectionCounters {
 	return nil
 }
 
+// SnapshotSchedule says how a replica's scheduled snapshots are doing.
+type SnapshotSchedule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Since it last saved the state, or found that its newest file has it. Absent: it has no file.
+	AgeMs *int64 `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`
+	// Its last attempt has failed.
+	Failing       bool `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotSchedule) Reset() {
+	*x = SnapshotSchedule{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotSchedule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotSchedule) ProtoMessage() {}
+
+func (x *SnapshotSchedule) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotSchedule.ProtoReflect.Descriptor instead.
+func (*SnapshotSchedule) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *SnapshotSchedule) GetAgeMs() int64 {
+	if x != nil && x.AgeMs != nil {
+		return *x.AgeMs
+	}
+	return 0
+}
+
+func (x *SnapshotSchedule) GetFailing() bool {
+	if x != nil {
+		return x.Failing
+	}
+	return false
+}
+
+// CertificateExpiry is about the certificate of a replica that expires first. That is one of a
+// listener's chain, or the last CA of that listener's clients.
+type CertificateExpiry struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Listener string                 `protobuf:"bytes,1,opt,name=listener,proto3" json:"listener,omitempty"`
+	// Empty: the listener has no valid certificate, and is closed.
+	Subject             string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	NotAfterUnixSeconds int64  `protobuf:"varint,3,opt,name=not_after_unix_seconds,json=notAfterUnixSeconds,proto3" json:"not_after_unix_seconds,omitempty"` // 0 without a valid certificate
+	// Somebody should renew a certificate of that listener now.
+	NeedsRenewal  bool `protobuf:"varint,4,opt,name=needs_renewal,json=needsRenewal,proto3" json:"needs_renewal,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CertificateExpiry) Reset() {
+	*x = CertificateExpiry{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CertificateExpiry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CertificateExpiry) ProtoMessage() {}
+
+func (x *CertificateExpiry) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CertificateExpiry.ProtoReflect.Descriptor instead.
+func (*CertificateExpiry) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *CertificateExpiry) GetListener() string {
+	if x != nil {
+		return x.Listener
+	}
+	return ""
+}
+
+func (x *CertificateExpiry) GetSubject() string {
+	if x != nil {
+		return x.Subject
+	}
+	return ""
+}
+
+func (x *CertificateExpiry) GetNotAfterUnixSeconds() int64 {
+	if x != nil {
+		return x.NotAfterUnixSeconds
+	}
+	return 0
+}
+
+func (x *CertificateExpiry) GetNeedsRenewal() bool {
+	if x != nil {
+		return x.NeedsRenewal
+	}
+	return false
+}
+
 // Caller says who asked for an operator's mutation, and in which words of the API.
 type Caller struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1917,7 +2044,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1929,7 +2056,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1942,7 +2069,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1995,7 +2122,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2007,7 +2134,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2020,7 +2147,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -2077,7 +2204,7 @@ type SiblingFaults struct {
 
 func (x *SiblingFaults) Reset() {
 	*x = SiblingFaults{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2089,7 +2216,7 @@ func (x *SiblingFaults) String() string {
 func (*SiblingFaults) ProtoMessage() {}
 
 func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2102,7 +2229,7 @@ func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiblingFaults.ProtoReflect.Descriptor instead.
 func (*SiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SiblingFaults) GetIndex() uint64 {
@@ -2138,7 +2265,7 @@ type FaultyRoutes struct {
 
 func (x *FaultyRoutes) Reset() {
 	*x = FaultyRoutes{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2150,7 +2277,7 @@ func (x *FaultyRoutes) String() string {
 func (*FaultyRoutes) ProtoMessage() {}
 
 func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2163,7 +2290,7 @@ func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultyRoutes.ProtoReflect.Descriptor instead.
 func (*FaultyRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *FaultyRoutes) GetCount() uint64 {
@@ -2200,7 +2327,7 @@ type RouteWait struct {
 
 func (x *RouteWait) Reset() {
 	*x = RouteWait{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2212,7 +2339,7 @@ func (x *RouteWait) String() string {
 func (*RouteWait) ProtoMessage() {}
 
 func (x *RouteWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2225,7 +2352,7 @@ func (x *RouteWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteWait.ProtoReflect.Descriptor instead.
 func (*RouteWait) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RouteWait) GetReason() WaitReason {
@@ -2262,7 +2389,7 @@ type NameLimit struct {
 
 func (x *NameLimit) Reset() {
 	*x = NameLimit{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2274,7 +2401,7 @@ func (x *NameLimit) String() string {
 func (*NameLimit) ProtoMessage() {}
 
 func (x *NameLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2287,7 +2414,7 @@ func (x *NameLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameLimit.ProtoReflect.Descriptor instead.
 func (*NameLimit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *NameLimit) GetCapacity() uint64 {
@@ -2468,7 +2595,16 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x80\x01\n" +
 	"\fPortCounters\x123\n" +
 	"\x05nodes\x18\x01 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\x05nodes\x12;\n" +
-	"\toperators\x18\x02 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\toperators\"\x86\x01\n" +
+	"\toperators\x18\x02 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\toperators\"S\n" +
+	"\x10SnapshotSchedule\x12\x1a\n" +
+	"\x06age_ms\x18\x01 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x18\n" +
+	"\afailing\x18\x02 \x01(\bR\afailingB\t\n" +
+	"\a_age_ms\"\xa3\x01\n" +
+	"\x11CertificateExpiry\x12\x1a\n" +
+	"\blistener\x18\x01 \x01(\tR\blistener\x12\x18\n" +
+	"\asubject\x18\x02 \x01(\tR\asubject\x123\n" +
+	"\x16not_after_unix_seconds\x18\x03 \x01(\x03R\x13notAfterUnixSeconds\x12#\n" +
+	"\rneeds_renewal\x18\x04 \x01(\bR\fneedsRenewal\"\x86\x01\n" +
 	"\x06Caller\x12\x1a\n" +
 	"\bidentity\x18\x01 \x01(\tR\bidentity\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x14\n" +
@@ -2545,7 +2681,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -2574,12 +2710,14 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*ConnectionCounters)(nil), // 24: slimcp.v1.ConnectionCounters
 	(*Part)(nil),               // 25: slimcp.v1.Part
 	(*PortCounters)(nil),       // 26: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 27: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 28: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 29: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 30: slimcp.v1.FaultyRoutes
-	(*RouteWait)(nil),          // 31: slimcp.v1.RouteWait
-	(*NameLimit)(nil),          // 32: slimcp.v1.NameLimit
+	(*SnapshotSchedule)(nil),   // 27: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),  // 28: slimcp.v1.CertificateExpiry
+	(*Caller)(nil),             // 29: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 30: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 31: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 32: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 33: slimcp.v1.RouteWait
+	(*NameLimit)(nil),          // 34: slimcp.v1.NameLimit
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
@@ -2602,9 +2740,9 @@ var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	20, // 17: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
 	24, // 18: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
 	24, // 19: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	27, // 20: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	30, // 21: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	30, // 22: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	29, // 20: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	32, // 21: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	32, // 22: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
 	5,  // 23: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
 	2,  // 24: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
 	25, // [25:25] is the sub-list for method output_type
@@ -2623,13 +2761,14 @@ func file_proto_slimcp_v1_types_proto_init() {
 	file_proto_slimcp_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
 	file_proto_slimcp_v1_types_proto_msgTypes[16].OneofWrappers = []any{}
 	file_proto_slimcp_v1_types_proto_msgTypes[19].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[23].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   29,
+			NumMessages:   31,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

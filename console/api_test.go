@@ -224,8 +224,8 @@ func TestNodesSayWhoHasASidecarAndWhoIsCutOff(t *testing.T) {
 		w.Converge()
 		w.Isolate(cut, true)
 		w.Eventually("each node has its mark", time.Minute, func() error {
-			rows := get[page](t, w, "/nodes").cells("node", "mark")
-			if slices.Sort(rows); !slices.Equal(rows, []string{"a/bare ", "b/held sidecar", "c/cut cut off"}) {
+			rows := get[page](t, w, "/nodes").cells("node", "sidecar", "mark")
+			if slices.Sort(rows); !slices.Equal(rows, []string{"a/bare  ", "b/held unknown ", "c/cut unknown cut off"}) {
 				return fmt.Errorf("%q", rows)
 			}
 			return nil

@@ -88,3 +88,12 @@ func (d *diagnosed) pairHealth(a, b string) health {
 	}
 	return colour(worst)
 }
+
+// sidecarVersion has the words of "node list -o wide". It is empty for a node without a sidecar.
+func (d *diagnosed) sidecarVersion(node *fsm.Node) string {
+	var report *slimcppb.SidecarReport
+	if d.input.Sidecar != nil {
+		report = d.input.Sidecar(node)
+	}
+	return diagnose.SidecarVersion(node.Held(), report)
+}

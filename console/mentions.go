@@ -34,6 +34,9 @@ func pageOf(view *fsm.View, word string) row {
 	if node, ok := view.Node(word); ok && node.Group != "" {
 		return row{"view": "node", "node": word}
 	}
+	if _, ok := view.Replica(word); ok {
+		return row{"view": "cluster"}
+	}
 	if link, ok := view.Link(word); ok {
 		return row{"view": "link", "a": link.SourceGroup, "b": link.DestGroup}
 	}
@@ -46,7 +49,7 @@ func pageOf(view *fsm.View, word string) row {
 }
 
 // withMentions returns a message beside what its texts mention.
-func withMentions(view *fsm.View, message proto.Message, texts []string) (any, error) {
+func withMentions(view *fsm.View, message proto.Message, texts []string) (row, error) {
 	encoded, err := encode(message, nil)
 	return row{"answer": json.RawMessage(encoded), "mentions": mentionsIn(view, texts)}, err
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/nearest"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -66,7 +67,9 @@ func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
 	// The tables of the page have the rest.
 	info.Names, info.Events = nil, nil
 	info.Links = slices.DeleteFunc(info.Links, func(link *slimcppb.NodeLink) bool { return link.GetStays() == "" })
-	return withMentions(view, info, append(textsOf(info.GetFindings()), info.GetDrain().GetWaitsFor()))
+	page, err := withMentions(view, info, append(textsOf(info.GetFindings()), info.GetDrain().GetWaitsFor()))
+	page["sidecar"] = diagnose.SidecarVersion(info.GetHeld(), info.GetSidecar())
+	return page, err
 }
 
 func (api *API) link(_ context.Context, arguments url.Values) (any, error) {

@@ -100,17 +100,15 @@ func (t *table) nodes() {
 		for range t.view.NamesOf(node.ID) {
 			names++
 		}
-		if node.Held() {
-			mark = "sidecar"
-			if !node.Connected() {
-				mark = "cut off"
-			}
+		if node.Held() && !node.Connected() {
+			mark = "cut off"
 		}
 		h := t.diagnosis.nodeHealth(node.ID)
 		if node.Drained() {
 			mark = strings.TrimPrefix(mark+", drained", ", ")
 		}
 		if !t.add(h, tinted(h), "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
+			"sidecar", t.diagnosis.sidecarVersion(node),
 			"links", strconv.Itoa(links), "names", strconv.Itoa(names),
 			"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint) {
 			return

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -82,7 +83,7 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		}
 		cells := []string{node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
 		if t.vocabulary.ownTables {
-			cells = append(cells, t.orAbsent(sidecarVersion(held.Bit(i) == 1, fetched.sidecars[node.GetId()])))
+			cells = append(cells, t.orAbsent(diagnose.SidecarVersion(held.Bit(i) == 1, fetched.sidecars[node.GetId()])))
 		}
 		list.add(node, cells...)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -52,7 +53,7 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	} else {
 		fact("Replica", info.GetReplica())
 	}
-	if version := sidecarVersion(info.GetHeld(), info.GetSidecar()); version != "" {
+	if version := diagnose.SidecarVersion(info.GetHeld(), info.GetSidecar()); version != "" {
 		fact("Sidecar", "yes, version "+version)
 	}
 	if first := info.GetFirstSeenUnixNanos(); first != 0 {

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -39,15 +38,4 @@ func (t *tree) fetchNodeList(command *cobra.Command) (list nodeList, err error) 
 		return err
 	})
 	return list, err
-}
-
-// sidecarVersion is one word, so that it can be a cell. It is empty for a node without a sidecar.
-func sidecarVersion(held bool, report *slimcppb.SidecarReport) string {
-	switch {
-	case report != nil:
-		return cmp.Or(report.GetVersion(), "<=0.4.0")
-	case held:
-		return "unknown"
-	}
-	return ""
 }

@@ -84,9 +84,20 @@ export function findings(all, mentions) {
   });
 }
 
-/** @param {{converged: boolean, busy?: boolean, summary?: {impact: string}}} status */
-export function fleetBadge({ converged, busy, summary }) {
+const degrading = ["REASON_GROUP_DISCONNECTED", "REASON_HUB_HELD_DOWN", "REASON_MESSAGES_STALLED"];
+
+/**
+ * isDegraded reports whether a part of the fleet is out of service. That may be only a warning, which leaves
+ * the fleet converged: a hub is down and messages go around it, or nobody waits for a group that stalls.
+ * @param {{causes: Cause[]}} status
+ */
+export const isDegraded = ({ causes }) => causes.some(({ reason }) => degrading.includes(reason));
+
+/** @param {{converged: boolean, busy?: boolean, causes: Cause[], summary?: {impact: string}}} status */
+export function fleetBadge(status) {
+  const { converged, busy, summary } = status;
   if (summary) return summary.impact === "IMPACT_LOSS" ? badge("bad", "messages are lost") : badge("waiting", "messages at risk");
+  if (isDegraded(status)) return badge("waiting", "degraded");
   if (busy) return badge("good", "keeping up");
   return converged ? badge("good", "converged") : badge("waiting", "not converged");
 }

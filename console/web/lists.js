@@ -1,7 +1,7 @@
 // The columns of each table, and the views that show one for the whole fleet.
 
 import { address, badge, html, link, number, state } from "./dom.js";
-import { groupLink, groupList, nameLink, nodeLink, pairLink, prose, ruleLink, share, some, shortTimes } from "./parts.js";
+import { groupLink, groupList, nameLink, nodeLink, pairLink, prose, ruleLink, share, some, shortTimes, tag } from "./parts.js";
 import { listing } from "./table.js";
 import { trafficCell } from "./traffic.js";
 
@@ -17,7 +17,7 @@ const node = (heading, key) => column(heading, key, (row) => nodeLink(row[key]))
 /** @type {(heading: string) => Column} */
 const text = (heading) => ({ heading, key: "detail", style: "text", show: (row, mentions) => row.detail && prose(row.detail, mentions) });
 
-const status = column("State", "state", (row) => [state(row), row.mark && [" ", html("span", { class: "tag" }, row.mark)]]);
+const status = column("State", "state", (row) => [state(row), row.mark && tag(row.mark)]);
 const group = column("Group", "group", (row) => groupLink(row.group));
 const name = column("Name", "name", (row) => nameLink(row.name));
 const time = column("Time (UTC)", "time", (row) => html("time", { title: row.time }, shortTimes(row.time)));
@@ -39,7 +39,7 @@ const all = [
   ] },
   { name: "nodes", noun: "node", hint: "Search by node, replica or endpoint", columns: [
     node("Node", "node"), status, group, figure("Links", "links"), figure("Names", "names"),
-    column("Replica", "replica"), column("External endpoint", "endpoint"),
+    column("Sidecar", "sidecar"), column("Replica", "replica"), column("External endpoint", "endpoint"),
   ] },
   { name: "links", noun: "link", hint: "Search by group, node or id", columns: [
     column("Link", "a", pairLink), status, column("Traffic", "traffic", trafficCell),

@@ -2,7 +2,7 @@
 
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
-import { causes, fleetBadge } from "./findings.js";
+import { causes, fleetBadge, isDegraded } from "./findings.js";
 import { partsOf } from "./hublayout.js";
 import { hubPicture } from "./hubpicture.js";
 import { layout } from "./layout.js";
@@ -128,8 +128,7 @@ function showStatus({ answer, mentions }, totals, status) {
     "Links applied": link("links", {}, share(answer.appliedLinks, Number(answer.links) + Number(answer.waitingPairs ?? 0))),
     "Routes applied": link("routes", {}, share(answer.appliedRoutes, answer.routes)),
   }));
-  // A spare hub that is down, and a stall for which nobody waits, are only warnings. All is not well with them.
-  const troubled = atRisk || answer.causes.some(({ reason }) => ["REASON_GROUP_DISCONNECTED", "REASON_MESSAGES_STALLED"].includes(reason));
+  const troubled = atRisk || isDegraded(answer);
   replace(status,
     answer.converged && !troubled && note("Every node holds what it should. Select a group to see its nodes and links."),
     answer.busy && !troubled && note("Recent changes are on their way to the nodes, and none is overdue."),
@@ -146,7 +145,8 @@ function describe(group, signal) {
   }
   return [
     html("h2", {}, groupLink(group)),
-    html("h3", {}, "Nodes"), rows("nodes", (row) => [nodeLink(row.node), html("small", {}, row.links !== "0" && " gateway", row.mark && ` ${row.mark}`)]),
+    html("h3", {}, "Nodes"), rows("nodes", (row) => [nodeLink(row.node), html("small", {}, row.links !== "0" && " gateway", row.mark && ` ${row.mark}`)],
+      (row) => row.sidecar && html("small", {}, `sidecar ${row.sidecar}`)),
     html("h3", {}, "Links"), rows("links", ({ a, b, source, dest }) => [
       link("link", { a, b }, b), source && [html("br"), html("small", {}, nodeLink(source), " → ", nodeLink(dest) || "unclaimed")],
     ], (row) => html("div", { class: "traffic" }, row.traffic ? trafficCell(row) : html("small", {}, "traffic unknown"))),

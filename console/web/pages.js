@@ -4,7 +4,7 @@ import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
 import { causes, findings, verdict } from "./findings.js";
 import { listings } from "./lists.js";
-import { counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share } from "./parts.js";
+import { counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share, tag } from "./parts.js";
 import { listing } from "./table.js";
 import { flowText } from "./traffic.js";
 
@@ -54,16 +54,15 @@ const endpoint = ({ endpoint, externalEndpoint, tlsRequired, mtls }) =>
 const node = {
   keys: ["node"],
   tabs: ["links", "names", "routes", "events"],
-  head: ({ answer, mentions }) => [
+  head: ({ answer, mentions, sidecar }) => [
     figures({
-      State: [state(answer), answer.held && [" ", html("span", { class: "tag" }, answer.address ? "sidecar" : "cut off")],
-        answer.drain && [" ", html("span", { class: "tag" }, "drained")]],
+      State: [state(answer), answer.held && !answer.address && tag("cut off"), answer.drain && tag("drained")],
       Group: groupLink(answer.group) || "none", Links: number(answer.linkCount), Names: number(answer.nameCount),
     }),
     findingsCard(findings(answer.findings, mentions)) || answer.problem && html("p", { class: "notice bad" }, answer.problem),
     card(facts({
       [answer.address ? "Connected since" : "Since"]: time(answer.sinceUnixNanos), "First seen": time(answer.firstSeenUnixNanos),
-      Replica: answer.replica && link("cluster", {}, answer.replica), "Connected from": answer.address,
+      Sidecar: sidecar && `version ${sidecar}`, Replica: answer.replica && link("cluster", {}, answer.replica), "Connected from": answer.address,
       Endpoints: answer.endpoints.length > 0 && answer.endpoints.map(endpoint),
     })),
     answer.drain && card(html("h2", {}, "Drained since ", time(answer.drain.sinceUnixNanos)), list([

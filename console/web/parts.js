@@ -12,6 +12,9 @@ const uuid = /([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})$/;
 /** @type {Record<string, string>} */
 const shortIds = { name: "$1…", link: "…$2" };
 
+/** @param {string} id of a replica, which is its name and a random suffix */
+const replicaName = (id) => id.replace(/-[^-]*$/, "");
+
 /** @param {string} group */
 export const groupLink = (group) => group && link("group", { group }, group);
 /** @param {string} node */
@@ -29,6 +32,12 @@ export function nameLink(name) {
   const cut = name.lastIndexOf("/"), id = name.slice(cut + 1);
   return link("name", { name: name.slice(0, cut) }, name.slice(0, cut), id !== "NULL_COMPONENT" && html("small", { title: id }, `/${id.slice(0, 8)}…`));
 }
+
+/**
+ * tag marks a node beside its state. A drain is somebody's choice, so only a node that is cut off gets the colour of a fault.
+ * @param {string} mark
+ */
+export const tag = (mark) => [" ", html("span", { class: mark.includes("cut off") ? "tag waiting" : "tag" }, mark)];
 
 /** @type {(count: number | string, noun: string) => string} */
 export const counted = (count, noun) => `${number(count)} ${noun}${Number(count) === 1 ? "" : "s"}`;
@@ -63,7 +72,8 @@ export function prose(text, mentions) {
     if (!Object.hasOwn(mentions, word)) return word;
     const { view, ...query } = mentions[word], before = pieces.slice(Math.max(0, i - 2), i).join("");
     const expected = view !== "group" || /^(groups?|and|to|from|through|→) $|, $|[="]$/.test(before) || pieces[i + 2] === "→";
-    return expected ? link(view, query, word.replace(uuid, shortIds[view] ?? "$&")) : word;
+    const label = view === "cluster" ? replicaName(word) : word.replace(uuid, shortIds[view] ?? "$&");
+    return expected ? link(view, query, label) : word;
   });
 }
 

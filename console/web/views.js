@@ -5,12 +5,18 @@ import { address, badge, figures, html, link, list, note, number, replace } from
 import { verdict } from "./findings.js";
 import { groupChoices } from "./parts.js";
 import { grid } from "./table.js";
+import { firstExpiry, lastSnapshot } from "./upkeep.js";
 
 // illness has the words of "slim-cp cluster status". A member that has answered knows a schema.
 function illness(replica) {
   if (!replica.schema) return "unreachable";
   return replica.draining ? "stopping" : "unhealthy";
 }
+
+// withNames makes a text call the replicas what the table calls them. Those that share a name keep their ids.
+const withNames = (text, replicas) => replicas
+  .filter(({ name }) => replicas.filter((other) => other.name === name).length === 1)
+  .reduce((named, { replicaId, name }) => named.replaceAll(replicaId, () => name), text);
 
 export function cluster(_, signal) {
   const result = html("div");
@@ -19,16 +25,17 @@ export function cluster(_, signal) {
     figures({
       Leader: status.replicas.find((replica) => replica.replicaId === status.leaderId)?.name ?? "none",
       "Failure tolerance": status.failureTolerance === 0 && status.replicas.length > 1 ? badge("bad", "0") : status.failureTolerance,
-      Term: number(status.term), Index: number(status.index),
+      "Last snapshot": lastSnapshot(status.replicas), "Certificate expires": firstExpiry(status.replicas),
     }),
     status.replicas.length > 0 && html("div", { class: "sheet" }, grid(Object.entries({
       Replica: (replica) => link("events", { q: `replica ${replica.name}` }, replica.name), Role: (replica) => replica.role.replace("REPLICA_ROLE_", "").replace("_", "-").toLowerCase(),
       Health: (replica) => (replica.healthy ? badge("good", "healthy") : badge("bad", illness(replica))),
       Lag: reported("lag"), Sessions: reported("sessions"), Address: (replica) => replica.address,
-      Version: (replica) => replica.version, Problem: (replica) => replica.problem,
+      Version: (replica) => replica.version, Problem: (replica) => withNames(replica.problem, status.replicas),
     }).map(([heading, show]) => ({ heading, show })), status.replicas)),
-    status.notes.length > 0 && list(status.notes),
-    note(`As replica ${status.replicaId} sees it. Failure tolerance is the number of voters that may still fail. Lag counts log entries.`)));
+    status.notes.length > 0 && list(status.notes.map((text) => withNames(text, status.replicas))),
+    note(`As replica ${withNames(status.replicaId, status.replicas)} sees it, in term ${number(status.term)} at index ${number(status.index)}. ` +
+      "Failure tolerance is the number of voters that may still fail. Lag counts log entries.")));
   return [result];
 }
 

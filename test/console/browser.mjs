@@ -87,6 +87,10 @@ async function small() {
 
   await open("Cluster");
   await see(".figures", "Failure tolerance1");
+  await see(".figures", /Last snapshot\d+ seconds? agoCertificate expiresno TLS/);
+  cause("a replica cannot save its snapshots");
+  await see(".figures", /seconds? agofails at cp-3/);
+  await see(".figures .waiting", "ago");
   cause("the leader dies");
   await see(".figures", /Leadercp-[23]Failure tolerance0/);
   await see("tr", /cp-1.*unreachable/);
@@ -182,6 +186,7 @@ async function pages() {
   }
   await follow("group-1/node-2");
   await see("h2", "Drained since");
+  assert.ok(!(await colouredAsFaults()).includes("drained"), "the tag of a drain has the colour of a fault");
   await inspect("drained");
   await visit("node", { node: "group-1/node-1" });
   await count("tbody tr", 3);
@@ -294,13 +299,58 @@ async function hubs() {
   cause("the drained hub dies");
   await see(".hub", /group-1\s*down/);
   await see(".side", "messages go around it");
-  await see(".figures", /Fleetconverged/);
+  await see(".figures", /Fleetdegraded/);
+  assert.equal(await page.locator(".figures .good").count(), 0);
   assert.ok(!(await page.locator(".side").innerText()).includes(allIsWell));
   await inspect("hub-down");
+  await follow("Help: a hub is down");
+  await see(".manual h2", "A hub is down");
+  await see(".manual tr", "messages go around itnoneAnother hub does its work");
+  await inspect("help");
+  await follow("as at any site");
+  await see(".manual h2", "A site is down or cut off");
+  await see(".manual p", "forget (docs/operate.md#remove-a-node) what will not return");
+  await follow("All sections");
+  await follow("Messages stall");
+  await see(".manual pre", "group rome does not take its messages");
+  await inspect("help-stall");
+  await visit("help", { section: "<img src=x>" });
+  await see(".manual", "knows no section <img src=x>");
   await visit("link", { a: "group-3", b: "group-2" });
   await see(".facts", "Trafficunknown");
   await open("Links");
   await see("[data-label=Traffic]", "unknown");
+  await open("Map");
+  await see(".figures", /Fleetdegraded.*1 departed/);
+  cause("an operator gives the hub up");
+  await see(".figures", /FleetconvergedNodes connected4 of 4/);
+}
+
+// colouredAsFaults returns the texts that are amber or red.
+const colouredAsFaults = () => page.locator("main").evaluate((main) => {
+  const probe = main.appendChild(document.createElement("span"));
+  const colours = ["--waiting", "--bad"].map((name) => {
+    probe.style.color = `var(${name})`;
+    return getComputedStyle(probe).color;
+  });
+  probe.remove();
+  return [...main.querySelectorAll("*")].filter((element) => colours.includes(getComputedStyle(element).color)).map((element) => element.textContent);
+});
+
+async function sidecars() {
+  const version = process.env.VERSION;
+  await page.goto(`${origin}/console/#/nodes`);
+  await count("tbody .good", 4);
+  await page.locator("[data-label=Sidecar]", { hasText: version }).nth(3).waitFor();
+  assert.deepEqual(await colouredAsFaults(), []);
+  await inspect("sidecars");
+  await follow("group-1/node-1");
+  await see(".facts", `Sidecarversion ${version}`);
+  assert.deepEqual(await colouredAsFaults(), []);
+  await visit("map", { group: "group-2" });
+  await see(".side", `sidecar ${version}`);
+  await open("Cluster");
+  await see(".figures", "Certificate expiresnever");
 }
 
 // overlaps returns the texts of the map that cover another, or that leave their card or the picture.
@@ -365,6 +415,19 @@ async function traffic() {
   await see("td", "to rome 0.5 msg/s, 1 MB/s stalledto hub-a 0 msg/s, 0 B/s");
   await follow("hub-a – rome");
   await see(".facts", "hub-a → rome0.5 msg/s, 1 MB/s stalledrome → hub-a0 msg/s, 0 B/s");
+
+  const replica = (name, days, needsRenewal) => ({
+    replicaId: `${name}-bffb2f77`, name, role: "REPLICA_ROLE_VOTER", healthy: true, problem: "", snapshots: { ageMs: String(days * 3600_000) },
+    firstCertificate: { listener: "cluster", subject: `CN=${name}`, needsRenewal, notAfterUnixSeconds: String(Math.round(Date.now() / 1000) + days * 86400 + 3600) },
+  });
+  const cluster = { replicaId: "cp-1-bffb2f77", leaderId: "cp-1-bffb2f77", replicas: [replica("cp-1", 90), replica("cp-2", 9, true)], notes: ["cp-2-bffb2f77: renew it"] };
+  await page.route("**/api/cluster?*", (route) => route.fulfill({ json: cluster }));
+  await open("Cluster");
+  await see(".figures", "Last snapshot9 hours agoCertificate expiresin 9 daysCN=cp-2, listener cluster of cp-2");
+  await see("li", /^cp-2: renew it$/);
+  assert.deepEqual(await colouredAsFaults(), ["in 9 days"]);
+  cluster.replicas[0].firstCertificate.notAfterUnixSeconds = "0";
+  await see(".figures .bad", "not valid");
 }
 
 async function token() {
@@ -394,6 +457,8 @@ async function proxied() {
   await inspect("proxied");
   await open("Cluster");
   await see(".figures", "Failure tolerance1");
+  await see(".figures", /Last snapshot.*Certificate expiresin \d+ (days|years)CN=.* of .*, until \d{4}-/);
+  await inspect("certificate");
   cause("the replica that is asked dies");
   await see(".figures", "Failure tolerance0");
   await open("Audit");
@@ -404,7 +469,7 @@ async function proxied() {
 }
 
 try {
-  await { small, pages, mesh, star, large, hubs, traffic, token, proxied }[scenario]();
+  await { small, pages, mesh, star, large, hubs, sidecars, traffic, token, proxied }[scenario]();
 } catch (error) {
   faults.push((await page.locator("body").innerText()).replace(/\s+/g, " "), error.stack);
 }

@@ -7,10 +7,13 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -72,14 +75,51 @@ func browse(t *testing.T, r *process.Replica, scenario string, steps ...func()) 
 }
 
 func TestConsoleOfThreeGroups(t *testing.T) {
-	replicas := process.FormCluster(t, build(t), 3, `topology: {links: [{group: "*", neighbors: ["*"]}]}`)
+	member := func(name, snapshots string) process.Member {
+		return process.Member{
+			Name: name, YAML: `topology: {links: [{group: "*", neighbors: ["*"]}]}`,
+			Section: fmt.Sprintf("insecure: true, autopilot: {stabilization_time: 300ms}, snapshots: {interval: 2s, path: %q}", snapshots),
+		}
+	}
+	saved := filepath.Join(t.TempDir(), "saved")
+	replicas := process.Form(t, build(t), member("cp-1", t.TempDir()), member("cp-2", t.TempDir()), member("cp-3", saved))
 	fleet := startFleet(t, replicas[1], dataplane.FleetOptions{Groups: 3, NodesPerGroup: 2, Names: 2})
 	browse(t, replicas[1], "small",
 		fleet.Node("group-3/node-2").Kill,
 		func() { fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("<img src=x>", "\u202e", "app")) },
+		func() { replaceByFile(t, saved) },
 		func() { replicas[0].Kill(t) },
 		func() { replicas[2].Kill(t) },
 		func() { replicas[1].Kill(t) })
+}
+
+// replaceByFile makes a folder unusable. Its replica may make it again in between, so that is tried until it holds.
+func replaceByFile(t *testing.T, folder string) {
+	t.Helper()
+	for deadline := time.Now().Add(time.Minute); ; {
+		err := errors.Join(os.RemoveAll(folder), os.WriteFile(folder, nil, 0o600))
+		if err == nil {
+			return
+		}
+		if time.Now().After(deadline) {
+			t.Fatal(err)
+		}
+	}
+}
+
+// The nodes of "slim-cp dev" have real sidecars. The desk has a network of its own, so the browser runs there too.
+func TestConsoleShowsSidecars(t *testing.T) {
+	desk := process.NewDesk(t, build(t).Path("slim-cp"))
+	dev, _ := desk.Dev(t, "--groups 2")
+	origin := regexp.MustCompile(`(http://[\d.:]+)/console/`).FindStringSubmatch(dev.Text(process.Stdout))
+	if origin == nil {
+		t.Fatal("it prints no address of the console")
+	}
+	writeBrowser(t, desk, "sidecars")
+	desk.Start(t, `env VERSION="$("$CP" version -o name)" ./browser `+origin[1]).Wait(t, browserTime)
+	if said := desk.Run(t, "cat browser.log"); !strings.HasSuffix(said, "exit code 0\n") {
+		t.Fatal(said)
+	}
 }
 
 // Five linked hubs have 59 groups each: 2,100 nodes in all.
@@ -149,7 +189,8 @@ func TestConsoleOfTwoHubs(t *testing.T) {
 		}
 	}
 	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 5, NodesPerGroup: 1, Adjust: onlyHubsAreDialled})
-	browse(t, r, "hubs", func() { r.MustOperate(t, "node", "drain", "group-1/node-1") }, kill(fleet, "group-1"))
+	browse(t, r, "hubs", func() { r.MustOperate(t, "node", "drain", "group-1/node-1") }, kill(fleet, "group-1"),
+		func() { r.MustOperate(t, "node", "forget", "group-1/node-1") })
 }
 
 // The replica only serves the page, since the browser has its own answers.

@@ -42,7 +42,7 @@ func TestConsoleOfAGeneratedCluster(t *testing.T) {
 	desk.Start(t, fmt.Sprintf("%q fleet --groups 4 --nodes-per-group 2 --server 127.0.0.12:50052 --tls-ca cluster/ca.pem", binaries.Path("slim-node")))
 	desk.Run(t, asOperator+`"$CP" cluster status --wait --timeout 1m`)
 
-	writeBrowser(t, desk)
+	writeBrowser(t, desk, "proxied")
 	proxy := desk.Start(t, asOperator+`BROWSER="$HOME/browser" "$CP" console`)
 	browser := desk.Start(t, "tail -F browser.log")
 	browser.WaitFor(t, "the map", browserTime, func(line process.Line) bool {
@@ -67,8 +67,8 @@ func TestConsoleOfAGeneratedCluster(t *testing.T) {
 	}
 }
 
-// writeBrowser writes the program "browser", which plays the scenario "proxied" and writes to browser.log.
-func writeBrowser(t *testing.T, desk *process.Desk) {
+// writeBrowser writes the program "browser", which plays a scenario and writes to browser.log.
+func writeBrowser(t *testing.T, desk *process.Desk, scenario string) {
 	t.Helper()
 	node, err := exec.LookPath("node")
 	if err != nil {
@@ -78,8 +78,8 @@ func writeBrowser(t *testing.T, desk *process.Desk) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	script := fmt.Sprintf("#!/bin/sh\nexec > browser.log 2>&1\ntimeout %.0f %q %q %q \"$1\" proxied %q\necho exit code $?\n",
-		browserTime.Seconds(), node, scenarios, findChromium(t), *pictures)
+	script := fmt.Sprintf("#!/bin/sh\nexec > browser.log 2>&1\ntimeout %.0f %q %q %q \"$1\" %s %q\necho exit code $?\n",
+		browserTime.Seconds(), node, scenarios, findChromium(t), scenario, *pictures)
 	if err := os.WriteFile(filepath.Join(desk.Home, "browser"), []byte(script), 0o700); err != nil { //nolint:gosec // It is a program.
 		t.Fatal(err)
 	}

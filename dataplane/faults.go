@@ -99,6 +99,7 @@ func (d *memoryDatapath) forgetRoutes() {
 		}
 		for e := range p.names { // any order: nobody is told
 			e.drop(p)
+			e.told = nil
 			d.settle(e)
 		}
 		clear(p.names)

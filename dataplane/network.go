@@ -34,6 +34,7 @@ type Network struct {
 	nodes     map[string]*Node
 	exchanges map[string]*exchange        // by group
 	sequence  uint64                      // connections made so far
+	peerings  uint64                      // how often two peers have connected
 	blocked   map[[2]string]bool          // pairs of groups with a firewall between them, both ways
 	cutPeers  map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
 	powerless map[string]bool             // addresses of machines without power
@@ -46,9 +47,9 @@ type NetworkOptions struct {
 	Teardown time.Duration
 	// DialTime is how long a dial takes that is answered.
 	DialTime time.Duration
-	// StalePeerRoutes makes a node's peers keep a route to it where real ones do: if the
-	// name's link ends while a peer offers the name, or if the name got a second link before
-	// it lost its first. Only the end of their connection removes such a route.
+	// StalePeerRoutes makes a node's peers keep a route to it where real ones do. That happens if the
+	// name's link ends while the node still reaches the name, or if the name got a second link or a second
+	// application before it lost its first. Only the end of their connection removes such a route.
 	StalePeerRoutes bool
 	// FullSettings makes the listed settings of a dialled connection as long as a real node's. A route
 	// over it then takes about 1,100 bytes of a list.
@@ -124,6 +125,7 @@ type port struct {
 	// The routes over a connection to a peer are those that the exchange has from that peer, unless
 	// this end is deaf, and the kept ones, which no withdrawal removes.
 	sibling *memoryDatapath // never changes, unlike other
+	peering uint64          // the network's peerings when the two last connected
 	deaf    bool
 	kept    table[*peerName]
 }
@@ -345,8 +347,8 @@ func (d *memoryDatapath) dropPort(p *port) {
 	for _, e := range slices.SortedFunc(maps.Keys(p.names), compareEntries) {
 		lost = append(lost, e.name)
 		e.drop(p)
-		if slow || p.view.Type == remote && d.network.stale && len(d.peersFor(e.id)) > 0 {
-			d.strand(e)
+		if !slow {
+			d.tellLost(e)
 		}
 		d.settle(e)
 	}

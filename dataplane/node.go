@@ -229,7 +229,9 @@ func (n *Node) Announce(name *dataplanepb.Name) {
 }
 
 // Withdraw ends one application with that name and reports whether there was one.
-func (n *Node) Withdraw(name *dataplanepb.Name) bool {
+func (n *Node) Withdraw(name *dataplanepb.Name) bool { return n.endApp(name, false) }
+
+func (n *Node) endApp(name *dataplanepb.Name, isLost bool) bool {
 	n.lifecycle.Lock()
 	defer n.lifecycle.Unlock()
 	at := slices.IndexFunc(n.names, func(other *dataplanepb.Name) bool { return keyOf(other) == keyOf(name) })
@@ -237,7 +239,7 @@ func (n *Node) Withdraw(name *dataplanepb.Name) bool {
 		return false
 	}
 	n.names = slices.Delete(n.names, at, at+1)
-	n.datapath.DetachName(name)
+	n.datapath.detach(name, isLost)
 	return true
 }
 

@@ -62,6 +62,10 @@ func (w *Network) joinPeers(low, high *memoryDatapath) {
 		near.other, near.silent, far.other, far.sibling = far, false, near, low
 	}
 	near.deaf, high.met[low] = high.met[low], true
+	w.peerings++
+	near.peering, near.other.peering = w.peerings, w.peerings
+	low.tellNewPeer()
+	high.tellNewPeer()
 }
 
 // leavePeers is what the siblings make of the end of the node's process. mu is held.

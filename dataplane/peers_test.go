@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
@@ -142,4 +144,56 @@ func TestAStaleRouteEndsWithThePeerThatKeepsIt(t *testing.T) {
 	s.wantListed("1", "2@2", "3@3", "bob@2", "bob@3")
 	s.restart("1")
 	s.wantListed("1", "2@2", "3@3", "bob@2")
+}
+
+// A node tells its peers of the first and the last application of a name, and of its first and last route.
+func TestPeersDeleteARouteByTheIDOfItsSubscription(t *testing.T) {
+	const plain, pinned = 1, 2 // These are the ids of two routes.
+	marked := proto.CloneOf(bob)
+	marked.StrName.StrComponent_2 += " (pinned)"
+	texts := map[uint64]*dataplanepb.Name{plain: bob, pinned: marked}
+	for steps, stays := range map[string]bool{
+		"join set-plain leave delete-plain":                               false,
+		"set-plain join delete-plain leave":                               false,
+		"set-plain join set-pinned delete-plain leave delete-pinned":      true,
+		"set-plain join delete-plain set-pinned leave delete-pinned":      false,
+		"set-plain join set-pinned delete-plain meet leave delete-pinned": false,
+		"join join leave leave":                                           true,
+		"join join abandon abandon":                                       false,
+		"set-plain join abandon delete-plain":                             true,
+		"set-plain break":                                                 false,
+		"set-plain join leave break":                                      true,
+		"set-plain join break leave":                                      true,
+		"set-plain join delete-plain set-pinned leave break":              true,
+		"set-plain set-pinned delete-plain delete-pinned set-plain break": true,
+		"set-plain set-pinned delete-pinned delete-plain join leave":      false,
+	} {
+		t.Run(steps, func(t *testing.T) {
+			s := newSiblings(t, false, "1", "2")
+			s.add("b/1", NodeOptions{})
+			d, link := s.datapath("a/1"), s.link("a/1", "b/1")
+			over, _ := d.Lookup(link)
+			change := func(do func(uint64, *dataplanepb.Name, uint64) error, id uint64) func() {
+				return func() {
+					if err := do(over.ID, texts[id], id); err != nil {
+						t.Fatal(err)
+					}
+				}
+			}
+			do := map[string]func(){
+				"set-plain": change(d.Subscribe, plain), "delete-plain": change(d.Unsubscribe, plain),
+				"set-pinned": change(d.Subscribe, pinned), "delete-pinned": change(d.Unsubscribe, pinned),
+				"join": func() { d.AttachName(bob) }, "leave": func() { d.DetachName(bob) }, "abandon": func() { d.detach(bob, true) },
+				"break": func() { s.network.Break(link) }, "meet": func() { s.restart("2") },
+			}
+			for step := range strings.FieldsSeq(steps) {
+				do[step]()
+			}
+			if stays {
+				s.wantListed("2", "1@1", "bob@1")
+			} else {
+				s.wantListed("2", "1@1")
+			}
+		})
+	}
 }

@@ -28,7 +28,11 @@ type entry struct {
 	local   int      // subscriptions of in-process applications
 	records []record // by connection id, then oldest first
 	shared  bool     // told to the peers
-	toldID  uint64   // of the subscription that the peers were told of
+	// told has the subscriptions whose ids the peers hold, and lastTold the id that the end of a connection withdraws.
+	told     []told
+	lastTold uint64
+	// appsLeft counts the applications that have left.
+	appsLeft uint64
 }
 
 // record is one subscription over a connection.
@@ -130,8 +134,8 @@ func (e *entry) upstream() bool { return e.local > 0 || len(e.records) > 0 }
 // record adds one subscription to a connection.
 func (d *memoryDatapath) record(p *port, name *dataplanepb.Name, id uint64) {
 	e := d.ensure(name)
-	if !e.shared {
-		e.toldID = id
+	if p != d.app && e.routes() == 0 {
+		d.tellFirst(e, name, id)
 	}
 	at := len(e.records)
 	for at > 0 && e.records[at-1].port.view.ID > p.view.ID {
@@ -142,7 +146,7 @@ func (d *memoryDatapath) record(p *port, name *dataplanepb.Name, id uint64) {
 	d.settle(e)
 }
 
-// erase removes one subscription from a connection.
+// erase removes one subscription from a connection. The entry is then to be settled.
 func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error {
 	e := cmp.Or(d.table.find(keyOf(name)), &entry{})
 	at := slices.Index(e.records, record{port: p, id: id})
@@ -153,10 +157,9 @@ func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error
 	if !slices.ContainsFunc(e.records, func(r record) bool { return r.port == p }) {
 		delete(p.names, e)
 	}
-	if id != 0 && e.toldID != 0 && id != e.toldID {
-		d.strand(e) // the peers know the name under another id
+	if p != d.app && e.routes() == 0 {
+		e.tellLast(name, id)
 	}
-	d.settle(e)
 	return nil
 }
 
@@ -166,25 +169,6 @@ func (d *memoryDatapath) has(s subscription) bool {
 	defer d.network.mu.RUnlock()
 	e := d.table.find(keyOf(s.name))
 	return e != nil && slices.Contains(e.records, record{port: d.ports[s.connection], id: s.id})
-}
-
-// strand leaves the peers their routes to the node for a name that it no longer reaches.
-func (d *memoryDatapath) strand(e *entry) {
-	if !e.upstream() {
-		d.leaveWithPeers(e.name)
-	}
-}
-
-// leaveWithPeers makes the peers' routes to the node for a name last as long as their connections.
-func (d *memoryDatapath) leaveWithPeers(name *dataplanepb.Name) {
-	if !d.network.stale || !d.running {
-		return
-	}
-	for _, p := range d.peers {
-		if !p.other.deaf && !p.silent {
-			p.other.keep(name)
-		}
-	}
 }
 
 // appLinkID is the link id of the connection of a node's applications, which
@@ -205,6 +189,9 @@ func (d *memoryDatapath) settle(e *entry) {
 	if now != e.shared && d.running {
 		e.shared = now
 		d.exchange.tell(d, e.id, e.name, now)
+	}
+	if !now && d.running {
+		d.strand(e)
 	}
 	if !now {
 		d.table.remove(e.key())
@@ -234,7 +221,11 @@ func (d *memoryDatapath) Unsubscribe(connection uint64, name *dataplanepb.Name, 
 	if p == nil {
 		return fmt.Errorf("%w: %d", ErrNoConnection, connection)
 	}
-	return d.erase(p, name, id)
+	if err := d.erase(p, name, id); err != nil {
+		return err
+	}
+	d.settle(d.table.find(keyOf(name)))
+	return nil
 }
 
 // AttachName implements Datapath. An in-process application is announced when
@@ -245,8 +236,11 @@ func (d *memoryDatapath) AttachName(name *dataplanepb.Name) {
 	if !d.running {
 		return
 	}
+	e := d.ensure(name)
+	if e.apps() == 0 {
+		d.tellFirst(e, name, e.appID(0))
+	}
 	if d.appType == local {
-		e := d.ensure(name)
 		known := e.upstream()
 		e.local++
 		d.settle(e)
@@ -266,30 +260,32 @@ func (d *memoryDatapath) AttachName(name *dataplanepb.Name) {
 
 // DetachName implements Datapath. With two applications of one name behind
 // connections, the first that leaves is reported although the other stays.
-func (d *memoryDatapath) DetachName(name *dataplanepb.Name) {
+func (d *memoryDatapath) DetachName(name *dataplanepb.Name) { d.detach(name, false) }
+
+// detach ends the oldest application of a name. One that is lost has not unsubscribed before its connection ended.
+func (d *memoryDatapath) detach(name *dataplanepb.Name, isLost bool) {
 	d.network.mu.Lock()
 	defer d.network.mu.Unlock()
 	e := d.table.find(keyOf(name))
-	if !d.running || e == nil {
+	if !d.running || e == nil || e.apps() == 0 {
 		return
 	}
 	if d.appType == local {
-		if e.local == 0 {
-			return
-		}
 		e.local--
-		stays := e.upstream()
-		d.settle(e)
-		if !stays {
-			d.observer.NameDetached(name)
-		}
+	} else if d.erase(d.app, name, 0) != nil {
 		return
 	}
-	if d.app == nil || d.erase(d.app, name, 0) != nil {
-		return
+	if isLost {
+		d.tellLost(e)
+	} else if e.apps() == 0 {
+		e.tellLast(name, e.appID(0))
 	}
-	d.observer.NameDetached(name)
-	if len(d.app.names) == 0 {
+	e.appsLeft++
+	d.settle(e)
+	if d.appType != local || !e.upstream() {
+		d.observer.NameDetached(name)
+	}
+	if d.app != nil && len(d.app.names) == 0 {
 		d.network.close(d.app)
 		d.app = nil
 	}

@@ -11,18 +11,7 @@ import (
 // Abandon is Withdraw for an application whose connection ends before it has unsubscribed. If the
 // node still reaches the name over a link or a peer, it tells its peers nothing, and they keep their
 // routes to it.
-func (n *Node) Abandon(name *dataplanepb.Name) bool {
-	if !n.Withdraw(name) {
-		return false
-	}
-	d := n.datapath
-	d.network.mu.Lock()
-	defer d.network.mu.Unlock()
-	if key := keyOf(name); d.table.find(key) != nil || len(d.peersFor(key)) > 0 {
-		d.leaveWithPeers(name)
-	}
-	return true
-}
+func (n *Node) Abandon(name *dataplanepb.Name) bool { return n.endApp(name, true) }
 
 // MissAcks makes a node, given by full id, miss its peers' answers for so many names of the next link
 // that it loses, as a busy node does. It waits 5 s for each before it withdraws the next name.

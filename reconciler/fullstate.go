@@ -34,12 +34,21 @@ type fullState struct {
 // (protocol C5). That dial has no bound.
 // The meaning of a failure is as in dialError.
 func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) slot.Next {
+	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
+	if routes := d.routes.routesToTry(view, kept); len(routes) > 0 {
+		return d.routes.tryTexts(view, routes, func() slot.Next {
+			view := d.l.view()
+			if now, ok := view.Link(link.ID); !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode) {
+				return slot.Done(slot.Links)
+			}
+			return d.sendFullState(view, link, meaning)
+		}).Then(slot.Links)
+	}
 	sets := d.routes.routesOfDial(view, link)
 	if bytes := d.fullStateBytes(len(sets)); !d.takeRoom(slot.Links, bytes) {
 		d.awaitedBytes = bytes
 		return slot.Idle()
 	}
-	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
 	enforced := push.Enforced(view, link)
 	if d.linkStates.Of(link.ID).Slow {
 		enforced = push.AfterSlowTest(enforced)
@@ -106,7 +115,7 @@ func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, de
 	encoded, _ := proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.mirror.Route(route).Pinned))
+		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.mirror.Route(route).Pinned || d.mirror.IsSettingPinned(route)))
 		if len(longer) > maxFullState {
 			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
 		}

@@ -14,11 +14,11 @@ import (
 // The tests of this file are about which routes cost a cut-off gateway its link (protocol H3).
 
 // withAcceptingGateway plays a test in which b and c dial a/n1, which has one sibling. All nodes are held.
-func withAcceptingGateway(t *testing.T, play func(t *testing.T, s *sites, gateway *dataplane.Node)) {
+func withAcceptingGateway(t *testing.T, play func(t *testing.T, s *sites, gateway *dataplane.Node), ofGateway ...func(*dataplane.NodeOptions)) {
 	t.Helper()
 	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
-		gateway := s.add("a", "n1")
+		gateway := s.add("a", "n1", ofGateway...)
 		s.add("b", "n", world.NoExternal)
 		s.add("c", "n", world.NoExternal)
 		s.Settle()
@@ -111,7 +111,7 @@ func TestCutOffGatewayLosesAnOlderSurplusRouteThatARuleForbids(t *testing.T) {
 		}
 		s.Isolate(gateway, false)
 		s.Settle()
-	})
+	}, forgetsByHashes)
 }
 
 // No route of the gateway is outdated, since b announces nothing.

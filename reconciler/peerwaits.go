@@ -43,11 +43,14 @@ type changes struct {
 	// refusable are the deletions that the node's sidecar may refuse, with the revisions of their withdrawals
 	// (protocol H15). It may have routes that are not among the deletes.
 	refusable map[mirror.Key]uint64
+	// A node with peers gets no pins of that kind. Its pinnedSets are those of the sets that have the pinned text at
+	// once. Its repins are routes that it holds, which are deleted and set again with that text.
+	pinnedSets, repins []mirror.Key
 	// bulk says that they go out as a full state. They may be too many for increments.
 	bulk bool
 }
 
-func (c changes) isEmpty() bool { return len(c.deletes)+len(c.sets)+len(c.pins) == 0 }
+func (c changes) isEmpty() bool { return len(c.deletes)+len(c.sets)+len(c.pins)+len(c.repins) == 0 }
 
 // mayTakeBulk reports whether a full state would pay for so many changes. It must be no more than thrice as large
 // as the increments, and without a sidecar the list after it would fill the site's uplink. A node that accepts
@@ -75,7 +78,7 @@ func (d *routeDriver) isBulk(view *fsm.View, c changes) bool {
 	if !d.mayTakeBulk(view, len(c.deletes)+len(c.sets)) || d.setsAgain(c) || d.stepBytes(c) > resync.Budget(view) {
 		return false
 	}
-	size := commandSize(c.sets)
+	size := commandSize(c.sets) + (len(c.pinnedSets)+len(c.repins))*pinnedBytes
 	for id, held := range d.mirror.Links() {
 		size += len(id) + keptLinkBytes
 		for name, route := range held.Routes {
@@ -100,27 +103,31 @@ func (d *routeDriver) setsAgain(c changes) bool {
 
 // mayMeetDeadPeer reports whether changes go out as a full state because a sibling may be dead.
 func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
-	isLone := len(c.deletes) <= 1 && len(c.sets) <= 1
+	isLone := max(len(c.deletes), len(c.sets))+len(c.repins) <= 1
 	return !isLone && !d.mirror.Assumed && push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) && !d.setsAgain(c)
 }
 
 // callRoutes sends changes as increments, or as one full state. In either case handle gets an answer for the
-// deletions, one for the sets and those for the pins, if there are any.
+// deletions and one for the sets, if there are any. Those for the pins follow, but not after a full state.
 func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler) slot.Next {
 	var state fullState
+	d.mirror.SettingPinned(c.pinnedSets)
 	if len(c.pins) == 0 && (c.bulk || d.mayMeetDeadPeer(c)) {
 		if !d.takeRoom(work, min(d.stepBytes(c), resync.Budget(d.l.view()))) {
 			d.batch.MarkAll() // The batch may count these names as done already.
 			return slot.Idle()
 		}
-		state = d.fullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets)
+		d.pinInFullState(c)
+		state = d.fullState(keepsAll, c.deletes, c.sets)
 	}
-	d.withdrawn, d.unanswered = nil, slices.Concat(c.deletes, c.sets, c.pins)
+	d.withdrawn, d.unanswered = nil, slices.Concat(c.deletes, c.sets, c.pins, c.repins)
 	if state.encoded == nil || state.cut > 0 {
 		return d.callIncrements(c, handle)
 	}
 	return d.callFullState(state, c, handle)
 }
+
+func keepsAll(string, *mirror.Link) bool { return true }
 
 func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 	var calls []southbound.Call
@@ -133,6 +140,7 @@ func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 	if len(c.pins) > 0 {
 		calls = append(calls, d.pinCalls(c.pins)...)
 	}
+	calls = append(calls, d.repinCalls(c.repins)...)
 	sent := time.Now()
 	return d.ask(slot.Request{Calls: calls, Sets: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
 		if time.Since(sent) >= deadPeerWait {
@@ -149,7 +157,7 @@ func (d *routeDriver) callFullState(state fullState, c changes, handle slot.Hand
 		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
 		return !own && !d.mirror.RoutesName(route.Name)
 	})
-	call := southbound.Call{Encoded: state.encoded, RouteAcks: uint32(state.routes + len(c.deletes))}
+	call := southbound.Call{Encoded: state.encoded, RouteAcks: uint32(state.routes + len(c.deletes) + len(c.repins))}
 	return d.ask(slot.Request{Calls: []southbound.Call{call}, Sets: c.sets, Room: true, Handle: func(whole []southbound.Answer) slot.Next {
 		answer := whole[0]
 		if told >= 0 && time.Since(sent) < deadPeerWait && (answer.AllRoutesDone || routeAcks(answer.Ack)[c.sets[told]].GetSuccess()) {

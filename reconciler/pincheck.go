@@ -21,6 +21,9 @@ type pinCheck struct {
 	// last is the route that was pinned last. The next list has to show it.
 	last           mirror.Key
 	passed, failed bool
+	// member is the index at which the node announced that name, if the route was set without the plain one. The node
+	// lists such a route by the pinned text if no application had the name at that moment.
+	member uint64
 }
 
 // takePinAnswer takes the answer to the last of the pinCalls.
@@ -33,17 +36,26 @@ func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answe
 		// A found route may also have been one that the node had forgotten.
 		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
 	}
-	isRefusedSet := func(ack *controllerpb.RouteAck) bool { return hasFailed(ack) && !connectionMissing(ack.GetErrorMsg()) }
+	d.planPinCheck(routes[0], 0, allDone, !isWhole || slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet))
+}
+
+// isRefusedSet reports whether the node has not set a route although it has the link.
+func isRefusedSet(ack *controllerpb.RouteAck) bool {
+	return !ack.GetSuccess() && !connectionMissing(ack.GetErrorMsg())
+}
+
+// planPinCheck has the node's lists read if the outcome of a pin calls for that.
+func (d *routeDriver) planPinCheck(route mirror.Key, member uint64, allDone, isRefused bool) {
 	switch {
-	case !isWhole, slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet):
+	case isRefused:
 		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
 		if !d.pinCheck.passed {
-			d.stopPinning(routes[0])
+			d.stopPinning(route)
 		}
 	case !allDone:
 		d.readAfter(resync.PinUnproven, pinCheckDelay)
 	case !d.pinCheck.passed:
-		d.pinCheck.last = routes[0]
+		d.pinCheck.last, d.pinCheck.member = route, member
 		d.readAfter(resync.PinUnproven, pinCheckDelay)
 	}
 }
@@ -58,6 +70,10 @@ func (d *target) stopPinning(route mirror.Key) {
 func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
 	check := &d.pinCheck
 	if check.passed || check.last == (mirror.Key{}) {
+		return
+	}
+	if member := check.member; !check.failed && member != 0 && (member == notAnnounced || member != d.announcedAt(check.last.Name)) {
+		check.last = mirror.Key{} // The list proves nothing, so the next pin is checked.
 		return
 	}
 	marked := markedNames(list.Routes)

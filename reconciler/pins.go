@@ -28,6 +28,8 @@ import (
 //
 // So a route that an earlier driver has set may have either text. To set that text again would leave a route behind
 // (E4). A command ahead therefore moves such a route to a third text, and deletes both others.
+//
+// A node with peers needs another order, which peerpins.go has.
 
 // These are what the last component of a route's name can end in.
 const (
@@ -48,20 +50,18 @@ const pinnedBytes = len(pin.Mark) + 4
 
 // wantsPins reports whether the node's routes of a name should be pinned.
 func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
-	if len(record.Announcers) < 2 {
+	if len(record.Announcers) < 2 || !d.takesPins(view) {
 		return false
 	}
 	isOwn := slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id })
-	return (isOwn || len(view.Paths(view.ClassOf(record)).Hops(d.group)) > 1) && d.takesPins(view)
+	if isOwn && view.ActiveSchema() >= fsm.PeerPinSchema {
+		return true
+	}
+	return (isOwn || len(view.Paths(view.ClassOf(record)).Hops(d.group)) > 1) && !d.mayHavePeers(view)
 }
 
 func (d *routeDriver) takesPins(view *fsm.View) bool {
-	if view.ActiveSchema() < fsm.RouteWaitSchema || d.pinCheck.failed {
-		return false
-	}
-	// Peers know a route by the id of its first subscription (E15).
-	group, known := view.Group(d.group)
-	return known && group.Present == 1 && !push.SiblingMayBeDead(view, d.id, d.peersAnswered)
+	return view.ActiveSchema() >= fsm.RouteWaitSchema && !d.pinCheck.failed
 }
 
 // lacksPin reports whether a route that the node holds is to be pinned.
@@ -78,17 +78,23 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 	return !route.Found || record.Revision > d.ackedAtStart
 }
 
-// pinsOf returns the routes of a name to pin, among those that the node holds and those that it is about to set.
-func (d *routeDriver) pinsOf(view *fsm.View, name desired.Name, wanted []*fsm.Link, sets []mirror.Key) (pins []mirror.Key) {
+// addPins adds to a step the pins of a name: of the routes that the node holds, and of the sets from firstSet on.
+func (d *routeDriver) addPins(view *fsm.View, name desired.Name, wanted []*fsm.Link, firstSet int, next *step) {
 	if !d.wantsPins(view, name.Record) {
-		return nil
+		return
 	}
+	var held []mirror.Key
 	for _, link := range wanted {
-		if key := (mirror.Key{LinkID: link.ID, Name: name.Key}); slices.Contains(sets, key) || d.lacksPin(view, link, name.Record) {
-			pins = append(pins, key)
+		key := mirror.Key{LinkID: link.ID, Name: name.Key}
+		if d.lacksPin(view, link, name.Record) && !slices.Contains(next.deletes, key) {
+			held = append(held, key)
 		}
 	}
-	return pins
+	if d.mayHavePeers(view) {
+		next.addPeerPins(name, held, firstSet)
+	} else {
+		next.pins = append(append(next.pins, held...), next.sets[firstSet:]...)
+	}
 }
 
 // pinSize returns the most bytes of a command that pins routes.
@@ -128,40 +134,6 @@ func appendRoute(command []byte, section push.Section, route mirror.Key, text st
 	}
 	encoded, _ := proto.Marshal(part) // Only a text that is not UTF-8 fails, and the state has none.
 	return append(command, encoded...)
-}
-
-// pinFoundCalls returns what has to go ahead of a full state. That must repeat each route under its present text, or
-// the node deletes the route and sets it anew. So those are pinned that an earlier driver may have pinned, as far as
-// they fit into one command.
-func (d *routeDriver) pinFoundCalls(view *fsm.View, kept func(id string, held *mirror.Link) bool) []southbound.Call {
-	if !d.takesPins(view) {
-		return nil
-	}
-	var routes []mirror.Key
-	room := push.MaxBytes
-	for id, held := range d.mirror.Links() {
-		if !kept(id, held) {
-			continue
-		}
-		for name, route := range d.mirror.RoutesOver(id) {
-			if !route.Found || route.Pinned || route.IsForgotten() || !hasBeenShared(desired.LookUp(view, name).Record) {
-				continue
-			}
-			key := mirror.Key{LinkID: id, Name: name}
-			if room -= pinSize([]mirror.Key{key}); room >= 0 && len(routes) < routesPerCommand(view) {
-				routes = append(routes, key)
-			}
-		}
-	}
-	if len(routes) == 0 {
-		return nil
-	}
-	return d.pinCalls(routes)
-}
-
-// hasBeenShared reports whether a name may have had several announcers: it has changed since its oldest one came.
-func hasBeenShared(record *fsm.NameRecord) bool {
-	return record != nil && (len(record.Announcers) > 1 || record.Revision != record.Announcers[0].First.Index)
 }
 
 // deleteByOtherText tries the refused deletions again whose route the node may know by its other text. It then hands

@@ -5,8 +5,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/world"
 )
 
 func TestPinWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
@@ -29,17 +31,25 @@ func TestPinWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 	})
 }
 
-func TestNodeWithASiblingGetsNoPinsForANewChannel(t *testing.T) {
-	withAgentAndChannel(t, func(t *testing.T, s *sites) {
+func TestNodeWithASiblingGetsPinsOnceTheUpgradeIsFinalized(t *testing.T) {
+	withSites(t, world.Options{Schema: fsm.PeerPinSchema - 1}, chain, func(t *testing.T, s *sites) {
+		s.addGroups("a", "b", "c")
 		s.add("c", "sibling")
 		s.Settle()
-		s.Taps.Record()
-		s.each(room.Join, "a/n", "c/n", "c/sibling")
-		s.Settle()
-		for id, want := range map[string]int{"a/n": 2, "c/n": 0, "c/sibling": 0} {
-			if got, _ := s.pinsSent(id); got != want {
-				t.Errorf("%s has got %d pins, want %d", id, got, want)
+		expectPins := func(channel world.Channel, atGateway int) {
+			t.Helper()
+			s.Taps.Record()
+			s.each(channel.Join, "a/n", "c/n", "c/sibling")
+			s.Settle()
+			for id, want := range map[string]int{"a/n": 2, "c/n": atGateway, "c/sibling": 0} {
+				if got, _ := s.pinsSent(id); got != want {
+					t.Errorf("%s has got %d pins, want %d", id, got, want)
+				}
 			}
+			s.each(channel.Leave, "c/sibling", "c/n", "a/n")
 		}
+		expectPins(room, 0)
+		s.FinalizeUpgrade()
+		expectPins(world.NewChannel("later", "host"), 2)
 	})
 }

@@ -317,17 +317,18 @@ func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) s
 			if len(c.pins) > 0 { // The mirror has the new routes only now.
 				d.takePinAnswer(c.pins, answers[len(answers)-1])
 			}
+			d.takePeerPinAnswers(c, ofSets, answers)
 			return next
 		})
 	})
 }
 
-// routeCall sets plain routes, or deletes routes by the text that the node knows them by.
-// A sidecar may keep the refusable ones.
+// routeCall sets or deletes routes, each by the text that the node is to know it by. A sidecar may keep the
+// refusable ones.
 func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key, refusable map[mirror.Key]uint64) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		text := textOf(section == push.RoutesToDelete && d.mirror.Route(route).Pinned)
+		text := textOf(d.isPinnedIn(section, route))
 		if _, mayRefuse := refusable[route]; mayRefuse && text == plainText {
 			command = appendRefusable(command, route)
 		} else {
@@ -337,17 +338,29 @@ func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key, refus
 	return southbound.Call{Encoded: command, Brief: true}
 }
 
+func (d *routeDriver) isPinnedIn(section push.Section, route mirror.Key) bool {
+	if section == push.RoutesToSet {
+		return d.mirror.IsSettingPinned(route)
+	}
+	return d.mirror.Route(route).Pinned
+}
+
 // readAcks counts the answer to a command with routes, and returns what it says of each.
 func (d *routeDriver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackOf {
+	of := acksOf(answer)
+	d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
+	return of
+}
+
+// acksOf returns what an answer says of each route.
+func acksOf(answer southbound.Answer) ackOf {
 	success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
-	of := func(key mirror.Key) *controllerpb.RouteAck {
+	return func(key mirror.Key) *controllerpb.RouteAck {
 		if answer.AllRoutesDone {
 			return success
 		}
 		return acks[key]
 	}
-	d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
-	return of
 }
 
 // routeAcks reads an answer. Acks without a link are of routes that the node
@@ -453,7 +466,9 @@ func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *c
 			held.Routes = make(map[fsm.NameKey]mirror.Route, d.expectedRoutes(key.LinkID, sets))
 		}
 		withdrawn := slices.Contains(d.withdrawn, key)
-		held.Routes[key.Name] = mirror.Route{SetUnread: d.mirror.Assumed, Doubtful: withdrawn, Withdrawn: withdrawn}
+		held.Routes[key.Name] = mirror.Route{
+			SetUnread: d.mirror.Assumed, Doubtful: withdrawn, Withdrawn: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
+		}
 		delete(d.failures, key)
 		d.linkStates.Of(key.LinkID).Missing = 0
 	case ack == nil:

@@ -151,10 +151,10 @@ func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 			}
 		}
 	}
-	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.MayRefuse) {
+	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mayRefuse) {
 		next.sets, next.again = next.sets[:firstSet], append(next.again, name)
 	}
-	next.pins = append(next.pins, d.pinsOf(with.view, name, wanted, next.sets[firstSet:])...)
+	d.addPins(with.view, name, wanted, firstSet, next)
 }
 
 // changedSince reports whether a name was announced, changed or withdrawn after an index.

@@ -42,6 +42,7 @@ func (m *Mirror) Read(connections []*controllerpb.ConnectionEntry, routes []*con
 			if before, ok := m.links[over.GetLinkId()]; ok {
 				route, ok = before.Routes[key]
 				route.Found = route.Found || !ok && before.Number != 0 // The number is 0 after a dial.
+				route.Pinned = route.Pinned || !ok && m.IsSettingPinned(Key{over.GetLinkId(), key})
 			}
 			if !m.Listed {
 				route.Found = true

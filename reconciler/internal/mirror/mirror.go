@@ -20,6 +20,8 @@ type Mirror struct {
 	Unconfirmed map[fsm.NameKey]struct{}
 	// Mismatched says that the last digest differed, so the next list is read in full.
 	Mismatched bool
+	// settingPinned are the new routes that the last request has set with the pinned text.
+	settingPinned map[Key]bool
 }
 
 // Connection is a remote connection as the node's own list shows it.
@@ -77,6 +79,8 @@ type Route struct {
 	SetUnread bool
 	// Pinned says that the node knows it by another text (protocol N14). A found route may be pinned without that.
 	Pinned bool
+	// Plain says that the node has shown a found route not to be pinned.
+	Plain bool
 }
 
 // IsForgotten reports whether the node is taken to have forgotten the route. A mere withdrawal may be older than that.
@@ -193,6 +197,30 @@ func (m *Mirror) NotePin(key Key, proven bool) {
 		routes[key.Name] = route
 	}
 }
+
+// NotePlain notes that a found route is not pinned, if the node has it.
+func (m *Mirror) NotePlain(key Key) {
+	routes := m.RoutesOver(key.LinkID)
+	if route, ok := routes[key.Name]; ok {
+		route.Plain = true
+		routes[key.Name] = route
+	}
+}
+
+// SettingPinned notes which new routes a request sets with the pinned text. If its answer is lost, the next list
+// shows these routes, but not their text.
+func (m *Mirror) SettingPinned(routes []Key) {
+	m.settingPinned = nil
+	if len(routes) > 0 {
+		m.settingPinned = make(map[Key]bool, len(routes))
+	}
+	for _, route := range routes {
+		m.settingPinned[route] = true
+	}
+}
+
+// IsSettingPinned reports whether a route is one of those.
+func (m *Mirror) IsSettingPinned(route Key) bool { return m.settingPinned[route] }
 
 // CanDelete reports whether the node holds a route of a name that it has not refused to delete.
 func (m *Mirror) CanDelete(name fsm.NameKey) bool {

@@ -128,7 +128,7 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	}
 	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/",
 		"as far as can be told while a/9 is not connected", "restart the nodes of group a, lowest id first, and drain each for its restart",
-		"max_connection_age: 100y"} {
+		"max_connection_age: 100y", "at a site of pods, delete the pod of a/3; elsewhere"} {
 		if !strings.Contains(status.GetLines()[0], words) {
 			t.Errorf("%q lacks %q", status.GetLines()[0], words)
 		}
@@ -140,6 +140,9 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	f.setSiblingFaults("a/3", fsm.SiblingFaults{Stale: f.faulty("a/1", 0, "c1")})
 	if line := f.convergence().GetLines()[0]; strings.Contains(line, "no stream") {
 		t.Errorf("a sibling whose list was read is in doubt: %q", line)
+	}
+	if line := f.convergence().GetLines()[0]; !strings.Contains(line, "a broadcast without a topic") || !strings.Contains(line, "a new topic") {
+		t.Errorf("a stale route to a running sibling does not hint at broadcasts: %q", line)
 	}
 	f.lose("a/3")
 	if lines := f.convergence().GetLines(); slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "lowest id") }) {

@@ -251,7 +251,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A node has lost track of its peers, and loses messages.
-          description: "Names with a faulty route at node {{ $labels.node_id }}: {{ $value }}. slim-cp status lists them. Gracefully restart the nodes of its group, lowest id first. If there are three or more, drain each for its restart."
+          description: "Names with a faulty route at node {{ $labels.node_id }}: {{ $value }}. slim-cp status lists them. At a site of pods, delete the node's pod. Elsewhere, gracefully restart the nodes of its group, lowest id first. If there are three or more, drain each for its restart."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
 
       - alert: SlimCPNamesRefused

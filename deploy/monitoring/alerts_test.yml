@@ -409,7 +409,7 @@ tests:
           - exp_labels: {severity: warning, job: slim-cp, node_id: a/a1}
             exp_annotations:
               summary: A node has lost track of its peers, and loses messages.
-              description: "Names with a faulty route at node a/a1: 3. slim-cp status lists them. Gracefully restart the nodes of its group, lowest id first. If there are three or more, drain each for its restart."
+              description: "Names with a faulty route at node a/a1: 3. slim-cp status lists them. At a site of pods, delete the node's pod. Elsewhere, gracefully restart the nodes of its group, lowest id first. If there are three or more, drain each for its restart."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
       - {alertname: SlimCPSiblingRoutes, eval_time: 21m}
 

@@ -144,7 +144,7 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 		parts = append(parts, "keeps a stale route to "+faultyRoutesText(faults.Stale))
 	}
 	f := aboutNode(slimcppb.Reason_REASON_SIBLING_ROUTES, node, "node %s %s", node.ID, strings.Join(parts, ", and ")).
-		withRemedy("gracefully restart the nodes of group %s, lowest id first", node.Group)
+		withRemedy("at a site of pods, delete the pod of %s; elsewhere, gracefully restart the nodes of group %s, lowest id first", node.ID, node.Group)
 	f.faults = faults
 	// A node that stops with links leaves its routes over them at a third one.
 	if group, ok := c.view.Group(node.Group); ok && group.Nodes > 2 {
@@ -161,6 +161,10 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 	}
 	if len(away) > 0 {
 		f.Cause += fmt.Sprintf(", as far as can be told while %s is not connected (if it runs, fix that first)", some(away))
+	}
+	if len(away) < len(faults.Stale.Siblings) {
+		f.Cause += "; a broadcast without a topic can leave such a route, if two of its members share a node"
+		f.Remedy += "; if applications broadcast, give each broadcast a new topic"
 	}
 	if faults.Missing.Count == 0 && len(away) == len(faults.Stale.Siblings) {
 		f.Impact = Unknown

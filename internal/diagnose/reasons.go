@@ -109,7 +109,7 @@ var reasons = map[slimcppb.Reason]row{
 	},
 	slimcppb.Reason_REASON_SIBLING_ROUTES: {
 		impact: Loss, blocks: true, section: helpPeers,
-		remedy: "gracefully restart the nodes of the group, lowest id first" + checkConnectionAge,
+		remedy: "at a site of pods, delete the node's pod; elsewhere, gracefully restart the nodes of the group, lowest id first" + checkConnectionAge,
 	},
 
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED: {

@@ -198,7 +198,7 @@ func (l *look) report(ctx context.Context, found map[string]*faults) (reported b
 			continue
 		}
 		if old == nil {
-			l.Logger.Warn("node has lost track of its peers: gracefully restart the nodes of its group, lowest id first, and drain each for its restart",
+			l.Logger.Warn("node has lost track of its peers: delete its pod, or else gracefully restart the nodes of its group, lowest id first, and drain each for its restart",
 				"node", id, "missing", record.Missing.Count, "stale", record.Stale.Count)
 		}
 		if l.view.ActiveSchema() >= fsm.WitnessSchema {

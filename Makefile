@@ -142,9 +142,9 @@ interop-followers: venv venv2 ## the scenarios of one replica again on followers
 a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
 	go test -count=1 -timeout 10m -tags interop -v -run '^TestA2AExample$$' ./test/interop -args -a2a -releases 3
 
-sdk: venv $(venv_sdk)/.installed ## agntcy-app-sdk between sites: its example, then new clients and broadcasts with far replicas; as root: DRILLS="-sdk.clients 20 -sdk.broadcasts 8"
+sdk: venv $(venv_sdk)/.installed ## agntcy-app-sdk between sites: its example, then new clients and broadcasts with far replicas, also at sites of pods; as root: DRILLS="-sdk.clients 20 -sdk.broadcasts 8"
 	go test -count=1 -timeout 10m -tags interop -v -run '^TestSDKExample$$' ./test/interop -args -sdk -releases 3
-	go test -count=1 -timeout 30m -tags drills -v -run '^TestSDK$$' ./test/drills -args $(DRILLS)
+	go test -count=1 -timeout 30m -tags drills -v -run '^TestSDK' ./test/drills -args $(DRILLS)
 
 not_drills = Nemesis|Traffic|SDK
 drills: venv venv2 ## what faults, patch day and an upgrade cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"

@@ -25,9 +25,9 @@ import (
 
 var endedCount = flag.Int("traffic.ended", 1000, "channels that end in the benchmark")
 
-// BenchmarkEndedChannels prints what the routes that ended channels leave behind cost a gateway and
+// BenchmarkEndedChannels prints what ended channels, and any routes that they leave behind, cost a gateway and
 // the leader. Each channel has members on the accepting gateway, on a sibling and beyond the link.
-// They end in that order, so the gateway can delete none of its routes.
+// They end in that order, so the gateway can delete only pinned routes.
 func BenchmarkEndedChannels(b *testing.B) {
 	const stages = 5
 	prepare(b)

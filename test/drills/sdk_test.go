@@ -108,14 +108,18 @@ func (l *lab) awaitRoutes(names int) {
 	l.awaitFleet()
 }
 
-func startSDKLab(t *testing.T) *sdkLab {
+func (l *sdkLab) startDriver() {
 	if _, err := os.Stat(sdkPython); err != nil {
-		t.Fatalf("%v: run \"make sdk\", which installs it", err)
+		l.t.Fatalf("%v: run \"make sdk\", which installs it", err)
 	}
-	l := &sdkLab{lab: startFarLab(t)}
 	// In a namespace of processes, all forks end with the driver.
 	l.driver = l.spawn("sdk", l.nodes[0].command(
 		"unshare", "--pid", "--kill-child", sdkPython, "-I", "sdk.py", fmt.Sprint("http://127.0.0.1:", localPort)))
+}
+
+func startSDKLab(t *testing.T) *sdkLab {
+	l := &sdkLab{lab: startFarLab(t)}
+	l.startDriver()
 	for _, n := range l.nodes {
 		args := []string{"idle-" + n.name}
 		for number := 1; number < sdkNames/len(l.nodes); number++ {
@@ -140,7 +144,11 @@ func agentsAt(group string) []string {
 }
 
 func (l *sdkLab) fork(group, name string, calls ...sdkCall) {
-	line, err := json.Marshal(sdkApp{Name: name, Namespace: l.gateway(group).namespacePath(), Calls: calls})
+	l.forkAt(l.gateway(group), name, calls...)
+}
+
+func (l *sdkLab) forkAt(n *machine, name string, calls ...sdkCall) {
+	line, err := json.Marshal(sdkApp{Name: name, Namespace: n.namespacePath(), Calls: calls})
 	check(l.t, err)
 	l.driver.WriteLine(l.t, string(line))
 }
@@ -223,11 +231,15 @@ func (l *sdkLab) metNamesake(r sdkResult) bool {
 	})
 }
 
-// expectAnswers waits for so many calls, and logs each miss with its time, by which the logs can be searched.
-func (l *sdkLab) expectAnswers(clients string, calls, percent int) {
+func (l *sdkLab) awaitCalls(clients string, calls int) {
 	for ended := range calls {
 		l.await("the end of a call", func() bool { return len(l.resultsOf(clients)) > ended })
 	}
+}
+
+// expectAnswers waits for so many calls, and logs each miss with its time, by which the logs can be searched.
+func (l *sdkLab) expectAnswers(clients string, calls, percent int) {
+	l.awaitCalls(clients, calls)
 	var took []float64
 	for _, r := range l.resultsOf(clients) {
 		if r.Error == "" && r.Seconds < r.Call.LimitSeconds {

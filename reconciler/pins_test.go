@@ -193,36 +193,43 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 			}
 		}, new(true)},
 	} {
-		t.Run(name, func(t *testing.T) {
+		play := func(t *testing.T, s *sites) {
+			var mistakes atomic.Int64
+			s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+				sets, deletes := call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete()
+				if len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) {
+					return nil
+				}
+				mistakes.Add(1)
+				call.Command = proto.CloneOf(call.Command)
+				c.mistake(call.Command)
+				if c.success == nil {
+					return nil
+				}
+				return func(answer *southbound.Answer) {
+					answer.AllRoutesDone, answer.Ack = false, &controllerpb.ConfigurationCommandAck{}
+					for i, route := range slices.Concat(sets, deletes) {
+						answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: *c.success || i >= len(sets)})
+					}
+				}
+			})
+			s.each(room.Join, "a/n", "c/n")
+			for _, after := range []time.Duration{3 * time.Second, time.Minute} {
+				if pass(after); arrivals(t, s.World, "a/n", room[0], "c/n")+arrivals(t, s.World, "c/n", room[1], "a/n") != 2 {
+					t.Errorf("the members do not hear each other after %v", after)
+				}
+			}
+			if count := mistakes.Load(); count < 2 || count > 6 {
+				t.Errorf("the nodes have got %d commands with pins", count)
+			}
+		}
+		t.Run(name, func(t *testing.T) { withAgentAndChannel(t, play) })
+		t.Run(name+", and has a sibling", func(t *testing.T) {
 			withAgentAndChannel(t, func(t *testing.T, s *sites) {
-				var mistakes atomic.Int64
-				s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-					sets, deletes := call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete()
-					if len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) {
-						return nil
-					}
-					mistakes.Add(1)
-					call.Command = proto.CloneOf(call.Command)
-					c.mistake(call.Command)
-					if c.success == nil {
-						return nil
-					}
-					return func(answer *southbound.Answer) {
-						answer.AllRoutesDone, answer.Ack = false, &controllerpb.ConfigurationCommandAck{}
-						for i, route := range slices.Concat(sets, deletes) {
-							answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: *c.success || i >= len(sets)})
-						}
-					}
-				})
-				s.each(room.Join, "a/n", "c/n")
-				for _, after := range []time.Duration{3 * time.Second, time.Minute} {
-					if pass(after); arrivals(t, s.World, "a/n", room[0], "c/n")+arrivals(t, s.World, "c/n", room[1], "a/n") != 2 {
-						t.Errorf("the members do not hear each other after %v", after)
-					}
-				}
-				if count := mistakes.Load(); count < 2 || count > 6 {
-					t.Errorf("the nodes have got %d commands with pins", count)
-				}
+				s.add("a", "sibling")
+				s.add("c", "sibling")
+				s.Settle()
+				play(t, s)
 			})
 		})
 	}

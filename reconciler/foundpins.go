@@ -103,11 +103,11 @@ func (d *routeDriver) tryTexts(view *fsm.View, routes []mirror.Key, proceed func
 	return d.ask(slot.Request{Calls: calls, Handle: func(answers []southbound.Answer) slot.Next {
 		d.unanswered = nil
 		var again step
-		ackOf := acksOf(answers[0])
+		of := acksOf(answers[0])
 		for _, route := range routes {
 			switch {
-			case ackOf(route).GetSuccess():
-				d.deleted(route, ackOf(route))
+			case of(route).GetSuccess():
+				d.deleted(route, of(route))
 				d.batch.Mark(route.Name)
 				if again.sets = append(again.sets, route); pinned[route] {
 					again.pinnedSets = append(again.pinnedSets, route)

@@ -43,8 +43,8 @@ type changes struct {
 	// refusable are the deletions that the node's sidecar may refuse, with the revisions of their withdrawals
 	// (protocol H15). It may have routes that are not among the deletes.
 	refusable map[mirror.Key]uint64
-	// A node with peers gets no pins of that kind. Its pinnedSets are those of the sets that have the pinned text at
-	// once. Its repins are routes that it holds, which are deleted and set again with that text.
+	// pinnedSets and repins take the place of pins at a node with peers. The former are those of the sets that have
+	// the pinned text at once. The latter are routes that the node holds, which are deleted and set with that text.
 	pinnedSets, repins []mirror.Key
 	// bulk says that they go out as a full state. They may be too many for increments.
 	bulk bool

@@ -98,7 +98,7 @@ func (n *node) stayAttached() {
 // withHint adds what to do to the errors by which gRPC and TLS report a wrong setting.
 func withHint(err error) string {
 	for _, known := range [][2]string{
-		{"unknown authority", "controller.tls.ca_source lacks the replicas' CA: see docs/troubleshooting.md#a-ca-is-wrong"},
+		{"unknown authority", "controller.tls.ca_source lacks the replicas' CA: see slim-cp troubleshoot a-ca-is-wrong"},
 		{"server preface", "the endpoint must be a southbound port, and one with TLS needs https://"},
 		{"does not look like a TLS handshake", "a port without TLS needs http://"},
 		{"tls: internal error", "the endpoint must be a southbound port"},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/linkwire"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -167,9 +168,14 @@ func TestNextLeaderKeepsTheRoutesOfAClientThatHasJustReturned(t *testing.T) {
 	for _, pause := range pauses()[:24] {
 		withFarHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
 			h.job("a/n", worker(1), 2*time.Second, "at first")
-			h.Resign()
+			h.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+				call.Session = fsm.SessionName{} // The log has the withdrawal, and no node hears of it from this leader.
+				return nil
+			})
 			h.end("a/n", worker(1))
-			pass(time.Second)
+			pass(2 * farDelay)
+			h.Resign()
+			h.Taps.Set(nil)
 			h.Lead()
 			pass(pause)
 			h.job("a/n", worker(1), time.Second, fmt.Sprint(pause, " after the election"))
@@ -222,7 +228,7 @@ func TestSitesDeleteARouteOneRoundTripAfterTheHub(t *testing.T) {
 func TestCallsToAServiceWaitWhileTheHubKeepsTheRouteOfItsEndedInstance(t *testing.T) {
 	withFarHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
 		h.Network.Node("c/n").Announce(worker(2))
-		h.job("a/n", worker(1), 0, "")
+		h.job("a/n", worker(1), 500*time.Millisecond, "at first")
 		h.end("a/n", worker(1))
 		pass(2*farDelay + lookStep)
 		service := world.Key(worker(1))

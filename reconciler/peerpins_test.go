@@ -28,12 +28,6 @@ func withAgentAtPods(t *testing.T, test func(*testing.T, *hubFleet)) {
 	})
 }
 
-func (s *sites) elect() {
-	s.Resign()
-	s.Lead()
-	s.Settle()
-}
-
 // expectNoTrace fails the test if one of the nodes has a route of a channel, over a link or to a peer.
 func (s *sites) expectNoTrace(channel world.Channel, ids ...string) {
 	s.t.Helper()

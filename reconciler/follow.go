@@ -276,6 +276,9 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	var created *driver
 	if wanted { // The node must count as unread all the time, or a restore's hold could end between the two drivers.
 		created = newDriver(l, node, session, view)
+		if session.Continued {
+			created.routes.ackedAtStart = max(node.Acked, l.ackedBeforeMove(id, old))
+		}
 	}
 	var replaced fsm.SessionName
 	if had {

@@ -54,6 +54,23 @@ func (l *leadership) passHeritage(id string, view *fsm.View, stopped *driver) *h
 	return nil
 }
 
+// ackedBeforeMove returns the index that a node had confirmed before its sidecar moved to another replica. The state
+// forgets that with the new session, but the node keeps its routes and their pins. The former driver may be nil.
+func (l *leadership) ackedBeforeMove(id string, former *driver) (acked uint64) {
+	if former != nil {
+		acked = former.routes.ackedAtStart // It never changes.
+	}
+	for _, before := range []*fsm.View{l.inherited, l.view()} {
+		if before == nil {
+			continue
+		}
+		if node, ok := before.Node(id); ok {
+			acked = max(acked, node.Acked)
+		}
+	}
+	return acked
+}
+
 // bequeath returns what a stopped driver knew, or nil.
 func (d *driver) bequeath() *heritage {
 	d.mu.Lock()

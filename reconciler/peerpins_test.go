@@ -246,3 +246,19 @@ func TestManyChannelsArePinnedAtPods(t *testing.T) {
 		}
 	})
 }
+
+func TestPinAtPodsIsNotRepeatedWhenASidecarMoves(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		gateway := f.Network.Node("x/n")
+		f.each(room.Join, "y/n", "x/second", "x/n")
+		f.Settle()
+		gateway.WithdrawLate(busyPeer)
+		for name, move := range map[string]func(){"its stream ends": func() { f.CloseStream(gateway) }, "its replica restarts": f.Restart} {
+			move()
+			if gaps := f.longestGaps(3*time.Second, "x/second", "y/n", room[0]); gaps[0] > 0 {
+				t.Errorf("when %s, the channel is interrupted for %v", name, gaps[0])
+			}
+		}
+		f.closeRoom("x/n", "x/second", "y/n")
+	})
+}

@@ -35,7 +35,7 @@ type routeDriver struct {
 	lingering map[fsm.NameKey]lingeringRoute
 	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
 	peersAnswered uint64
-	// ackedAtStart is the index that the node had confirmed when the driver began.
+	// ackedAtStart is the index that the node had confirmed when the driver began, or before its sidecar moved.
 	ackedAtStart uint64
 	// passedAt is when the driver last proposed that another process get the commands (protocol S8).
 	passedAt time.Time

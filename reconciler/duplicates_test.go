@@ -385,3 +385,26 @@ func TestSidecarThatReconnectsIsNoDuplicate(t *testing.T) {
 		f.throughout(time.Minute, func() error { return errors.Join(f.namesNoDuplicate(), f.passesOver("a")) })
 	})
 }
+
+func TestOneMissingLinkDoesNotGiveTheCommandsToACopy(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
+		h.Join("h", "n", world.AsCopy, world.WithSidecar)
+		pass(100 * time.Millisecond)
+		h.CloseStream(h.hub) // The original has the newer session now, and the copy has never lost the commands.
+		pass(10 * time.Second)
+		before, _ := h.Record("h/n").CommandSession()
+		link, name := h.Link("a", "h"), world.Name("new")
+		refuse(h.World, "h/n", name, "connection not found")
+		h.Network.Node("a/n").Announce(name)
+		h.Eventually("the link is replaced", time.Minute, func() error {
+			if now, _ := h.Record("h/n").CommandSession(); now.Name != before.Name {
+				t.Fatal("the copy has got the commands")
+			}
+			if now, ok := h.View().Link(link.ID); ok && now.Live() {
+				return errors.New("it is still there")
+			}
+			return nil
+		})
+		h.Taps.Set(nil)
+	})
+}

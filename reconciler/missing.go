@@ -52,13 +52,13 @@ func (d *routeDriver) connectionMissing(sent *fsm.View, linkID string) {
 }
 
 // endsDisagree replaces a link of which the node has no connection, although the other end has one. If two
-// processes use the id of the accepting node, the other one has that connection, and would get the next one too.
-// So the commands go there, and the link stays (protocol S8).
+// processes use the id of the accepting node and this one lacks most links, the neighbours dial the other one. A new
+// link would go there too. So the commands go there, and the link stays (protocol S8).
 func (d *routeDriver) endsDisagree(view *fsm.View, link *fsm.Link) {
 	again := timerKey(timerMark, d.id)
 	node, ok := view.Node(d.id)
 	switch {
-	case !ok || link.SourceNode == d.id || !node.SharesID():
+	case !ok || link.SourceNode == d.id || !node.SharesID() || d.hasMostLinks(view):
 		d.l.hubs.OnLinkMissing(d.id)
 		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), again)
 	case node.CanPassCommands() && time.Since(d.passedAt) >= proposeRetryDelay: // One answer may be about many links.
@@ -67,6 +67,21 @@ func (d *routeDriver) endsDisagree(view *fsm.View, link *fsm.Link) {
 		pass := &slimcppb.Command_PassCommands{PassCommands: &slimcppb.PassCommands{NodeId: d.id, Session: d.session.Name.Proto()}}
 		d.l.proposeWithRetry(&slimcppb.Command{Schema: fsm.DuplicateSchema, Payload: pass}, again)
 	}
+}
+
+// hasMostLinks reports whether the node has the connections of more than half of the links that it should have accepted.
+func (d *routeDriver) hasMostLinks(view *fsm.View) bool {
+	var wanted, held int
+	for link := range view.LinksOf(d.id) {
+		if link.DestNode != d.id || link.Status != fsm.LinkApplied {
+			continue
+		}
+		wanted++
+		if connection, ok := d.mirror.Link(link.ID); ok && connection.Number != 0 {
+			held++
+		}
+	}
+	return 2*held > wanted
 }
 
 // backOffRoutes keeps routes over a link back for a while. The lists come first.

@@ -167,6 +167,9 @@ func (d *routeDriver) reviewLingering() {
 
 // forgetMarkedLingering is for the start of a batch, which has those names.
 func (d *routeDriver) forgetMarkedLingering() {
+	if len(d.lingering) == 0 {
+		return
+	}
 	maps.DeleteFunc(d.lingering, func(_ fsm.NameKey, route lingeringRoute) bool { return route.isMarked })
 	if len(d.lingering) == 0 {
 		d.lingering = map[fsm.NameKey]lingeringRoute{} // A map never shrinks.
@@ -176,8 +179,10 @@ func (d *routeDriver) forgetMarkedLingering() {
 // beforeLingering lowers an index to one that precedes the withdrawals whose routes linger. A new leader takes the
 // route of a confirmed withdrawal for gone (protocol C15).
 func (d *routeDriver) beforeLingering(index uint64) uint64 {
-	for _, route := range d.lingering {
-		index = min(index, route.revision-1)
+	for name, route := range d.lingering {
+		if route.revision <= index && d.mirror.CanDelete(name) { // A pass over all names may have deleted it.
+			index = route.revision - 1
+		}
 	}
 	return index
 }

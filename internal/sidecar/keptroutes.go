@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
 // keptRoutes are those whose deletion the sidecar has taken out of a command (protocol H15). It remembers one command,
@@ -18,7 +18,7 @@ type keptRoutes struct {
 }
 
 // takeOut removes from a command the deletions that the leader lets a sidecar refuse, if their names are to be kept.
-func (k *keptRoutes) takeOut(m *message, keeps func(fsm.Name) bool) {
+func (k *keptRoutes) takeOut(m *message, keeps func(*dataplanepb.Name) bool) {
 	command := m.GetConfigCommand()
 	if len(command.GetRoutesToDelete()) == 0 {
 		return
@@ -29,7 +29,7 @@ func (k *keptRoutes) takeOut(m *message, keeps func(fsm.Name) bool) {
 			return false
 		}
 		route.ProtoReflect().SetUnknown(nil)
-		if name, err := fsm.ParseName(route.GetName()); err != nil || !keeps(name) {
+		if !keeps(route.GetName()) {
 			return false
 		}
 		refusals = append(refusals, &controllerpb.RouteAck{Route: route, ErrorMsg: note.RouteKept})

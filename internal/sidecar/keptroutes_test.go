@@ -6,6 +6,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -21,7 +22,7 @@ func TestOnlyARefusableDeletionIsKeptFromTheNode(t *testing.T) {
 	command := &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{moved, caller, silent}}
 	var kept keptRoutes
 	kept.takeOut(&message{MessageId: "7", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}},
-		func(name fsm.Name) bool { return name.C2 == "caller" })
+		func(name *dataplanepb.Name) bool { return name.GetStrName().GetStrComponent_2() == "caller" })
 	if left := command.GetRoutesToDelete(); len(left) != 2 || left[0] != moved || left[1] != silent || note.Of(silent) != nil {
 		t.Errorf("the node gets %v", left)
 	}

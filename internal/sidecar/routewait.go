@@ -3,10 +3,10 @@ package sidecar
 import (
 	"context"
 
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -25,7 +25,7 @@ func (s *Sidecar) noteRoutes(m *message) {
 	}
 }
 
-func (s *Sidecar) keepsRoute(name fsm.Name) bool {
+func (s *Sidecar) keepsRoute(name *dataplanepb.Name) bool {
 	stage := s.options.RouteWait
 	return stage != nil && stage.KeepsRoute(name)
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
 // A client that returns with its id may call while the node still has its old route. Its request then does not wait,
@@ -46,7 +47,11 @@ func (c *callers) take(hash uint64) bool {
 
 // KeepsRoute reports whether the node should keep the route of a withdrawn name for now. It must be called before the
 // node gets the deletion. In either case the name is new from now on.
-func (s *Stage) KeepsRoute(name fsm.Name) bool {
+func (s *Stage) KeepsRoute(wire *dataplanepb.Name) bool {
+	name, err := fsm.ParseName(wire)
+	if err != nil {
+		return false
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.isOn() {

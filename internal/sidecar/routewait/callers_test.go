@@ -15,7 +15,7 @@ import (
 // deletion tells the stage that a withdrawn name's route is to go.
 func (r *rig) deletion(text string, wantKept bool) {
 	r.t.Helper()
-	if kept := r.KeepsRoute(fsm.Name{C0: "org", C1: "ns", C2: text}); kept != wantKept {
+	if kept := r.KeepsRoute(name(text)); kept != wantKept {
 		r.t.Errorf("the route of %s is kept: %v, want %v", text, kept, wantKept)
 	}
 }
@@ -113,5 +113,24 @@ func TestTheStateOfAMemberAtTheHubLeavesOverEachLink(t *testing.T) {
 		r.out.Send(state)
 		r.waits(second, state, "own")
 		r.out.Expect(state)
+	})
+}
+
+func TestARequestWaitsForEachKeptRouteOfItsService(t *testing.T) {
+	withStage(t, func(r *rig) {
+		var queries []uint64
+		for instance := range byte(2) {
+			ended := fsm.Name{C0: "org", C1: "ns", C2: "server", ID: [16]byte{instance + 1}}
+			r.passes(r.in, linkwire.Message{Kind: linkwire.DiscoveryRequest, From: ended.Wire(), To: name("other")})
+			r.KeepsRoute(ended.Wire())
+			queries = append(queries, r.queries()[0].GetId())
+		}
+		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: queries[1:]})
+		call := request("old", 1)
+		call.To.Name.NameId = nil
+		r.in.Send(call)
+		r.in.Expect()
+		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: queries[:1]})
+		r.in.Expect(call)
 	})
 }

@@ -178,9 +178,7 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 			s.release(w)
 		}
 	}
-	if s.closing[q.service] == q {
-		delete(s.closing, q.service)
-	}
+	s.forgetClosing(q)
 	hash := s.hash(q.name)
 	if s.newNames[hash] != q {
 		return

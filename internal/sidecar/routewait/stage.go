@@ -47,8 +47,8 @@ type Stage struct {
 	queries map[uint64]*query
 	// newNames has the open query about each name, by its hash.
 	newNames map[uint64]*query
-	// closing has the open query about the channel or instance that has ended last under each name, by hashOfService.
-	closing map[uint64]*query
+	// closing has the open queries about the channels and instances that have ended last, by hashOfService.
+	closing map[uint64][]*query
 	// unasked has the names that are new although no query is open, by their hashes, each with the time until then.
 	unasked map[uint64]time.Time
 	// unrouted has the hashes of the names that the node still lacked when their query ended.
@@ -73,7 +73,7 @@ func New() *Stage {
 	return &Stage{
 		seed: maphash.MakeSeed(), asked: make(chan struct{}, 1), lastID: rand.Uint64(),
 		queries: map[uint64]*query{}, newNames: map[uint64]*query{}, unasked: map[uint64]time.Time{}, unrouted: map[uint64]bool{},
-		closing: map[uint64]*query{}, waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
+		closing: map[uint64][]*query{}, waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
 	}
 }
 

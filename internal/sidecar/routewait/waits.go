@@ -102,15 +102,12 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 
 func (s *Stage) delayRequest(w *wait, h *handshake) {
 	isNew, closing := s.isNew(h.source, w.conn.leavesNode), s.closingAhead(h.destination)
-	if !isNew && closing == nil || !s.admit(w) {
+	if !isNew && len(closing) == 0 || !s.admit(w, closing...) {
 		return
 	}
-	var queries []*query
+	queries := slices.Clone(closing)
 	if isNew {
 		queries = append(queries, s.askAbout(h.source))
-	}
-	if closing != nil {
-		queries = append(queries, closing)
 	}
 	s.begin(w, maxWait, queries...)
 }
@@ -132,9 +129,15 @@ func (s *Stage) delayAck(w *wait, h *handshake) {
 	}
 }
 
-// admit reports whether there is room for a wait, and counts one that finds none.
-func (s *Stage) admit(w *wait) bool {
-	fits := w.conn.hasRoom(len(w.message)+maxRecordsBytes) && len(s.queries) < maxQueries
+// admit reports whether there is room for a wait that also joins some open queries, and counts one that finds none.
+func (s *Stage) admit(w *wait, joined ...*query) bool {
+	bytes := len(w.message) + maxRecordsBytes
+	for _, q := range joined {
+		if q.conn == nil {
+			bytes += q.bytes()
+		}
+	}
+	fits := w.conn.hasRoom(bytes) && len(s.queries) < maxQueries
 	if !fits {
 		s.counts.Skipped++
 	}

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"iter"
-	"math"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
@@ -83,7 +82,7 @@ func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) 
 // has none of the latter, and a list follows it anyway.
 func (d *routeDriver) takePeerPinAnswers(c changes, ofSets ackOf, answers []southbound.Answer) {
 	for _, route := range c.pinnedSets {
-		d.planPinCheck(route, d.announcedAt(route.Name), ofSets(route).GetSuccess(), isRefusedSet(ofSets(route)))
+		d.planPinCheck(route, true, ofSets(route).GetSuccess(), isRefusedSet(ofSets(route)))
 	}
 	if len(answers) == 0 {
 		return
@@ -94,17 +93,7 @@ func (d *routeDriver) takePeerPinAnswers(c changes, ofSets ackOf, answers []sout
 		for _, route := range ofName {
 			allDone := ofDeletes(route).GetSuccess() && ofPins(route).GetSuccess()
 			d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
-			d.planPinCheck(route, d.announcedAt(route.Name), allDone, isRefusedSet(ofPins(route)))
+			d.planPinCheck(route, true, allDone, isRefusedSet(ofPins(route)))
 		}
 	}
 }
-
-// announcedAt returns the index since which the node announces a name, or notAnnounced.
-func (d *target) announcedAt(name fsm.NameKey) uint64 {
-	if announcer, own := desired.AnnouncerOf(d.l.view(), d.id, name.Name()); own {
-		return announcer.First.Index
-	}
-	return notAnnounced
-}
-
-const notAnnounced = math.MaxUint64

@@ -8,9 +8,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/pin"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -259,6 +263,30 @@ func TestPinAtPodsIsNotRepeatedWhenASidecarMoves(t *testing.T) {
 				t.Errorf("when %s, the channel is interrupted for %v", name, gaps[0])
 			}
 		}
+		f.closeRoom("x/n", "x/second", "y/n")
+	})
+}
+
+func TestMemberWhoseLeavingIsNotInTheLogYetIsNoFaultOfTheNode(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		other := world.NewChannel("other", "host")
+		f.each(other.Join, "x/n")
+		session, _ := f.Record("x/n").CommandSession()
+		f.Replica().Refuse(func(command *slimcppb.Command) error {
+			if proto.Equal(command.GetAnnounce().GetSession(), session.Name.Proto()) {
+				return cluster.ErrOverloaded
+			}
+			return nil
+		})
+		f.each(other.Leave, "x/n")
+		f.each(other.Join, "y/n") // The gateway gets a pinned route, and lists the name by that text.
+		pass(10 * time.Second)
+		f.Replica().Refuse(nil)
+		f.each(other.Leave, "y/n")
+		pass(15 * time.Second)
+		f.expectNoTrace(other, "x/n")
+
+		f.each(room.Join, "y/n", "x/second", "x/n") // The node goes on getting pins.
 		f.closeRoom("x/n", "x/second", "y/n")
 	})
 }

@@ -21,9 +21,9 @@ type pinCheck struct {
 	// last is the route that was pinned last. The next list has to show it.
 	last           mirror.Key
 	passed, failed bool
-	// member is the index at which the node announced that name, if the route was set without the plain one. The node
-	// lists such a route by the pinned text if no application had the name at that moment.
-	member uint64
+	// withoutPlain says that this route was set without the plain one. Any node lists it by the pinned text if no
+	// application had the name at that moment, which the state may not know yet.
+	withoutPlain bool
 }
 
 // takePinAnswer takes the answer to the last of the pinCalls.
@@ -36,7 +36,7 @@ func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answe
 		// A found route may also have been one that the node had forgotten.
 		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
 	}
-	d.planPinCheck(routes[0], 0, allDone, !isWhole || slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet))
+	d.planPinCheck(routes[0], false, allDone, !isWhole || slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet))
 }
 
 // isRefusedSet reports whether the node has not set a route although it has the link.
@@ -45,7 +45,7 @@ func isRefusedSet(ack *controllerpb.RouteAck) bool {
 }
 
 // planPinCheck has the node's lists read if the outcome of a pin calls for that.
-func (d *routeDriver) planPinCheck(route mirror.Key, member uint64, allDone, isRefused bool) {
+func (d *routeDriver) planPinCheck(route mirror.Key, withoutPlain, allDone, isRefused bool) {
 	switch {
 	case isRefused:
 		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
@@ -55,7 +55,7 @@ func (d *routeDriver) planPinCheck(route mirror.Key, member uint64, allDone, isR
 	case !allDone:
 		d.readAfter(resync.PinUnproven, pinCheckDelay)
 	case !d.pinCheck.passed:
-		d.pinCheck.last, d.pinCheck.member = route, member
+		d.pinCheck.last, d.pinCheck.withoutPlain = route, withoutPlain
 		d.readAfter(resync.PinUnproven, pinCheckDelay)
 	}
 }
@@ -72,11 +72,11 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 	if check.passed || check.last == (mirror.Key{}) {
 		return
 	}
-	if member := check.member; !check.failed && member != 0 && (member == notAnnounced || member != d.announcedAt(check.last.Name)) {
-		check.last = mirror.Key{} // The list proves nothing, so the next pin is checked.
+	marked := markedNames(list.Routes)
+	if name := check.last.Name; !check.failed && check.withoutPlain && marked[name] && !listsPlain(list.Routes, name) {
+		check.last = mirror.Key{} // Only an entry with each text would show a mistake, so the next pin is checked.
 		return
 	}
-	marked := markedNames(list.Routes)
 	before, _ := d.mirror.Link(check.last.LinkID)
 	if after := fresh[check.last.LinkID]; !check.failed && before != nil && after != nil {
 		check.passed = after.Routes[check.last.Name].Pinned && !marked[check.last.Name]
@@ -94,6 +94,14 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 			return marked[name] && (route.Pinned || !d.mirror.Holds(id, name))
 		})
 	}
+}
+
+// listsPlain reports whether a list has an entry of a name without the mark.
+func listsPlain(entries []*controllerpb.RouteEntry, key fsm.NameKey) bool {
+	return slices.ContainsFunc(entries, func(entry *controllerpb.RouteEntry) bool {
+		name, err := fsm.ParseName(entry.GetName())
+		return err == nil && name == key.Name() && !pin.IsMarked(entry.GetName())
+	})
 }
 
 func markedNames(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {

@@ -156,6 +156,9 @@ func (g *Gate) judgeRequest(caller string, command any) (answer any, err error) 
 	if request, ok := command.(*raft.AppendEntriesRequest); ok && request.Term >= g.raft.CurrentTerm() {
 		g.leaderLog.note(caller, request.LeaderCommitIndex)
 	}
+	if request, ok := command.(*raft.InstallSnapshotRequest); ok && request.Term >= g.raft.CurrentTerm() {
+		g.leaderLog.noteSnapshot(request.LastLogIndex)
+	}
 	return nil, nil
 }
 

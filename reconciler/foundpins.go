@@ -23,7 +23,11 @@ import (
 
 // hasUnknownText reports whether an earlier driver may have pinned a route, for all that this one knows.
 func hasUnknownText(view *fsm.View, name fsm.NameKey, route mirror.Route) bool {
-	return route.Found && !route.Pinned && !route.Plain && !route.IsForgotten() && hasBeenShared(desired.LookUp(view, name).Record)
+	isTextKnown := !route.Found || route.Pinned || route.Plain
+	if isTextKnown || route.IsForgotten() {
+		return false
+	}
+	return hasBeenShared(desired.LookUp(view, name).Record)
 }
 
 // hasBeenShared reports whether a name may have had several announcers: it has changed since its oldest one came.

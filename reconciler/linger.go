@@ -81,7 +81,9 @@ func (d *routeDriver) workingRoute(with *comparison, name fsm.NameKey) (key mirr
 			continue
 		}
 		over, known := with.link(id)
-		if link != nil || route.Undeletable || !known || over.End(d.group) != d.id || !carriesMessages(over, held) {
+		isSecondRoute := link != nil
+		linkWorks := known && over.End(d.group) == d.id && carriesMessages(over, held)
+		if isSecondRoute || route.Undeletable || !linkWorks {
 			return mirror.Key{}, nil
 		}
 		key, link = mirror.Key{LinkID: id, Name: name}, over

@@ -140,10 +140,11 @@ func (b *Board) add(view *fsm.View, tombstone *fsm.Tombstone, forwarders []strin
 // isHub reports whether a node has a sidecar, accepts a link, and can be expected to answer.
 func isHub(view *fsm.View, nodeID string) bool {
 	node, ok := view.Node(nodeID)
-	if !ok || !node.Held() || !node.Connected() || node.Silent || node.Aside.State == fsm.Unreachable {
+	if !ok || !node.Held() {
 		return false
 	}
-	if _, isDialable := node.ExternalDetail(); !isDialable {
+	mayAnswer := node.Connected() && !node.Silent && node.Aside.State != fsm.Unreachable
+	if _, isDialable := node.ExternalDetail(); !mayAnswer || !isDialable {
 		return false
 	}
 	for link := range view.LinksOf(nodeID) {

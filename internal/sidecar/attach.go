@@ -315,6 +315,7 @@ func (a *attempt) part(ctx context.Context) {
 	lastWords := &slimcppb.SidecarNote{NodeGone: true, Goodbye: a.saysGoodbye()}
 	go func() {
 		<-a.unread
+		a.up.passWithheld()
 		a.up.pass(note.Message(lastWords))
 		a.up.close()
 	}()

@@ -3,7 +3,6 @@ package sidecar
 import (
 	"github.com/google/uuid"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -41,8 +40,13 @@ func (n *node) takeNotice(m *message) {
 	n.sidecar.noteRoutes(m)
 	n.noticeOrder.Lock()
 	defer n.noticeOrder.Unlock()
+	repeatsLoss := n.ledger.OnlyRepeatsLoss(m.GetConfigCommand())
 	number := n.ledger.Noticed(m.GetConfigCommand())
-	if up := n.uplink.Load(); up != nil {
+	switch up := n.uplink.Load(); {
+	case up == nil:
+	case repeatsLoss:
+		up.withhold(m, number)
+	default:
 		up.passNotice(m, number)
 	}
 }
@@ -60,13 +64,6 @@ func (n *node) passAnswer(up *uplink, m *message) {
 	if n.uplink.Load() == up { // Otherwise the next stream has begun a repetition of its own.
 		up.passNotice(noticeMessage(&controllerpb.ConfigurationCommand{}), n.ledger.Repeated())
 	}
-}
-
-func (u *uplink) passNotice(m *message, number uint64) {
-	if u.numbers {
-		note.Attach(m.GetConfigCommand(), &slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: number, Resumed: u.resumed}})
-	}
-	u.pass(m)
 }
 
 func noticeMessage(command *controllerpb.ConfigurationCommand) *message {

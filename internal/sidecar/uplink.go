@@ -23,6 +23,8 @@ type uplink struct {
 	names  []*controllerpb.Route
 	summed summedLists
 	acks   shortAcks
+	// The lock of notices is taken before mu.
+	notices notices
 	// numbers says that the replica confirms notices, and resumed that it has needed no repetition (protocol H11).
 	numbers, resumed bool
 	// announced is told of each announcement before it is sent.

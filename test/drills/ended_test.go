@@ -95,19 +95,28 @@ func (l *lab) timeRouteList(r, n *machine) (entries, overLink int, took time.Dur
 
 // heapMegabytes returns a replica's heap after a collection.
 func (l *lab) heapMegabytes(r *machine) float64 {
+	profile := l.adminPage(r, "/debug/pprof/heap?gc=1&debug=1")
+	_, rest, _ := strings.Cut(profile, "# HeapAlloc = ")
+	var size float64
+	if _, err := fmt.Sscan(rest, &size); err != nil {
+		l.t.Fatalf("the heap of %s: %.200s", r.name, profile)
+	}
+	return size / 1e6
+}
+
+// adminPage returns what a replica's admin listener serves at a path. The layout must be profiled.
+func (l *lab) adminPage(r *machine, path string) string {
 	dial := func(ctx context.Context, _, _ string) (net.Conn, error) {
 		return (&net.Dialer{}).DialContext(ctx, "unix", l.adminSocket(r))
 	}
 	client := http.Client{Timeout: setupTime, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
-	response, err := client.Get("http://localhost/debug/pprof/heap?gc=1&debug=1")
+	response, err := client.Get("http://localhost" + path)
 	check(l.t, err)
 	defer response.Body.Close()
-	profile, err := io.ReadAll(response.Body)
+	page, err := io.ReadAll(response.Body)
 	check(l.t, err)
-	_, rest, _ := strings.Cut(string(profile), "# HeapAlloc = ")
-	var size float64
-	if _, err := fmt.Sscan(rest, &size); err != nil {
-		l.t.Fatalf("the heap of %s: %s: %.200s", r.name, response.Status, profile)
+	if response.StatusCode != http.StatusOK {
+		l.t.Fatalf("%s of %s: %s: %.200s", path, r.name, response.Status, page)
 	}
-	return size / 1e6
+	return string(page)
 }

@@ -12,5 +12,6 @@
 // Each use compares a sum with what the cluster expects, and a difference has the node's list read. But
 // ledger and cluster have heard the same notices and acknowledgements, so equal sums do not show that
 // the node has told the truth. Whenever something happens whose effect only the list shows, the ledger
-// therefore says nothing until it has seen a list that began later. Only lacks.go makes do with a guess.
+// therefore says nothing until it has seen a list that began later. Only lacks.go and losses.go make do
+// with a guess.
 package ledger

@@ -14,8 +14,12 @@ func (l *Ledger) Lacks(name fsm.Name) bool {
 	encoded, _ := encode(name.Wire())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	isKnown := l.lastRoutes != nil && l.lastRoutes.count < maxRoutes && l.lastNames.bytes <= maxNameBytes
-	return isKnown && l.lastNames.names[encoded] == 0 && !l.lastRoutes.routesName(encoded)
+	return l.hasGuess() && l.lastNames.names[encoded] == 0 && !l.lastRoutes.routesName(encoded)
+}
+
+// hasGuess reports whether a list has passed, and no bound has kept anything out of lastRoutes or lastNames.
+func (l *Ledger) hasGuess() bool {
+	return l.lastRoutes != nil && l.lastRoutes.count < maxRoutes && l.lastNames.bytes <= maxNameBytes
 }
 
 // HasPeers reports whether the node has ever listed a connection to a sibling.

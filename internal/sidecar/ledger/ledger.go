@@ -37,6 +37,7 @@ type Ledger struct {
 	hasPeers bool
 	refused  refusals
 	journal  journal
+	loss     loss
 	// resumed says that the present stream to a replica has begun without a repetition of the names.
 	resumed bool
 }
@@ -89,6 +90,8 @@ func (l *Ledger) Sending(m *controllerpb.ControlMessage) {
 		l.doubtRoutes()
 	}
 	l.requests = append(l.requests, r)
+	l.expireLoss()
+	l.noteSets(r.command)
 }
 
 // ReadChunk must see each chunk of a route list before anything is taken out of it.

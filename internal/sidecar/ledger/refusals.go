@@ -15,7 +15,7 @@ func (r route) size() int { return len(r.name) + len(r.linkID) }
 // leader's sum then differs, and it reads the node's list.
 func (f *refusals) apply(c *command, ack *controllerpb.ConfigurationCommandAck) {
 	for _, status := range ack.GetRoutesStatus() {
-		refused := !status.GetSuccess() && c.sets == 0
+		refused := !status.GetSuccess() && len(c.sets) == 0
 		if !refused && len(f.routes) == 0 {
 			continue
 		}

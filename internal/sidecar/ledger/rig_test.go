@@ -28,9 +28,11 @@ type rig struct {
 	requests int
 }
 
+func unlisted(t *testing.T) *rig { return &rig{Ledger: ledger.New(), t: t} }
+
 // listed returns a ledger that has seen a list with the node's own names and its routes.
 func listed(t *testing.T, own, routed []string) *rig {
-	r := &rig{Ledger: ledger.New(), t: t}
+	r := unlisted(t)
 	r.answerList(r.askForList(), own, routed)
 	return r
 }

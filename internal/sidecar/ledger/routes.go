@@ -35,16 +35,17 @@ type route struct{ name, linkID string }
 
 // command is what must be known of one to understand its acknowledgement.
 type command struct {
-	fullState     bool
-	sets, deletes int
-	endedLinks    []string
+	fullState  bool
+	sets       []*controllerpb.Route
+	deletes    int
+	endedLinks []string
 	// pins says that it only gives routes another text (protocol N14).
 	pins bool
 }
 
 func commandOf(c *controllerpb.ConfigurationCommand) *command {
 	return &command{
-		fullState: c.GetReconcile(), sets: len(c.GetRoutesToSet()), deletes: len(c.GetRoutesToDelete()),
+		fullState: c.GetReconcile(), sets: c.GetRoutesToSet(), deletes: len(c.GetRoutesToDelete()),
 		endedLinks: c.GetConnectionsToDelete(),
 		pins:       len(c.GetRoutesToSet()) > 0 && slices.EqualFunc(c.GetRoutesToSet(), c.GetRoutesToDelete(), isPinOf),
 	}
@@ -109,14 +110,17 @@ func (t *routeTable) holds(r route) bool {
 	return ok
 }
 
-func (t *routeTable) routesName(name string) bool {
+func (t *routeTable) routesName(name string) bool { return t.linksOf(name) > 0 }
+
+// linksOf counts the links over which a name is routed.
+func (t *routeTable) linksOf(name string) (count int) {
 	hash := brief.HashName(t.seed, []byte(name))
 	for _, hashes := range t.links {
 		if _, ok := hashes[hash]; ok {
-			return true
+			count++
 		}
 	}
-	return false
+	return count
 }
 
 // remove is false for a route that is not there.
@@ -142,10 +146,10 @@ func (t *routeTable) apply(c *command, ack *controllerpb.ConfigurationCommandAck
 		t.removeLink(id)
 	}
 	// The entries of an acknowledgement do not say whether they have set a route or deleted it.
-	if c.sets > 0 && c.deletes > 0 && !c.pins {
+	if len(c.sets) > 0 && c.deletes > 0 && !c.pins {
 		return false
 	}
-	exact = !c.fullState && len(ack.GetRoutesStatus()) == c.sets+c.deletes
+	exact = !c.fullState && len(ack.GetRoutesStatus()) == len(c.sets)+c.deletes
 	for _, status := range ack.GetRoutesStatus() {
 		exact = t.applyStatus(c, status) && exact
 	}
@@ -160,7 +164,7 @@ func (t *routeTable) applyStatus(c *command, status *controllerpb.RouteAck) (exa
 		return false
 	case c.pins:
 		return status.GetSuccess() && t.holds(r)
-	case c.sets > 0:
+	case len(c.sets) > 0:
 		return status.GetSuccess() && t.add([]byte(r.name), []byte(r.linkID)) // A set that has timed out may take effect.
 	case status.GetSuccess():
 		return t.remove(r)

@@ -1,0 +1,97 @@
+package ledger
+
+import (
+	"time"
+
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/brief"
+)
+
+// A node reports a lost link by withdrawing each name that it routed over the link, in a message of its own. The
+// first withdrawals make the leader read the node's lists. This file tells which of the others are news (protocol H16).
+//
+// Say that a site loses its link with hub-a:
+//
+//	The node withdraws                            News   Since
+//	one of the first hundred names                yes    the leader has yet to learn of the loss
+//	a name that it routed only over hub-a         no     the lists show that the route is gone
+//	a name of one of its applications             yes    that application may have ended
+//	a name that it also routes over hub-b         yes    the node has now forgotten that route (protocol N6)
+//	a name that a command has set since the loss  yes    the same
+
+const (
+	// firstWithdrawals are news in any case. They are more than a replica takes for a burst, so that a new leader
+	// also reads the list of a node that may have dropped an announcement among them (protocol N8).
+	firstWithdrawals = 100
+	// lossPause is the time without a withdrawal after which the next one is taken to be about another loss.
+	lossPause = 5 * time.Second
+)
+
+// loss follows the withdrawals of names that are not the node's own. The zero value is no loss.
+type loss struct {
+	withdrawals int
+	lastAt      time.Time
+	// setSince has the hashes of the names in all commands that set routes, and that were unanswered at the first
+	// withdrawal or have been sent since. It stops growing at maxRoutes.
+	setSince map[uint64]struct{}
+}
+
+// OnlyRepeatsLoss must see each notice before Noticed does. It reports whether a notice says no more than earlier
+// ones have: that the node has lost a link.
+func (l *Ledger) OnlyRepeatsLoss(notice *controllerpb.ConfigurationCommand) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.expireLoss()
+	isNews := len(notice.GetRoutesToDelete()) == 0 || len(notice.GetRoutesToSet())+len(notice.GetConnectionsReceived()) > 0
+	for _, withdrawn := range notice.GetRoutesToDelete() {
+		name, ok := encode(withdrawn.GetName())
+		if !ok || l.lastNames.names[name] > 0 {
+			isNews = true
+			continue
+		}
+		l.countWithdrawal()
+		isNews = isNews || !l.hadOnlyLostRoute(name)
+	}
+	// The siblings of a node take over each name as it is withdrawn (protocol C16).
+	return !isNews && !l.hasPeers && l.loss.withdrawals > firstWithdrawals
+}
+
+func (l *Ledger) expireLoss() {
+	if time.Since(l.loss.lastAt) >= lossPause {
+		l.loss = loss{}
+	}
+}
+
+// countWithdrawal begins a loss, or prolongs it.
+func (l *Ledger) countWithdrawal() {
+	if l.loss.withdrawals == 0 {
+		l.loss.setSince = map[uint64]struct{}{}
+		for _, r := range l.requests {
+			l.noteSets(r.command)
+		}
+	}
+	l.loss.withdrawals++
+	l.loss.lastAt = time.Now()
+}
+
+// noteSets adds the names of a command to the present loss, if there is one. The command may be nil.
+func (l *Ledger) noteSets(c *command) {
+	if c == nil || l.loss.setSince == nil {
+		return
+	}
+	for _, set := range c.sets {
+		if name, ok := encode(set.GetName()); ok && len(l.loss.setSince) < maxRoutes {
+			l.loss.setSince[brief.HashName(l.seed, []byte(name))] = struct{}{}
+		}
+	}
+}
+
+// hadOnlyLostRoute reports whether the node has no route of a withdrawn name but the one that has ended. The ledger
+// has that route until a list has passed, and none afterwards.
+func (l *Ledger) hadOnlyLostRoute(name string) bool {
+	if !l.hasGuess() || len(l.loss.setSince) == maxRoutes {
+		return false
+	}
+	_, isSetSince := l.loss.setSince[brief.HashName(l.seed, []byte(name))]
+	return !isSetSince && l.lastRoutes.linksOf(name) <= 1
+}

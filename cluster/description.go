@@ -72,6 +72,9 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		Hashes: r.hashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
 		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(), TimeUnixNanos: r.options.Now().UnixNano(),
 	}
+	if d.Corruption != "" && r.Fenced() != "" { // The manual lists the remedy under this word.
+		d.Corruption = "it is fenced: " + d.Corruption
+	}
 	if r.options.MemoryLimit != nil {
 		d.MemoryLimitBytes = r.options.MemoryLimit()
 	}

@@ -138,6 +138,9 @@ func TestAFencedReplicaNamesTheLeader(t *testing.T) {
 			if got := b.Status(t.Context()).LeaderID; got != e.replicas[name].ReplicaID() {
 				t.Errorf("%s leads, and b names %q", name, got)
 			}
+			if said := memberOf(t, e.replicas[name].Status(t.Context()), b.ReplicaID()).Problem; !strings.HasPrefix(said, "it is fenced: ") {
+				t.Errorf("%s says of b: %q", name, said)
+			}
 		}
 		e.kill("c")
 		eventually(t, "b says that nobody leads", func() bool { return b.Status(t.Context()).LeaderID == "" })

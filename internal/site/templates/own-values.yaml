@@ -1,5 +1,5 @@
 # Your own values for the chart slim-site. "slim-cp group join" never changes this file.
 #
-# replicaCount: 3
+# replicaCount: 1
 # sidecar:
 #   resources: {requests: {cpu: 500m}}

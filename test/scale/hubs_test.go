@@ -22,20 +22,32 @@ var (
 
 func hubScenarios() (all []scenario) {
 	for _, size := range [][2]int{{20, 1000}, {100, 2000}, {100, 10_000}, {200, 10_000}} {
-		sites, names := size[0], size[1]
-		all = append(all, scenario{
-			name: fmt.Sprintf("two-hubs-%d-sites-%d-names", sites, names), twoHubs: true, groups: sites, names: names / sites, replicas: 3,
-		})
+		all = append(all, hubScenario(size[0], size[1]))
 	}
-	return all
+	return append(all, hubFaultScenarios()...)
+}
+
+func hubScenario(sites, names int) scenario {
+	return scenario{
+		name: fmt.Sprintf("two-hubs-%d-sites-%d-names", sites, names), twoHubs: true, groups: sites, names: names / sites, replicas: 3,
+	}
+}
+
+// limited returns the binaries with the memory limit of the flag, if that is set.
+func (r *run) limited(binaries process.Binaries) process.Binaries {
+	if *memoryLimit > 0 {
+		return binaries.LimitedTo(r, *memoryLimit)
+	}
+	return binaries
 }
 
 // measureHubs takes the fleet of the guides through the events of its hubs.
 func (r *run) measureHubs(binaries process.Binaries) {
-	if *memoryLimit > 0 {
-		binaries = binaries.LimitedTo(r, *memoryLimit)
+	if r.failHub != nil {
+		r.measureHubFault(binaries)
+		return
 	}
-	f := newHubFleet(r.B, binaries, r.replicas, r.groups, r.groups*r.names)
+	f := newHubFleet(r.B, r.limited(binaries), r.replicas, r.groups, r.groups*r.names)
 	r.members = f.members
 	cold := r.hubEvent(f, "cold start", func() {
 		f.moveBy(f.boot)
@@ -59,6 +71,7 @@ func (r *run) measureHubs(binaries process.Binaries) {
 		f.awaitWhole()
 	})
 	r.note("spare's restart: processor time to a cold start's", r.hubEvent(f, "spare's restart", f.restartSpare)/cold)
+	// The simulated nodes set the pace here, unlike in measureHubFault. But only they can show that messages arrive.
 	r.hubEvent(f, "power loss", func() { f.moveBy(f.hub.powerOff) })
 	if _, peak := f.members[0].Megabytes(r); r.earlier != nil && r.earlier.coldPeak > 0 {
 		r.note("leader's peak memory to the earlier cold start's", peak/r.earlier.coldPeak)

@@ -30,6 +30,8 @@ type machine struct {
 	replica string
 	// sent counts the bytes to the replicas.
 	sent atomic.Int64
+	// intercept, unless it is nil, wraps each stream of the sidecar to a replica.
+	intercept grpc.StreamClientInterceptor
 
 	// Each boot renews the following fields.
 	sidecar  *sidecar.Sidecar
@@ -99,6 +101,9 @@ func (m *machine) boot() {
 			return auth.SignToken([]byte(secret), group, node, time.Now())
 		},
 		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+			if m.intercept != nil {
+				options = append(options, grpc.WithStreamInterceptor(m.intercept))
+			}
 			return grpc.NewClient("passthrough:///"+m.replica, append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(dial))...)
 		},
 	})

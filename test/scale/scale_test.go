@@ -32,8 +32,10 @@ type scenario struct {
 	tls                  bool
 	afterwards           func(*run)
 
-	// twoHubs stands for the fleet of the guides, with one site for each group. The following fields are not for it.
+	// twoHubs stands for the fleet of the guides, with one site for each group. The fields after failHub are not for it.
 	twoHubs bool
+	// failHub, unless it is nil, is the only event of that fleet. Stand-ins then answer for the sites.
+	failHub func(*machine)
 	// realistic makes all sites dial the hub, and their lists as long as those of real nodes.
 	realistic bool
 	sidecars  bool
@@ -82,7 +84,7 @@ func BenchmarkScale(b *testing.B) {
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // the fleet takes the replicas' processors
 	for _, s := range slices.Concat(hubScenarios(), fleetScenarios(), churnScenarios(), siteScenarios(), failoverScenarios()) {
 		b.Run(s.name, func(b *testing.B) {
-			old, now := &run{scenario: s}, &run{scenario: s}
+			old, now := &run{scenario: s, isBefore: true}, &run{scenario: s}
 			if *before != "" {
 				now.earlier = old
 				b.Run("before", func(b *testing.B) { old.measure(b, process.Binaries(*before)) })

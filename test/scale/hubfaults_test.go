@@ -87,11 +87,13 @@ func resetPeak(tb testing.TB, replica *process.Replica) {
 type standInFleet struct {
 	*hubFleet
 	standIns []*standIn // in the order of the sites
+	// hubFailed is closed at the fault.
+	hubFailed chan struct{}
 }
 
 // newStandInFleet returns a fleet that has converged. The names come after the links, so that no dial has routes.
 func newStandInFleet(tb testing.TB, binaries process.Binaries, sites, namesOfSite, withdrawals int) *standInFleet {
-	f := &standInFleet{hubFleet: newHubFleet(tb, binaries, 1, sites, 0)}
+	f := &standInFleet{hubFleet: newHubFleet(tb, binaries, 1, sites, 0), hubFailed: make(chan struct{})}
 	f.routes = int64(sites * namesOfSite * (sites - 1))
 	var names []*dataplanepb.Name
 	for _, site := range f.sites {
@@ -111,7 +113,7 @@ func newStandInFleet(tb testing.TB, binaries process.Binaries, sites, namesOfSit
 		}
 		site.replica, site.intercept = proxy, s.intercept
 		f.standIns = append(f.standIns, s)
-		running.Go(s.run)
+		running.Go(func() { s.run(f.hubFailed) })
 	}
 	f.boot()
 	f.awaitWhole()
@@ -135,6 +137,7 @@ func (f *standInFleet) failHub(fail func(*machine)) {
 	for _, s := range f.standIns {
 		s.node.failHub(linkOf[s.node.simulated.ID()], now)
 	}
+	close(f.hubFailed)
 	fail(f.hub)
 }
 

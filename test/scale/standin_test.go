@@ -30,7 +30,7 @@ import (
 
 const (
 	// linkCheckInterval is how soon a stand-in notices that its simulated node has lost a link.
-	linkCheckInterval = 20 * time.Millisecond
+	linkCheckInterval = 50 * time.Millisecond
 	// withdrawalPause is how long a sidecar delays commands after the last withdrawal (protocol H13).
 	withdrawalPause = 100 * time.Millisecond
 	// withdrawalsAtOnce are sent without a wait between them, since a timer costs more than a message.
@@ -55,11 +55,13 @@ type standIn struct {
 	received atomic.Int64
 }
 
-// run does the node's work until the test ends.
-func (s *standIn) run() {
-	ticks := time.Tick(linkCheckInterval)
+// run does the node's work until the test ends. It polls the links only once a hub has failed, to save CPU time.
+func (s *standIn) run(hubFailed <-chan struct{}) {
+	var ticks <-chan time.Time
 	for {
 		select {
+		case <-hubFailed:
+			hubFailed, ticks = nil, time.Tick(linkCheckInterval)
 		case <-s.tb.Context().Done():
 			return
 		case <-ticks:

@@ -133,9 +133,12 @@ func (f *standInFleet) failHub(fail func(*machine)) {
 			linkOf[link.Source] = link.ID
 		}
 	}
-	now := time.Now()
+	now, affected := time.Now(), 0
 	for _, s := range f.standIns {
-		s.node.failHub(linkOf[s.node.simulated.ID()], now)
+		affected += s.node.failHub(linkOf[s.node.simulated.ID()], now)
+	}
+	if affected != int(f.routes) {
+		f.Fatalf("only %d of %d routes lead over the hub that is to fail: is the machine overloaded?", affected, f.routes)
 	}
 	close(f.hubFailed)
 	fail(f.hub)

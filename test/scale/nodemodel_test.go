@@ -58,12 +58,17 @@ type routeChange struct {
 	set    bool
 }
 
-// failHub begins the outage of the names that are routed over a link.
-func (n *nodeModel) failHub(linkID string, at time.Time) {
+// failHub begins the outage of the names that are routed over a link, and returns how many they are.
+func (n *nodeModel) failHub(linkID string, at time.Time) (names int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.failedAt, n.outages = at, make(map[int]time.Duration, len(n.catalog.names))
-	n.link(linkID).dead = true
+	link := n.link(linkID)
+	if link == nil {
+		return 0
+	}
+	link.dead = true
+	return len(link.names())
 }
 
 // followLinks adopts the links of the simulated node. It returns the names of the routes that have ended with a link.

@@ -57,7 +57,10 @@ func (r *run) measureHubFault(binaries process.Binaries) {
 	ownUsed, _ := process.FamilySeconds(r)
 
 	f.failHub(r.failHub)
-	f.until("moved", 100*time.Millisecond, func() bool { return f.count(workingNames) == int(f.routes) })
+	f.until("moved", 100*time.Millisecond, func() bool { return r.Failed() || f.count(workingNames) == int(f.routes) })
+	if r.Failed() { // A stand-in has met a command that the model leaves out.
+		r.FailNow()
+	}
 	f.awaitQuiet()
 
 	outages := f.outages()

@@ -108,12 +108,12 @@ func (m *crashModel) crashHub() {
 
 func (m *crashModel) disturb() {
 	site := m.Network.Node("x/n")
-	switch kind := m.random.IntN(12); {
-	case kind == 0:
+	switch m.random.IntN(12) {
+	case 0:
 		m.t.Log("an election")
 		m.Resign()
 		m.Lead()
-	case kind == 1:
+	case 1:
 		m.t.Log("the sidecar of x loses its stream")
 		m.Isolate(site, true)
 		m.Isolate(site, false)

@@ -5,9 +5,7 @@ import (
 	"context"
 	"math"
 	"os"
-	"runtime"
 	"runtime/debug"
-	"runtime/metrics"
 	"sync"
 	"time"
 
@@ -16,16 +14,6 @@ import (
 )
 
 const (
-	// gcPercent is by how much the heap grows between two collections. Half of the runtime's
-	// default saves a large fleet a tenth of its memory (docs/performance.md).
-	gcPercent = 50
-	// heapFloor counts as in use for the garbage collector: under load the few megabytes of a
-	// small fleet's state would be collected tens of times a second. It is never touched, so
-	// it takes address space and no memory.
-	heapFloor = 128 << 20 // bytes
-	// floorsPerLimit shrinks the floor under a small memory limit. The floor counts
-	// towards the limit, and one that filled it would keep the collector running.
-	floorsPerLimit = 16
 	// memoryLimitInterval is how often the limit of the control group is read: a container
 	// can be resized while it runs.
 	memoryLimitInterval = 10 * time.Second
@@ -38,9 +26,10 @@ const (
 	busyBytes  = 32 << 20
 )
 
-// tuneHeap holds the floor, returns memory after a burst of work, and has the runtime follow the memory limit of the control
-// group unless GOMEMLIMIT is set, until the returned function is called. The runtime
-// follows the CPU limit by itself.
+// tuneHeap has the collector's goal follow the rate of allocation unless GOGC is set, has the
+// runtime follow the memory limit of the control group unless GOMEMLIMIT is set, and returns
+// memory after a burst of work, until the returned function is called. The runtime follows the
+// CPU limit by itself.
 func tuneHeap() (release func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -50,22 +39,19 @@ func tuneHeap() (release func()) {
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
+		running.Go(func() { followAllocation(ctx) })
 	}
 	var load allocation
 	running.Go(func() {
 		sleep.Every(ctx, releaseInterval, func() {
-			sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
-			if metrics.Read(sample); load.subsided(sample[0].Value.Uint64()) {
+			if load.subsided(readMetric(allocatedMetric)) {
 				debug.FreeOSMemory()
 			}
 		})
 	})
-	limit := debug.SetMemoryLimit(-1) // reads it
-	floor := make([]byte, min(heapFloor, limit/floorsPerLimit))
 	return func() {
 		cancel()
 		running.Wait()
-		runtime.KeepAlive(floor)
 	}
 }
 

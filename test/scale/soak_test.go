@@ -98,8 +98,7 @@ func (r *run) soak(gauges []*gauge) {
 	}
 }
 
-// gauges must be called before the fleet starts. The heap counts from that of an empty replica, which
-// is mostly the collector's floor.
+// gauges must be called before the fleet starts. The heap counts from that of an empty replica.
 func (r *run) gauges() (all []*gauge) {
 	add := func(what string, noise float64, read func() float64) {
 		all = append(all, &gauge{what: what, noise: noise, read: read})

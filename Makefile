@@ -245,8 +245,8 @@ bench-clients: venv ## how long new real clients wait when the leader goes; as r
 bench-first: venv ## a new real client's time to its first answer, with replicas 80 ms away; as root: DRILLS="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench FirstAnswer -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
 
-bench-upstream: venv ## a restart, a cold start and a new route, beside upstream's control plane, which is built once with Rust
-	program=$$(scripts/upstream.sh slim-control-plane); go test -run '^$$' -bench Upstream -benchtime 1x -timeout 60m -tags interop ./test/interop -args -releases 3 -upstream "$$program"
+bench-upstream: venv ## a restart, a cold start and a new route, beside upstream's control plane, which is built once with Rust: UPSTREAM="-upstream.idle 10s"
+	program=$$(scripts/upstream.sh slim-control-plane); go test -run '^$$' -bench Upstream -benchtime 1x -timeout 60m -tags interop ./test/interop -args -releases 3 -upstream "$$program" $(UPSTREAM)
 
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m

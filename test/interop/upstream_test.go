@@ -21,7 +21,10 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-var upstreamProgram = flag.String("upstream", "", "path of upstream's slim-control-plane, for BenchmarkUpstream")
+var (
+	upstreamProgram = flag.String("upstream", "", "path of upstream's slim-control-plane, for BenchmarkUpstream")
+	idleTime        = flag.Duration("upstream.idle", 2*time.Minute, "how long BenchmarkUpstream leaves each fleet idle")
+)
 
 const (
 	// Both control planes read this topology.
@@ -128,11 +131,6 @@ func awaitText(b *testing.B, p *process.Process, text string) {
 	p.WaitFor(b, text, nodeStart, func(line process.Line) bool { return strings.Contains(line.Text, text) })
 }
 
-type measurement struct {
-	what  string
-	value float64
-}
-
 // BenchmarkUpstream compares slim-cp with upstream's control plane.
 func BenchmarkUpstream(b *testing.B) {
 	if *upstreamProgram == "" {
@@ -149,13 +147,18 @@ func BenchmarkUpstream(b *testing.B) {
 func compare(b *testing.B, name string, measure func(*testing.B, contender) []measurement, entrants ...entrant) {
 	figures := make([][]measurement, len(entrants))
 	for turn, e := range entrants {
-		b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(b, e.start(b)) })
+		if !b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(b, e.start(b)) }) {
+			fmt.Printf("  no result: %s has failed, for the reason above\n", e.name)
+		}
 		for i, figure := range figures[turn] {
-			fmt.Printf("  %-42s %10.2f", figure.what, figure.value)
-			if first := figures[0]; first != nil && first[i].value > 0 {
-				fmt.Printf("   ratio %.3f", figure.value/first[i].value)
+			switch {
+			case turn == 0:
+				fmt.Println(figure)
+			case figures[0] == nil:
+				fmt.Println(figure.beside(entrants[0].name, measurement{missing: "it has failed, or was not run"}))
+			default:
+				fmt.Println(figure.beside(entrants[0].name, figures[0][i]))
 			}
-			fmt.Println()
 		}
 	}
 }
@@ -185,11 +188,7 @@ func measureRestarts(b *testing.B, c contender) []measurement {
 	if recovered < restarts && !c.mayNotRecover {
 		b.Fatalf("the messages have not resumed within %v of restart %d", appAnswer, recovered+1)
 	}
-	return []measurement{
-		{fmt.Sprintf("recoveries in a row, of %d restarts", restarts), float64(recovered)},
-		{"a restart: lost of 20 messages a second", float64(lost) / float64(recovered)},
-		{"a restart: longest gap, s", gap.Seconds()},
-	}
+	return restartFigures(restarts, recovered, lost, gap)
 }
 
 // resumes reports whether both applications receive three further seconds of messages in time.
@@ -215,9 +214,9 @@ func (c contender) startRealNode(b *testing.B, group string) *node {
 	return startNode(b, spec)
 }
 
-// measureFleet starts simulated nodes without sidecars, and then gives them one new name after the other.
+// measureFleet starts simulated nodes without sidecars, leaves them idle, and then gives them one new name after the other.
 func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
-	ctx, cancel := context.WithTimeout(b.Context(), fleetLimit)
+	ctx, cancel := context.WithTimeout(b.Context(), fleetLimit+*idleTime)
 	defer cancel()
 	var set atomic.Int64
 	routed, turn := make(chan struct{}, 4*groups), 0
@@ -240,12 +239,12 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	poll := func(what string, period time.Duration, holds func() bool) {
 		for ticks := time.Tick(period); !holds(); <-ticks {
 			if ctx.Err() != nil {
-				b.Fatalf("not %s after %v, with %d routes set", what, fleetLimit, set.Load())
+				b.Fatalf("not %s after %v, with %d routes set", what, fleetLimit+*idleTime, set.Load())
 			}
 		}
 	}
 
-	idle, _ := c.usage(b)
+	before := c.processorSeconds(b)
 	began := time.Now()
 	if err := fleet.Start(); err != nil {
 		b.Fatal(err)
@@ -260,12 +259,15 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 		used := math.Inf(-1)
 		poll("quiet", period, func() bool {
 			before := used
-			used, _ = c.usage(b)
+			used = c.processorSeconds(b)
 			return used-before < idleCores*period.Seconds()
 		})
 	}
 	awaitQuiet(3 * time.Second)
-	seconds, megabytes := c.usage(b)
+	used, watched := c.processorSeconds(b)-before, time.Since(began)
+	started := c.memory(b)
+	idle := c.watchIdle(b)
+	rested := c.memory(b)
 
 	var delays []time.Duration
 	poll("timed", time.Millisecond, func() bool {
@@ -284,16 +286,46 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	})
 	slices.Sort(delays)
 	return []measurement{
-		{"cold start, s", took.Seconds()}, {"its CPU time, s", seconds - idle}, {"its peak memory, MB", megabytes},
-		{"a new route at all nodes, median, ms", delays[len(delays)/2].Seconds() * 1000},
+		{what: "cold start, s", value: took.Seconds()},
+		idle.without("its CPU time without idling, s", used, watched),
+		{what: "its peak RSS, shared pages in each process, MB", value: started.peakResident},
+		{what: "after it: PSS, MB", value: started.proportional},
+		{what: "after it: anonymous memory, MB", value: started.anonymous},
+		{what: "idle: CPU time, % of a core", value: 100 * idle.mean()},
+		{what: fmt.Sprintf("idle for %v: PSS, MB", *idleTime), value: rested.proportional},
+		{what: fmt.Sprintf("idle for %v: anonymous memory, MB", *idleTime), value: rested.anonymous},
+		{what: "a new route at all nodes, median, ms", value: delays[len(delays)/2].Seconds() * 1000},
 	}
 }
 
-// usage returns the CPU time and the peak memory of all processes together.
-func (c contender) usage(b *testing.B) (seconds, megabytes float64) {
+// processorSeconds returns the CPU time of all processes together.
+func (c contender) processorSeconds(b *testing.B) (seconds float64) {
+	for _, p := range c.processes() {
+		seconds += p.ProcessorSeconds(b)
+	}
+	return seconds
+}
+
+// watchIdle takes the CPU time of each second of the idle time, and of one second at least.
+func (c contender) watchIdle(b *testing.B) (idle idleLoad) {
+	for began := time.Now(); len(idle) == 0 || time.Since(began) < *idleTime; {
+		used, from := c.processorSeconds(b), time.Now()
+		<-time.After(time.Second)
+		idle = append(idle, (c.processorSeconds(b)-used)/time.Since(from).Seconds())
+	}
+	return idle
+}
+
+// footprint is the memory of all processes together, in megabytes.
+type footprint struct{ peakResident, proportional, anonymous float64 }
+
+func (c contender) memory(b *testing.B) (sum footprint) {
 	for _, p := range c.processes() {
 		_, peak := p.Megabytes(b)
-		seconds, megabytes = seconds+p.ProcessorSeconds(b), megabytes+peak
+		proportional, anonymous := p.OwnMegabytes(b)
+		sum.peakResident += peak
+		sum.proportional += proportional
+		sum.anonymous += anonymous
 	}
-	return seconds, megabytes
+	return sum
 }

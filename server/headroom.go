@@ -21,7 +21,11 @@ const (
 	// allocationWindow is the time constant of the moving sum of allocated bytes. At a steady
 	// rate, the sum is what the process allocates in this time.
 	allocationWindow = 5 * time.Second
-	maxHeadroom      = 64 << 20 // bytes
+	// A process whose sum is below idleAllocation is idle, and its heap grows by idlePercent
+	// only. So little garbage is cheap to collect at any size of the heap.
+	idleAllocation = 4 << 20 // bytes
+	idlePercent    = 20
+	maxHeadroom    = 64 << 20 // bytes
 	// headroomsPerLimit bounds the headroom under a small memory limit.
 	headroomsPerLimit = 32
 	// minHeap is the runtime's least goal at 100 percent. The runtime scales it with the
@@ -72,12 +76,15 @@ func sampleHeap() heapSample {
 	}
 }
 
-// percentWith returns the collector's percentage that gives the heap this headroom, or as much
-// of it as the bounds allow. Headroom never takes the last eighth of the memory limit.
-func (h heapSample) percentWith(headroom float64) int {
+// percentAfter returns the collector's percentage after so many recently allocated bytes. They
+// become headroom as far as the bounds allow, which never takes the last eighth of the memory limit.
+func (h heapSample) percentAfter(recent float64) int {
+	if recent < idleAllocation {
+		return idlePercent
+	}
 	scanned := max(h.live+h.roots, minHeap)
 	spare := h.limit*7/8 - h.overhead - h.live - scanned*gcPercent/100
-	headroom = max(0, min(headroom, maxHeadroom, h.limit/headroomsPerLimit, spare))
+	headroom := max(0, min(recent, maxHeadroom, h.limit/headroomsPerLimit, spare))
 	return gcPercent + int(100*headroom/scanned)
 }
 
@@ -106,7 +113,7 @@ func followAllocation(ctx context.Context) {
 	recent := recentAllocation{last: sampleHeap()}
 	for percent := gcPercent; ctx.Err() == nil; {
 		collections, sample := readMetric(collectionsMetric), sampleHeap()
-		if next := sample.percentWith(recent.add(sample)); next != percent {
+		if next := sample.percentAfter(recent.add(sample)); next != percent {
 			percent = next
 			debug.SetGCPercent(percent) // It stops the world.
 		}

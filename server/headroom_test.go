@@ -13,12 +13,13 @@ const (
 
 func TestHeadroomAsAPercentage(t *testing.T) {
 	for _, c := range []struct {
-		name                                   string
-		live, roots, overhead, limit, headroom float64 // MiB
-		want                                   int
+		name                                 string
+		live, roots, overhead, limit, recent float64 // MiB
+		want                                 int
 	}{
-		{"nothing is allocated", 7, 1, 5, noLimit, 0, 50},
-		{"an idle replica", 7, 1, 5, noLimit, 1, 50 + 12},
+		{"nothing is allocated", 7, 1, 5, noLimit, 0, 20},
+		{"an idle replica", 7, 1, 5, noLimit, 3.9, 20},
+		{"a little work", 7, 1, 5, noLimit, 4, 50 + 50},
 		{"a busy one gets 64 MiB", 7, 1, 5, noLimit, 900, 50 + 800},
 		{"a tiny heap counts as 4 MiB", 1, 0, 5, noLimit, 900, 50 + 1600},
 		{"a large heap gets 64 MiB too", 600, 40, 90, noLimit, 900, 50 + 10},
@@ -31,7 +32,7 @@ func TestHeadroomAsAPercentage(t *testing.T) {
 		{"a limit of 0", 7, 1, 5, 0, 900, 50},
 	} {
 		heap := heapSample{live: c.live * mebibyte, roots: c.roots * mebibyte, overhead: c.overhead * mebibyte, limit: c.limit * mebibyte}
-		if got := heap.percentWith(c.headroom * mebibyte); got != c.want {
+		if got := heap.percentAfter(c.recent * mebibyte); got != c.want {
 			t.Errorf("%s: %d percent, want %d", c.name, got, c.want)
 		}
 	}

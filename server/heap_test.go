@@ -82,6 +82,7 @@ func TestIdleHeapHasNoFloor(t *testing.T) {
 	if got := headroomNow(); got > 8 {
 		t.Errorf("the headroom is %.0f MiB", got)
 	}
+	until(t, "an idle heap grows by a fifth", func() bool { return readMetric("/gc/gogc:percent") == 20 })
 }
 
 func TestBusyHeapIsCollectedRarely(t *testing.T) {

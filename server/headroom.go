@@ -20,10 +20,10 @@ const (
 	gcPercent = 50
 	// allocationWindow is the time constant of the moving sum of allocated bytes. At a steady
 	// rate, the sum is what the process allocates in this time.
-	allocationWindow = 5 * time.Second
+	allocationWindow = 15 * time.Second
 	// A process whose sum is below idleAllocation is idle, and its heap grows by idlePercent
 	// only. So little garbage is cheap to collect at any size of the heap.
-	idleAllocation = 4 << 20 // bytes
+	idleAllocation = 10 << 20 // bytes
 	idlePercent    = 20
 	maxHeadroom    = 64 << 20 // bytes
 	// headroomsPerLimit bounds the headroom under a small memory limit.

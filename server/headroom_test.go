@@ -18,8 +18,8 @@ func TestHeadroomAsAPercentage(t *testing.T) {
 		want                                 int
 	}{
 		{"nothing is allocated", 7, 1, 5, noLimit, 0, 20},
-		{"an idle replica", 7, 1, 5, noLimit, 3.9, 20},
-		{"a little work", 7, 1, 5, noLimit, 4, 50 + 50},
+		{"an idle replica", 7, 1, 5, noLimit, 9.9, 20},
+		{"a little work", 7, 1, 5, noLimit, 10, 50 + 125},
 		{"a busy one gets 64 MiB", 7, 1, 5, noLimit, 900, 50 + 800},
 		{"a tiny heap counts as 4 MiB", 1, 0, 5, noLimit, 900, 50 + 1600},
 		{"a large heap gets 64 MiB too", 600, 40, 90, noLimit, 900, 50 + 10},
@@ -48,11 +48,11 @@ func TestRecentAllocationFollowsTheRate(t *testing.T) {
 		periods []period
 		want    float64 // MiB
 	}{
-		{"idle at 0.2 MiB a second", []period{{time.Minute, 12}}, 1},
-		{"churn at 10 MiB a second", []period{{time.Minute, 600}}, 50},
+		{"idle at 0.2 MiB a second", []period{{5 * time.Minute, 60}}, 3},
+		{"churn at 2 MiB a second", []period{{5 * time.Minute, 600}}, 30},
 		{"a short burst counts at once, and only with its bytes", []period{{time.Millisecond, 8}}, 8},
-		{"a pause of a second keeps most", []period{{time.Millisecond, 100}, {time.Second, 0}}, 81.9},
-		{"half a minute keeps nothing", []period{{time.Millisecond, 100}, {30 * time.Second, 0}}, 0.2},
+		{"a pause of a second keeps most", []period{{time.Millisecond, 100}, {time.Second, 0}}, 93.5},
+		{"a minute and a half keeps nothing", []period{{time.Millisecond, 100}, {90 * time.Second, 0}}, 0.2},
 		{"two samples of one instant lose nothing", []period{{0, 8}, {time.Millisecond, 0}}, 8},
 	} {
 		// The number of samples makes no difference.

@@ -95,3 +95,27 @@ func TestEndOfACopyLeavesTheOriginalHeldAndNotStopping(t *testing.T) {
 	equal(t, "held", h.node("a/n").Held(), true)
 	equal(t, "the mark", h.node("a/n").Aside.State, Returning)
 }
+
+func TestProcessThatGetsTheCommandsIsNotTheOneThatStops(t *testing.T) {
+	h := newHistoryOf(t, DuplicateSchema)
+	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	h.must(markSessionsCommand("a/n", true, original, copied))
+	h.must(stepAsideCommand(copied))
+	equal(t, "the mark before", h.node("a/n").Aside.State, Stopping)
+	h.must(passCommand("a/n", copied))
+	equal(t, "the mark", h.node("a/n").Aside.State, Returning)
+}
+
+func TestLinksLeadToTheProcessThatGetsTheCommands(t *testing.T) {
+	h := newHistoryOf(t, DuplicateSchema)
+	h.must(mesh())
+	original, copied := h.register("a", "n"), h.sessionName()
+	h.registerInner("x", "n")
+	ofOriginal := h.between("a", "x").Endpoint
+	h.must(registerCommand(copied, "a", "n", "copy.test:1"))
+	equal(t, "the link leads to the copy", h.between("a", "x").Endpoint != ofOriginal, true)
+	h.must(markSessionsCommand("a/n", true, original, copied))
+	h.must(passCommand("a/n", copied))
+	equal(t, "the link's endpoint", h.between("a", "x").Endpoint, ofOriginal)
+	h.check()
+}

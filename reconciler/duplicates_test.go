@@ -3,6 +3,7 @@ package reconciler_test
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/suite"
@@ -387,21 +389,101 @@ func TestSidecarThatReconnectsIsNoDuplicate(t *testing.T) {
 }
 
 func TestOneMissingLinkDoesNotGiveTheCommandsToACopy(t *testing.T) {
-	withWaitingHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
-		h.Join("h", "n", world.AsCopy, world.WithSidecar)
-		pass(100 * time.Millisecond)
-		h.CloseStream(h.hub) // The original has the newer session now, and the copy has never lost the commands.
-		pass(10 * time.Second)
-		before, _ := h.Record("h/n").CommandSession()
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		original := h.copyWithoutCommands("h")
 		link, name := h.Link("a", "h"), world.Name("new")
 		refuse(h.World, "h/n", name, "connection not found")
 		h.Network.Node("a/n").Announce(name)
-		h.Eventually("the link is replaced", time.Minute, func() error {
-			if now, _ := h.Record("h/n").CommandSession(); now.Name != before.Name {
-				t.Fatal("the copy has got the commands")
+		h.expectReplacement(link, "h/n", original)
+		h.Taps.Set(nil)
+	})
+}
+
+func TestTwoStreamsOfANodeWithoutASidecarAreNoDuplicate(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~*"}, func(t *testing.T, s *sites) {
+		s.add("a", "n", func(options *dataplane.NodeOptions) {
+			options.Servers = []dataplane.Server{{"control-plane"}, {"control-plane"}}
+		})
+		s.throughout(5*time.Second, s.namesNoDuplicate)
+		if sessions := s.Record("a/n").Sessions; len(sessions) != 2 {
+			t.Fatalf("want two sessions: %v", sessions)
+		}
+	})
+}
+
+func TestSessionIsHalfOpenOnlyAfterFifteenSecondsWithoutAnAnswer(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.loseAnswersOf(f.a)
+		f.copyHub("a")
+		if pass(13 * time.Second); f.Record("a/n").Sessions[0].HalfOpen {
+			t.Error("the old session is half open after 14 s")
+		}
+		if pass(4 * time.Second); !f.Record("a/n").Sessions[0].HalfOpen {
+			t.Error("the old session is not half open after 18 s")
+		}
+	})
+}
+
+// copyWithoutCommands starts a copy of a node, and returns the original's session, which is the newer one.
+func (h *waitingHub) copyWithoutCommands(group string, changes ...func(*dataplane.NodeOptions)) fsm.SessionName {
+	original := h.Network.Node(group + "/n")
+	h.Join(group, "n", append(changes, world.AsCopy, world.WithSidecar)...)
+	pass(100 * time.Millisecond)
+	h.CloseStream(original) // The copy has never lost the commands by protocol S8, so it could get them.
+	pass(10 * time.Second)
+	session, _ := h.Record(original.ID()).CommandSession()
+	return session.Name
+}
+
+// expectReplacement fails the test unless a link is replaced while a node's commands stay with a session.
+func (h *waitingHub) expectReplacement(link *fsm.Link, nodeID string, session fsm.SessionName) {
+	h.t.Helper()
+	h.Eventually("the link is replaced", time.Minute, func() error {
+		if now, _ := h.Record(nodeID).CommandSession(); now.Name != session {
+			h.t.Fatal("the copy has got the commands")
+		}
+		if now, ok := h.View().Link(link.ID); ok && now.Live() {
+			return errors.New("it is still there")
+		}
+		return nil
+	})
+}
+
+func TestLinkThatItsSourceLacksDoesNotGiveTheCommandsToACopy(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		original := h.copyWithoutCommands("a", world.NoExternal)
+		link, name := h.Link("a", "h"), world.Name("new")
+		refuse(h.World, "a/n", name, "connection not found")
+		h.Network.Node("b/n").Announce(name)
+		h.expectReplacement(link, "a/n", original)
+		h.Taps.Set(nil)
+	})
+}
+
+func TestProcessWithHalfOfTheLinksLosesTheCommands(t *testing.T) {
+	withWaitingHub(t, world.Options{}, func(_ *testing.T, h *waitingHub) {
+		h.addGroups("d")
+		original, name := h.copyWithoutCommands("h"), world.Name("new")
+		lacking := []string{h.Link("b", "h").ID, h.Link("c", "h").ID}
+		refuseName := refusing("h/n", name, "connection not found")
+		h.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.Session != original || !call.ListConnections {
+				return refuseName(call)
 			}
-			if now, ok := h.View().Link(link.ID); ok && now.Live() {
-				return errors.New("it is still there")
+			return func(answer *southbound.Answer) {
+				answer.Connections = slices.DeleteFunc(answer.Connections, func(entry *controllerpb.ConnectionEntry) bool {
+					return slices.Contains(lacking, entry.GetLinkId())
+				})
+			}
+		})
+		keepsLinks := h.keepsLinks()
+		h.Network.Node("a/n").Announce(name)
+		h.Eventually("the copy has the commands", time.Minute, func() error {
+			if err := keepsLinks(); err != nil {
+				h.t.Fatal(err)
+			}
+			if now, _ := h.Record("h/n").CommandSession(); now.Name == original {
+				return errors.New("the original has them")
 			}
 			return nil
 		})

@@ -316,7 +316,12 @@ func TestWithdrawalOfANameThatTheNodeAlsoRoutes(t *testing.T) {
 
 // refuse makes a node refuse routes of a name.
 func refuse(w *world.World, nodeID string, name *dataplanepb.Name, text string) {
-	w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+	w.Taps.Set(refusing(nodeID, name, text))
+}
+
+// refusing returns the tap of refuse.
+func refusing(nodeID string, name *dataplanepb.Name, text string) func(*southbound.Call) func(*southbound.Answer) {
+	return func(call *southbound.Call) func(*southbound.Answer) {
 		if call.NodeID != nodeID || call.Command == nil {
 			return nil
 		}
@@ -336,7 +341,7 @@ func refuse(w *world.World, nodeID string, name *dataplanepb.Name, text string) 
 				answer.Ack.RoutesStatus = append(answer.Ack.RoutesStatus, refused...)
 			}
 		}
-	})
+	}
 }
 
 // A route that came just before the node heard of its link's loss waits only until

@@ -346,3 +346,29 @@ func TestCommandsWaitWhileTheNodeWithdrawsTheNamesOfALink(t *testing.T) {
 		expectDelay("a deletion after an announcement", deletion, 40*time.Millisecond)
 	})
 }
+
+func TestWithheldWithdrawalPrecedesTheEndOfTheNode(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		node, kill := r.connect(&controllerpb.RegisterNodeRequest{})
+		replica, _ := r.accept()
+		node.send(routeChunk(attach(replica, node), true))
+		withdraw := func(i int) {
+			lost := []*controllerpb.Route{{Name: fsm.Name{C0: "far", C1: "b", C2: strconv.Itoa(i)}.Wire()}}
+			node.send(&message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: lost}}})
+		}
+		for i := range 100 {
+			withdraw(i)
+			replica.next()
+		}
+		if withdraw(100); len(replica.received) > 0 {
+			t.Fatalf("the sidecar does not withhold %v", replica.next())
+		}
+		kill()
+		if m := replica.next(); len(m.GetConfigCommand().GetRoutesToDelete()) != 1 {
+			t.Fatalf("the replica gets %v, want the last withdrawal", m)
+		}
+		if m := replica.next(); !note.Of(m.GetAck()).GetNodeGone() {
+			t.Errorf("the replica gets %v, want the end of the node", m)
+		}
+	})
+}

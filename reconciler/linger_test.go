@@ -300,3 +300,28 @@ func TestForgedCallsKeepARouteForSecondsAtMost(t *testing.T) {
 		}
 	})
 }
+
+func TestNoRouteOfAChannelLingers(t *testing.T) {
+	withFarHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
+		h.each(room.Join, "a/n", "b/n")
+		h.each(room.Leave, "a/n")
+		h.Settle()
+		room.Leave(h.Network.Node("b/n"))
+		if atHub, longer := h.routeLasts("h/n", room[0]), h.routeLasts("c/n", room[0]); atHub == 0 || longer > 0 {
+			t.Errorf("the route lasts for %v at the hub, and %v longer at a site", atHub, longer)
+		}
+	})
+}
+
+// The sidecar refuses once for each call, so an early repetition would delete the route.
+func TestHubKeepsARouteWhoseNameIsComparedAgain(t *testing.T) {
+	withFarHub(t, world.Options{}, func(t *testing.T, h *waitingHub) {
+		h.job("a/n", worker(1), 300*time.Millisecond, "at first")
+		h.end("a/n", worker(1))
+		pass(3*farDelay + lookStep)     // The leader has the refusal.
+		h.end("h/n", world.Name("h/n")) // It reads the hub's lists for that.
+		if lasted := h.routeLasts("h/n", worker(1)); lasted < 500*time.Millisecond {
+			t.Errorf("the route lasts for %v after the refusal", lasted)
+		}
+	})
+}

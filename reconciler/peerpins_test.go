@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/pin"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -287,6 +288,96 @@ func TestMemberWhoseLeavingIsNotInTheLogYetIsNoFaultOfTheNode(t *testing.T) {
 		f.expectNoTrace(other, "x/n")
 
 		f.each(room.Join, "y/n", "x/second", "x/n") // The node goes on getting pins.
+		f.closeRoom("x/n", "x/second", "y/n")
+	})
+}
+
+// The node may still be connected to that pod, and so must not have both texts of a route at once.
+func TestPinBesideADepartedPodIsThatOfANodeWithPeers(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		f.each(room.Join, "y/n")
+		f.PowerOff(f.Network.Node("x/second"))
+		f.Eventually("the pod has departed", 10*time.Minute, func() error {
+			if group, _ := f.View().Group("x"); group.Present > 1 {
+				return fmt.Errorf("%d pods are present", group.Present)
+			}
+			return nil
+		})
+		f.Taps.Record()
+		f.each(room.Join, "x/n")
+		pass(10 * time.Second)
+		for _, command := range f.Taps.Commands("x/n") {
+			if len(command.GetRoutesToSet()) > 0 && len(command.GetRoutesToDelete()) > 0 {
+				t.Errorf("the gateway sets a route before it deletes one: %v", command)
+			}
+		}
+		if increments, fullStates := f.pinsSent("x/n"); increments+fullStates < len(room) {
+			t.Errorf("the gateway has got %d pins", increments+fullStates)
+		}
+	})
+}
+
+func TestRouteThatComesWithThePinOfAnotherAtPodsIsPinnedToo(t *testing.T) {
+	withAgentAndChannel(t, func(_ *testing.T, s *sites) {
+		s.add("b", "sibling")
+		s.Settle()
+		s.each(room.Join, "a/n")
+		before := s.Network.Links()
+		s.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
+			return func(*southbound.Answer) { pass(2 * time.Second) }
+		})
+		s.Network.Node("a/n").Announce(world.Name("keeps the gateway busy"))
+		pass(100 * time.Millisecond)
+		s.each(room.Join, "b/n", "c/n") // The gateway's next step has both changes.
+		s.Taps.Set(nil)
+		pass(5 * time.Second)
+		s.each(room.Leave, "b/n", "c/n", "a/n")
+		pass(15 * time.Second)
+		s.expectNoTrace(room, "b/n", "b/sibling")
+		if replaced := s.replaced(before); replaced > 0 {
+			s.t.Errorf("%d links are replaced", replaced)
+		}
+	})
+}
+
+// The routes are older than pins at nodes with peers, so their likely text is wrong.
+func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
+	withHubs(t, world.Options{Schema: fsm.PeerPinSchema - 1}, func(t *testing.T, f *hubFleet) {
+		f.addPod("second")
+		f.each(room.Join, "y/n", "x/n")
+		f.Settle()
+		f.FinalizeUpgrade()
+		f.elect()
+		f.redial()
+		var pinned []bool
+		for _, command := range f.Taps.Commands("x/n") {
+			for _, route := range command.GetRoutesToSet() {
+				if !command.GetReconcile() {
+					pinned = append(pinned, pin.IsMarked(route.GetName()))
+				}
+			}
+		}
+		if want := []bool{true, true}; !slices.Equal(pinned, want) {
+			t.Errorf("the routes that are set again are pinned: %v, want %v", pinned, want)
+		}
+		f.closeRoom("x/n", "y/n")
+	})
+}
+
+func TestFullStateOfAStepKeepsTheFoundPinsOfOtherNames(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		third := f.addPod("third")
+		f.each(room.Join, "y/n", "x/second", "x/n")
+		f.Settle()
+		f.elect()
+		f.Settle()
+		f.Taps.Record()
+		f.PowerOff(third) // Beside a dead peer, a step is a full state.
+		pass(30 * time.Second)
+		f.announceMany("y/n", 5)
+		if _, repeated := f.pinsSent("x/n"); repeated < len(room) {
+			t.Errorf("%d full states have repeated %d pins", f.fullStates("x/n"), repeated)
+		}
 		f.closeRoom("x/n", "x/second", "y/n")
 	})
 }

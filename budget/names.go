@@ -13,12 +13,8 @@ const (
 )
 
 // Names returns for how many names a limit of memory is enough, if each has so many routes.
-func Names(memory int64, nodes, routesPerName int) int {
-	return int(max(minNames, BytesForNames(memory, nodes)/(nameMemory+int64(routesPerName)*routeMemory)))
-}
-
-// BytesForNames returns how much of a limit of memory the names and their routes may take.
 // A third of the memory stays free for garbage, and for the lists that nodes send.
-func BytesForNames(memory int64, nodes int) int64 {
-	return max(0, (memory-programMemory)/3*2-int64(nodes)*nodeMemory)
+func Names(memory int64, nodes, routesPerName int) int {
+	left := (memory-programMemory)/3*2 - int64(nodes)*nodeMemory
+	return int(max(minNames, left/(nameMemory+int64(routesPerName)*routeMemory)))
 }

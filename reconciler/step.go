@@ -4,7 +4,6 @@ import (
 	"math"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
@@ -70,23 +69,13 @@ func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 			return all
 		}
 	}
-	next := d.fillStep(&with, bounds{routes: routesPerCommand(view), swaps: maxSwaps, bytes: push.MaxBytes, spareBytes: spareBytes(view)})
+	next := d.fillStep(&with, bounds{routes: routesPerCommand(view), swaps: maxSwaps, bytes: push.MaxBytes})
 	next.reviews.others = append(next.reviews.others, all.reviews.others...) // The registry of channels names them only once.
 	return next
 }
 
 // bounds say when a step is full.
-type bounds struct {
-	routes, swaps, bytes int
-	// A step of no more than spareBytes may exceed routes, up to push.MaxRoutes.
-	spareBytes int
-}
-
-func (b bounds) exceededBy(next *step, bytes int) bool {
-	routes := max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.replaced))
-	fitsSpareMemory := bytes <= b.spareBytes && routes <= push.MaxRoutes
-	return bytes > b.bytes || next.swaps > b.swaps || routes > b.routes && !fitsSpareMemory
-}
+type bounds struct{ routes, swaps, bytes int }
 
 func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
 	next.sets = make([]mirror.Key, 0, min(len(d.batch.Rest()), most.routes)+1)
@@ -99,7 +88,8 @@ func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
 		before := next
 		d.compare(with, d.batch.Current(with.view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinSize(next.pins[len(before.pins):])
-		if most.exceededBy(&next, size) && !before.isEmpty() {
+		full := size > most.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.replaced)) > most.routes || next.swaps > most.swaps
+		if full && !before.isEmpty() {
 			before.reviews = next.reviews // The registry of channels names the other nodes only once.
 			return before
 		}
@@ -108,30 +98,13 @@ func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
 	return next
 }
 
-// routesPerCommand is how many routes a command may have even if the names fill the memory. All nodes may have a
-// command under way at once, and a route costs ten times as much in a command and its answer as it does afterwards.
+// routesPerCommand is lower where memory is short. All nodes may have a command under way at once, and a
+// route costs ten times as much in a command and its answer as it does afterwards.
 func routesPerCommand(view *fsm.View) int {
 	if limit, _ := view.NameLimit(); limit != nil {
 		return int(min(push.MaxRoutes, max(100, limit.GetCapacity()/100)))
 	}
 	return push.MaxRoutes
-}
-
-// commandCopies is the memory that a step takes until its answer, for each byte of its commands. The stream keeps a
-// command to compare it with the answer, gRPC has a copy, and the driver's lists of routes take about as much.
-const commandCopies = 3
-
-// spareBytes returns how large the commands of a step may be if all nodes share the memory that is set aside for
-// names and that no name uses. With 512 MiB and 200 nodes, 10,000 of 20,000 names leave 150 MiB. That is 256 KiB of
-// commands for each node, or enough to delete 1,000 routes and set 1,000.
-func spareBytes(view *fsm.View) int {
-	limit, names := view.NameLimit()
-	capacity, nodes := int64(limit.GetCapacity()), view.NodeCount() //nolint:gosec // The leader has made it from an int.
-	if capacity <= int64(names) || nodes == 0 {
-		return 0
-	}
-	unused := budget.BytesForNames(limit.GetMemoryBytes(), nodes) / capacity * (capacity - int64(names))
-	return int(min(unused/int64(nodes)/commandCopies, push.MaxBytes))
 }
 
 func commandSize(routes []mirror.Key) (bytes int) {

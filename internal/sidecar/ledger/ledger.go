@@ -191,6 +191,7 @@ func (l *Ledger) listed(chunk *controllerpb.RouteListResponse) {
 	if list.unread > 0 {
 		return
 	}
+	l.noteSurvivors(list.routes)
 	l.routes, l.lastRoutes = nil, list.routes
 	if !list.inDoubt {
 		l.refused.keepHeld(list.routes)

@@ -31,9 +31,9 @@ const (
 type loss struct {
 	withdrawals int
 	lastAt      time.Time
-	// setSince has the hashes of the names in all commands that set routes, and that were unanswered at the first
-	// withdrawal or have been sent since. It stops growing at maxRoutes.
-	setSince map[uint64]struct{}
+	// routedElsewhere has the hashes of the names that may have a route beside the lost one, although the ledger
+	// does not show two. It stops growing at maxRoutes.
+	routedElsewhere map[uint64]struct{}
 }
 
 // OnlyRepeatsLoss must see each notice before Noticed does. It reports whether a notice says no more than earlier
@@ -49,7 +49,8 @@ func (l *Ledger) OnlyRepeatsLoss(notice *controllerpb.ConfigurationCommand) bool
 			isNews = true
 			continue
 		}
-		l.countWithdrawal()
+		l.prolongLoss()
+		l.loss.withdrawals++
 		isNews = isNews || !l.hadOnlyLostRoute(name)
 	}
 	// The siblings of a node take over each name as it is withdrawn (protocol C16).
@@ -62,36 +63,58 @@ func (l *Ledger) expireLoss() {
 	}
 }
 
-// countWithdrawal begins a loss, or prolongs it.
-func (l *Ledger) countWithdrawal() {
-	if l.loss.withdrawals == 0 {
-		l.loss.setSince = map[uint64]struct{}{}
+// prolongLoss restarts the pause that ends a loss. If there is no loss, it begins one with the unanswered commands.
+func (l *Ledger) prolongLoss() {
+	if l.loss.routedElsewhere == nil {
+		l.loss.routedElsewhere = map[uint64]struct{}{}
 		for _, r := range l.requests {
 			l.noteSets(r.command)
 		}
 	}
-	l.loss.withdrawals++
 	l.loss.lastAt = time.Now()
 }
 
 // noteSets adds the names of a command to the present loss, if there is one. The command may be nil.
 func (l *Ledger) noteSets(c *command) {
-	if c == nil || l.loss.setSince == nil {
+	if c == nil || l.loss.routedElsewhere == nil {
 		return
 	}
 	for _, set := range c.sets {
-		if name, ok := encode(set.GetName()); ok && len(l.loss.setSince) < maxRoutes {
-			l.loss.setSince[brief.HashName(l.seed, []byte(name))] = struct{}{}
+		if name, ok := encode(set.GetName()); ok {
+			l.loss.add(brief.HashName(l.seed, []byte(name)))
 		}
+	}
+}
+
+// noteSurvivors adds to the loss the names that have lost one route and kept another, according to a list that is about
+// to replace the ledger's routes. Afterwards the ledger would take the route that has survived for the lost one.
+func (l *Ledger) noteSurvivors(listed *routeTable) {
+	if l.lastRoutes == nil {
+		return
+	}
+	l.expireLoss()
+	for linkID, hashes := range l.lastRoutes.links {
+		for hash := range hashes {
+			if _, isKept := listed.links[linkID][hash]; !isKept && listed.linksOfHash(hash) > 0 {
+				l.prolongLoss()
+				l.loss.add(hash)
+			}
+		}
+	}
+}
+
+func (s *loss) add(hash uint64) {
+	if len(s.routedElsewhere) < maxRoutes {
+		s.routedElsewhere[hash] = struct{}{}
 	}
 }
 
 // hadOnlyLostRoute reports whether the node has no route of a withdrawn name but the one that has ended. The ledger
 // has that route until a list has passed, and none afterwards.
 func (l *Ledger) hadOnlyLostRoute(name string) bool {
-	if !l.hasGuess() || len(l.loss.setSince) == maxRoutes {
+	if !l.hasGuess() || len(l.loss.routedElsewhere) == maxRoutes {
 		return false
 	}
-	_, isSetSince := l.loss.setSince[brief.HashName(l.seed, []byte(name))]
-	return !isSetSince && l.lastRoutes.linksOf(name) <= 1
+	_, isRoutedElsewhere := l.loss.routedElsewhere[brief.HashName(l.seed, []byte(name))]
+	return !isRoutedElsewhere && l.lastRoutes.linksOf(name) <= 1
 }

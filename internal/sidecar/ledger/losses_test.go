@@ -116,3 +116,29 @@ func TestTheNextLossBeginsAfresh(t *testing.T) {
 		}
 	})
 }
+
+// The spare's link is the lost one here. A list shows x over one link only, and that is the route which has survived.
+func TestListHidesNoSecondRouteOfAWithdrawnName(t *testing.T) {
+	list := func(r *rig) { r.answerList(r.askForList(), nil, []string{"x", "y"}) }
+	pause := func(*rig) { <-time.After(5 * time.Second) }
+	for what, test := range map[string]struct {
+		steps []func(*rig)
+		want  bool
+	}{
+		"a list during the loss": {[]func(*rig){(*rig).beginLoss, list}, true},
+		"two lists":              {[]func(*rig){(*rig).beginLoss, list, list}, true},
+		"a list just before":     {[]func(*rig){list, (*rig).beginLoss}, true},
+		"a list long before":     {[]func(*rig){list, pause, (*rig).beginLoss}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r := listed(t, nil, []string{"x", "y"})
+			r.setOverSpare("x")
+			for _, step := range test.steps {
+				step(r)
+			}
+			if x, y := r.isNews("x"), r.isNews("y"); x != test.want || y {
+				t.Errorf("%s: x is news: %t, want %t; y is news: %t", what, x, test.want, y)
+			}
+		})
+	}
+}

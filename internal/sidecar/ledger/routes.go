@@ -113,8 +113,11 @@ func (t *routeTable) holds(r route) bool {
 func (t *routeTable) routesName(name string) bool { return t.linksOf(name) > 0 }
 
 // linksOf counts the links over which a name is routed.
-func (t *routeTable) linksOf(name string) (count int) {
-	hash := brief.HashName(t.seed, []byte(name))
+func (t *routeTable) linksOf(name string) int {
+	return t.linksOfHash(brief.HashName(t.seed, []byte(name)))
+}
+
+func (t *routeTable) linksOfHash(hash uint64) (count int) {
 	for _, hashes := range t.links {
 		if _, ok := hashes[hash]; ok {
 			count++

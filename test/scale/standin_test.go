@@ -89,8 +89,12 @@ func (s *standIn) withdraw(names []int) {
 		stream.send(s.node.catalog.names[name].withdrawal)
 	}
 	awaitName(last)
+	pauseEnd := time.Now().Add(withdrawalPause)
+	if s.passedWithdrawals < len(names) { // Only the pause tells a sidecar that a withheld withdrawal was the last.
+		s.await(pauseEnd)
+	}
 	stream.send(s.node.catalog.names[names[last]].withdrawal)
-	s.node.pauseUntil(time.Now().Add(withdrawalPause))
+	s.node.pauseUntil(pauseEnd)
 }
 
 func (s *standIn) await(due time.Time) { sleep.For(s.tb.Context(), time.Until(due)) }

@@ -17,6 +17,16 @@ const drainedDegree = 1
 
 func (t *tables) bypasses() bool { return t.meta.ActiveSchema >= BypassSchema }
 
+func (t *tables) comparesTransit() bool { return t.meta.ActiveSchema >= transitSchema }
+
+// beginTransitSchema rebuilds the graph. Its paths can differ only with several segments and a bypassed group.
+func (a *applier) beginTransitSchema() {
+	a.graph = a.expand(a.presentGroups())
+	if len(a.graph.Bypassed()) > 0 && a.graph.SegmentCount() > 1 {
+		a.treesChanged()
+	}
+}
+
 func isMarked(node *Node) bool {
 	return node != nil && node.State == NodePresent && (node.Drained() || node.IsAside())
 }

@@ -241,7 +241,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		// Cannot be while this replica's own record is right.
 		return Result{Err: schemaError("cluster", schema, a.known)}
 	}
-	flowed, witnessed, guarded := a.flows(), a.witnesses(), a.guards()
+	flowed, witnessed, guarded, comparedTransit := a.flows(), a.witnesses(), a.guards(), a.comparesTransit()
 	a.meta.ActiveSchema = schema
 	if a.flows() != flowed {
 		a.graph = a.expand(a.presentGroups())
@@ -253,6 +253,9 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	}
 	if a.guards() != guarded {
 		a.beginGuardSchema()
+	}
+	if a.comparesTransit() != comparedTransit {
+		a.beginTransitSchema()
 	}
 	for group := range a.Groups() {
 		a.settleBypass(group)

@@ -19,6 +19,9 @@ const PeerPinSchema = 11
 // DuplicateSchema is the first in which the state knows which of a node's sessions are those of two processes.
 const DuplicateSchema = 11
 
+// transitSchema is the first in which a bypassed hub takes no detour through another.
+const transitSchema = 11
+
 // RouteWaitSchema is the first in which every leader confirms routes to sidecars, and can delete a pinned route.
 const RouteWaitSchema = 10
 

@@ -23,7 +23,7 @@ func FileTopology(config *slimcppb.FleetConfig) bool {
 // expand builds the graph of the active topology over groups, which must be in
 // order.
 func (t *tables) expand(groups []string) *topology.Graph {
-	options := topology.Options{KeepsRoots: t.flows(), KeepsSegments: t.guards()}
+	options := topology.Options{KeepsRoots: t.flows(), KeepsSegments: t.guards(), IgnoresTransit: !t.comparesTransit()}
 	var segments []*slimcppb.Segment
 	switch {
 	case UsesTemplate(t.fleet):

@@ -36,6 +36,13 @@ func (b Bypass) Compare(other Bypass) int {
 	return cmp.Or(cmp.Compare(b.Degree, other.Degree), cmp.Compare(other.Since, b.Since))
 }
 
+func worse(a, b Bypass) Bypass {
+	if b.Compare(a) > 0 {
+		return b
+	}
+	return a
+}
+
 // Bypassed has the groups that paths lead around. Graphs share it, so it is not changed once they have it.
 type Bypassed map[string]Bypass
 

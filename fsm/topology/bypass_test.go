@@ -48,6 +48,8 @@ func TestPathsLeadAroundBypassedGroups(t *testing.T) {
 		"a channel of its own":        {twoHubs, "", topology.Bypassed{"a": first}, "axy", []string{"xay", "yax"}},
 		"a segment for each hub":      {"a~x a~y | b~x b~y", "", topology.Bypassed{"a": first}, "x", []string{"ybx"}},
 		"own names in two segments":   {"a~b a~x a~y | a~b b~x b~y", "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya"}},
+		"two hubs and two segments":   {"a~b b~x | a~b a~x", "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ax", "bx"}},
+		"a hub two hops behind one":   {"a~y y~b b~x | a~x", "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ax", "ybx"}},
 		"the longest way that works":  {"a~b b~c c~d d~e e~f f~g g~a", "", topology.Bypassed{"a": first}, "b", []string{"gfedcb"}},
 		"no way that is too long":     {"a~b b~c c~d d~e e~f f~g g~h h~a", "", topology.Bypassed{"a": first}, "b", []string{"hab", "ghab"}},
 		"nor one for a group behind":  {"a~b b~c c~d d~e e~f f~g g~a g~x", "", topology.Bypassed{"a": first}, "b", []string{"xgab"}},

@@ -29,12 +29,13 @@ type Graph struct {
 // expansion is what graphs share that differ only in their blocked pairs.
 type expansion struct {
 	index
-	groups        []string  // that are present, in order
-	templates     []*source // segments that have an instance for each group
-	keepsRoots    bool      // see Options
-	keepsSegments bool      // see Options
-	bypassed      Bypassed
-	trusted       []string // in order; see Trusting
+	groups         []string  // that are present, in order
+	templates      []*source // segments that have an instance for each group
+	keepsRoots     bool      // see Options
+	keepsSegments  bool      // see Options
+	ignoresTransit bool      // see Options
+	bypassed       Bypassed
+	trusted        []string // in order; see Trusting
 	// ring is what HasRing returns, once that is known.
 	ring *atomic.Pointer[bool]
 }

@@ -123,11 +123,17 @@ type Options struct {
 	KeepsRoots bool
 	// KeepsSegments keeps the way around a blocked pair in the segment that has most of a name's groups.
 	KeepsSegments bool
+	// IgnoresTransit joins the segments' trees as schemas before 11 do. One bypassed group may then send through
+	// another, although it has a better path.
+	IgnoresTransit bool
 }
 
 // Build expands segments over groups, which must be in order and become the graph's own.
 func Build(segments []*slimcppb.Segment, groups []string, blocked Pairs, options Options) *Graph {
-	e := expansion{index: newIndex(), groups: groups, keepsRoots: options.KeepsRoots, keepsSegments: options.KeepsSegments}
+	e := expansion{
+		index: newIndex(), groups: groups,
+		keepsRoots: options.KeepsRoots, keepsSegments: options.KeepsSegments, ignoresTransit: options.IgnoresTransit,
+	}
 	exists := spt.NewVertices(groups)
 	add := func(s *source) { e.add(s, fileGraph(s.given, groups, exists)) }
 	for order, segment := range segments {

@@ -14,7 +14,7 @@ import (
 // channel. The tree in x's segment leads from b through x to a. If it came first, y would keep its edge with a
 // and lose that with b, and the channel would pass x. So the segment with most of the channel's groups goes first.
 func (g *Graph) unite(parts []part) *union {
-	edges := edgesBestFirst(parts, g.blocked, g.bypassed)
+	edges := g.edgesBestFirst(parts)
 	joined := unionOf(parts, edges)
 	if !g.keepsSegments || g.blocked.Len() == 0 || !g.strays(parts, joined) {
 		return joined
@@ -79,31 +79,39 @@ type treeEdge struct {
 	part          int
 	group, parent string
 	bypass        Bypass // the worse one of its ends
+	transit       Bypass // the worst one of the groups between the group and the root
 }
 
 // edgesBestFirst returns the edges of all parts. Those that are equally good are in order of their
 // parts, and breadth first. No path passes a root, so it does not matter whether that is bypassed.
-func edgesBestFirst(parts []part, blocked Pairs, bypassed Bypassed) []treeEdge {
+//
+// Say that the hubs a and b are both bypassed, and b is the fitter one. One segment links a with the root, and another
+// leads from a through b. Both edges of a are as bad as a itself, so the groups that their paths pass decide.
+func (g *Graph) edgesBestFirst(parts []part) []treeEdge {
 	var usable, unusable []treeEdge
 	for i, p := range parts {
+		transits := map[string]Bypass{} // by group, if its path passes a bypassed one
 		for group := range p.tree.Reach() {
 			parent, ok := p.tree.Parent(group)
 			if !ok {
 				continue
 			}
-			e := treeEdge{part: i, group: group, parent: parent, bypass: bypassed[group]}
-			if above := bypassed[parent]; parent != p.members[0] && above.Compare(e.bypass) > 0 {
-				e.bypass = above
+			e := treeEdge{part: i, group: group, parent: parent, bypass: g.bypassed[group]}
+			if parent != p.members[0] {
+				e.bypass = worse(e.bypass, g.bypassed[parent])
+				if transit := worse(transits[parent], g.bypassed[parent]); transit != (Bypass{}) && !g.ignoresTransit {
+					e.transit, transits[group] = transit, transit
+				}
 			}
-			if blocked.Has(group, parent) {
+			if g.blocked.Has(group, parent) {
 				unusable = append(unusable, e)
 			} else {
 				usable = append(usable, e)
 			}
 		}
 	}
-	if len(bypassed) > 0 {
-		slices.SortStableFunc(usable, func(a, b treeEdge) int { return a.bypass.Compare(b.bypass) })
+	if len(g.bypassed) > 0 {
+		slices.SortStableFunc(usable, func(a, b treeEdge) int { return cmp.Or(a.bypass.Compare(b.bypass), a.transit.Compare(b.transit)) })
 	}
 	return append(usable, unusable...)
 }

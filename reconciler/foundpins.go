@@ -5,16 +5,19 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // A full state must repeat each route under its present text, or the node deletes the route and sets it anew. But no
-// list shows the text of a route that an earlier driver has set (protocol N14). Its likely text is the one that this
-// driver would give it. That is wrong if, say, the node's member has left the channel since.
+// list shows the text of a route that an earlier driver has set (protocol N14). Its likely text is the one that the
+// node's sidecar recalls. Without a sidecar it is the one that this driver would give it, which is wrong if, say, the
+// node's member has left the channel since.
 //
 //   - Ahead of a dial, a node without peers pins all such routes, which interrupts none.
 //   - Ahead of a dial, a node with peers is told to delete them by their unlikely text. Its refusal costs nothing, and
@@ -54,7 +57,19 @@ func (d *routeDriver) unknownTexts(view *fsm.View, kept func(id string, held *mi
 	}
 }
 
+// keepRecalledPins stores the pins of a recall, if it has them.
+func (d *target) keepRecalledPins(recall *slimcppb.Recall) {
+	if pins := recall.GetPins(); pins != nil {
+		slices.Sort(pins.GetRoutes())
+		d.recalledPins = pins
+	}
+}
+
 func (d *routeDriver) isLikelyPinned(view *fsm.View, route mirror.Key) bool {
+	if pins := d.recalledPins; pins != nil {
+		_, isPinned := slices.BinarySearch(pins.GetRoutes(), brief.Hash(pins.GetSeed(), route.Name.Encoded(), route.LinkID))
+		return isPinned
+	}
 	return d.wantsPins(view, desired.LookUp(view, route.Name).Record)
 }
 

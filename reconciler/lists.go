@@ -139,13 +139,18 @@ func (d *listDriver) connectionsRequest() slot.Request {
 func (d *listDriver) bothListsRequest(timeout time.Duration) slot.Request {
 	asked := d.l.view() // What changes after this view is not in the lists.
 	digest := d.expected().DigestRequest()
+	var recall *slimcppb.RecallRequest
+	if d.session.Held && !d.mirror.Listed {
+		recall = &slimcppb.RecallRequest{Pins: true}
+	}
 	return slot.Request{
 		Lists: true,
 		Calls: []southbound.Call{
-			{ListConnections: true, Brief: true, Timeout: timeout},
+			{ListConnections: true, Brief: true, Timeout: timeout, Recall: recall},
 			{ListRoutes: true, Brief: true, Timeout: timeout, Digest: digest, PeerSeed: d.l.siblings.Seed()},
 		},
 		Handle: func(answers []southbound.Answer) slot.Next {
+			d.keepRecalledPins(answers[0].Recall)
 			return d.listed(asked, answers[0].Connections, &answers[1], digest.GetSeed())
 		},
 	}
@@ -158,6 +163,7 @@ func (d *listDriver) expected() *mirror.Mirror { return cmp.Or(d.guess, d.mirror
 // links stand. If they are not those that the mirror knows, the routes are
 // listed too.
 func (d *listDriver) connectionsListed(view *fsm.View, answer *southbound.Answer) slot.Next {
+	d.keepRecalledPins(answer.Recall)
 	if d.inherited != nil {
 		return d.takeOver(view, answer)
 	}

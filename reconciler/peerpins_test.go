@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/pin"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -66,6 +67,14 @@ func (f *hubFleet) redial() {
 	if f.Settle(); f.fullStates(f.Link("x", "b").SourceNode) == 0 {
 		f.t.Fatal("the dial was no full state")
 	}
+}
+
+// withoutRecalls leaves the leader as ignorant of pins as it is at a node without a sidecar.
+func (f *hubFleet) withoutRecalls() {
+	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+		call.Recall = nil
+		return func(*southbound.Answer) { pass(roundTrip) }
+	})
 }
 
 // longestGaps samples each millisecond for some time, and returns for each name how long its messages from a node
@@ -202,6 +211,7 @@ func TestDialOfANewLeaderRemovesNoPinAtPods(t *testing.T) {
 					step(f)
 					pass(3 * time.Second)
 				}
+				f.withoutRecalls()
 				f.elect()
 				f.redial()
 				if removed := f.Network.Node("x/n").RoutesRemovedByDials(); removed > 0 {
@@ -340,13 +350,14 @@ func TestRouteThatComesWithThePinOfAnotherAtPodsIsPinnedToo(t *testing.T) {
 	})
 }
 
-// The routes are older than pins at nodes with peers, so their likely text is wrong.
+// The routes are older than pins at nodes with peers, and the sidecar is too old to say so. Their likely text is wrong.
 func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
 	withHubs(t, world.Options{Schema: fsm.PeerPinSchema - 1}, func(t *testing.T, f *hubFleet) {
 		f.addPod("second")
 		f.each(room.Join, "y/n", "x/n")
 		f.Settle()
 		f.FinalizeUpgrade()
+		f.withoutRecalls()
 		f.elect()
 		f.redial()
 		var pinned []bool
@@ -380,4 +391,37 @@ func TestFullStateOfAStepKeepsTheFoundPinsOfOtherNames(t *testing.T) {
 		}
 		f.closeRoom("x/n", "x/second", "y/n")
 	})
+}
+
+// The member has left, so a new leader would not pin the routes. Only the sidecar knows that they are pinned.
+func TestNewLeaderInterruptsNoPinnedRouteAtANodeThatHasGotAPeer(t *testing.T) {
+	for name, sendFullState := range map[string]func(*hubFleet){
+		"a dial": (*hubFleet).redial,
+		"a step beside a dead peer": func(f *hubFleet) {
+			f.PowerOff(f.Network.Node("x/second"))
+			pass(30 * time.Second)
+			f.announceMany("y/n", 5)
+		},
+	} {
+		for start, longList := range map[string]int{"from lists": 0, "from the ledger": 1} {
+			t.Run(name+"/"+start, func(t *testing.T) {
+				withHubs(t, world.Options{Reconciler: reconciler.Options{LongList: longList}}, func(t *testing.T, f *hubFleet) {
+					f.each(room.Join, "y/n", "z/n")
+					f.visit("x/n")
+					f.addPod("second")
+					f.Settle()
+					f.elect()
+					f.Settle()
+					f.Taps.Record()
+					sendFullState(f)
+					if _, repeated := f.pinsSent("x/n"); repeated == 0 || repeated != len(room)*f.fullStates("x/n") {
+						t.Errorf("%d full states have repeated %d pins", f.fullStates("x/n"), repeated)
+					}
+					f.each(room.Leave, "y/n", "z/n")
+					pass(30 * time.Second)
+					f.expectNoTrace(room, "x/n")
+				})
+			})
+		}
+	}
 }

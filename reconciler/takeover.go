@@ -124,7 +124,7 @@ func (d *listDriver) recallRequest() *slimcppb.RecallRequest {
 	case !d.session.Held:
 		return nil
 	case d.inherited != nil:
-		return &slimcppb.RecallRequest{Names: d.guess.UnconfirmedNames(), Refused: d.inherited.mirror == nil}
+		return &slimcppb.RecallRequest{Names: d.guess.UnconfirmedNames(), Refused: d.inherited.mirror == nil, Pins: true}
 	case d.replayed && !d.mirror.Listed:
 		return &slimcppb.RecallRequest{} // The answer says whether the names had to be repeated.
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
@@ -47,6 +48,9 @@ type target struct {
 	// driftedAt is when a list last lacked routes that the node had acknowledged.
 	driftedAt time.Time
 	pinCheck  pinCheck
+	// recalledPins has the sorted hashes of the routes that were pinned when the driver began. It is nil unless the
+	// node's sidecar has reported them.
+	recalledPins *slimcppb.RecalledPins
 
 	// sweeping says that the node was at rest at the last sweep, and that no event has concerned it since. So
 	// the sweep has found whatever is repaired now.

@@ -36,6 +36,7 @@ type Ledger struct {
 	// hasPeers says that some list of connections has had one.
 	hasPeers bool
 	refused  refusals
+	pins     pins
 	journal  journal
 	loss     loss
 	// resumed says that the present stream to a replica has begun without a repetition of the names.
@@ -64,7 +65,8 @@ type list struct {
 
 // New returns a ledger that knows nothing until a route list has passed.
 func New() *Ledger {
-	return &Ledger{seed: rand.Uint64(), lastNames: newNameSet(), refused: refusals{routes: map[route]struct{}{}}}
+	seed := rand.Uint64()
+	return &Ledger{seed: seed, lastNames: newNameSet(), refused: refusals{routes: map[route]struct{}{}}, pins: pins{newRouteTable(seed)}}
 }
 
 // Sending must see each message to the node, in their order. It takes a request for a recall out.
@@ -139,7 +141,7 @@ func (l *Ledger) Answered(m *controllerpb.ControlMessage) {
 		}
 		if chunk.GetDone() {
 			if r := l.take(chunk.GetOriginalMessageId()); r != nil && r.recall != nil {
-				recall := &slimcppb.Recall{Routes: l.routes.recall(r.recall, &l.refused), Resumed: l.resumed}
+				recall := &slimcppb.Recall{Routes: l.routes.recall(r.recall, &l.refused), Resumed: l.resumed, Pins: l.pins.recall(r.recall)}
 				note.Attach(chunk, &slimcppb.SidecarNote{Recall: recall})
 			}
 		}
@@ -172,6 +174,7 @@ func (l *Ledger) acknowledged(ack *controllerpb.ConfigurationCommandAck) {
 		return
 	}
 	l.refused.apply(r.command, ack)
+	l.pins.apply(r.command.sets)
 	if l.lastRoutes != nil && !l.lastRoutes.apply(r.command, ack) {
 		l.routes = nil // The lists under way were asked for later, and will tell.
 	}
@@ -192,6 +195,7 @@ func (l *Ledger) listed(chunk *controllerpb.RouteListResponse) {
 		return
 	}
 	l.noteSurvivors(list.routes)
+	l.pins.keepListed(list.routes)
 	l.routes, l.lastRoutes = nil, list.routes
 	if !list.inDoubt {
 		l.refused.keepHeld(list.routes)

@@ -113,6 +113,10 @@ func (r *rig) withdraw(names ...string) uint64 {
 }
 
 func (r *rig) recall(asked *slimcppb.RecallRequest) *slimcppb.RecalledRoutes {
+	return r.wholeRecall(asked).GetRoutes()
+}
+
+func (r *rig) wholeRecall(asked *slimcppb.RecallRequest) *slimcppb.Recall {
 	request := &controllerpb.ConnectionListRequest{}
 	note.Attach(request, &slimcppb.SidecarNote{RecallRequest: asked})
 	id := r.send(&message{Payload: &controllerpb.ControlMessage_ConnectionListRequest{ConnectionListRequest: request}})
@@ -121,7 +125,7 @@ func (r *rig) recall(asked *slimcppb.RecallRequest) *slimcppb.RecalledRoutes {
 	}
 	list := &controllerpb.ConnectionListResponse{OriginalMessageId: id, Done: true}
 	r.Answered(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
-	return note.OfList(list).GetRecall().GetRoutes()
+	return note.OfList(list).GetRecall()
 }
 
 func (r *rig) wantRoutes(names ...string) {

@@ -18,7 +18,7 @@ const (
 	maxLinks       = 1 << 14
 	maxLinkIDBytes = 256
 	// maxToldBytes bounds the routes that one answer tells.
-	maxToldBytes = note.MaxListBytes - 1<<10
+	maxToldBytes = note.MaxListBytes - 8*maxToldPins - 1<<10
 )
 
 // routeTable has the routes over links. It keeps the hash of each name, which is all that a sum needs.

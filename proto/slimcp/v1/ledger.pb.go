@@ -28,6 +28,7 @@ type RecallRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         [][]byte               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`      // encoded names whose routes are to be told one by one
 	Refused       bool                   `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"` // The routes that the node has refused to delete are to be told too.
+	Pins          bool                   `protobuf:"varint,3,opt,name=pins,proto3" json:"pins,omitempty"`       // The answer is to say which routes are pinned.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -76,12 +77,20 @@ func (x *RecallRequest) GetRefused() bool {
 	return false
 }
 
+func (x *RecallRequest) GetPins() bool {
+	if x != nil {
+		return x.Pins
+	}
+	return false
+}
+
 // Recall is the sidecar's answer.
 type Recall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Routes *RecalledRoutes        `protobuf:"bytes,1,opt,name=routes,proto3" json:"routes,omitempty"` // absent: only the node's list can tell
 	// On this stream the sidecar has not repeated its node's names, since the state had them.
-	Resumed       bool `protobuf:"varint,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	Resumed       bool          `protobuf:"varint,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
+	Pins          *RecalledPins `protobuf:"bytes,3,opt,name=pins,proto3" json:"pins,omitempty"` // absent: they were not asked for, are too many, or the sidecar is too old
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -130,6 +139,66 @@ func (x *Recall) GetResumed() bool {
 	return false
 }
 
+func (x *Recall) GetPins() *RecalledPins {
+	if x != nil {
+		return x.Pins
+	}
+	return nil
+}
+
+// RecalledPins are the routes that a node has last been given with the pinned text (protocol N14).
+type RecalledPins struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Seed          uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
+	Routes        []uint64               `protobuf:"fixed64,2,rep,packed,name=routes,proto3" json:"routes,omitempty"` // the hash of each, as in a Digest with that seed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecalledPins) Reset() {
+	*x = RecalledPins{}
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecalledPins) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecalledPins) ProtoMessage() {}
+
+func (x *RecalledPins) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecalledPins.ProtoReflect.Descriptor instead.
+func (*RecalledPins) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RecalledPins) GetSeed() uint64 {
+	if x != nil {
+		return x.Seed
+	}
+	return 0
+}
+
+func (x *RecalledPins) GetRoutes() []uint64 {
+	if x != nil {
+		return x.Routes
+	}
+	return nil
+}
+
 type RecalledRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seed          uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
@@ -141,7 +210,7 @@ type RecalledRoutes struct {
 
 func (x *RecalledRoutes) Reset() {
 	*x = RecalledRoutes{}
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -153,7 +222,7 @@ func (x *RecalledRoutes) String() string {
 func (*RecalledRoutes) ProtoMessage() {}
 
 func (x *RecalledRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -166,7 +235,7 @@ func (x *RecalledRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecalledRoutes.ProtoReflect.Descriptor instead.
 func (*RecalledRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{2}
+	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RecalledRoutes) GetSeed() uint64 {
@@ -201,7 +270,7 @@ type RecalledRoute struct {
 
 func (x *RecalledRoute) Reset() {
 	*x = RecalledRoute{}
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -213,7 +282,7 @@ func (x *RecalledRoute) String() string {
 func (*RecalledRoute) ProtoMessage() {}
 
 func (x *RecalledRoute) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -226,7 +295,7 @@ func (x *RecalledRoute) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecalledRoute.ProtoReflect.Descriptor instead.
 func (*RecalledRoute) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *RecalledRoute) GetName() []byte {
@@ -261,7 +330,7 @@ type KnownNames struct {
 
 func (x *KnownNames) Reset() {
 	*x = KnownNames{}
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -273,7 +342,7 @@ func (x *KnownNames) String() string {
 func (*KnownNames) ProtoMessage() {}
 
 func (x *KnownNames) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -286,7 +355,7 @@ func (x *KnownNames) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KnownNames.ProtoReflect.Descriptor instead.
 func (*KnownNames) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *KnownNames) GetSeed() uint64 {
@@ -315,7 +384,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -327,7 +396,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_ledger_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -340,7 +409,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_ledger_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Notice) GetNumber() uint64 {
@@ -361,13 +430,18 @@ var File_proto_slimcp_v1_ledger_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_ledger_proto_rawDesc = "" +
 	"\n" +
-	"\x1cproto/slimcp/v1/ledger.proto\x12\tslimcp.v1\"?\n" +
+	"\x1cproto/slimcp/v1/ledger.proto\x12\tslimcp.v1\"S\n" +
 	"\rRecallRequest\x12\x14\n" +
 	"\x05names\x18\x01 \x03(\fR\x05names\x12\x18\n" +
-	"\arefused\x18\x02 \x01(\bR\arefused\"U\n" +
+	"\arefused\x18\x02 \x01(\bR\arefused\x12\x12\n" +
+	"\x04pins\x18\x03 \x01(\bR\x04pins\"\x82\x01\n" +
 	"\x06Recall\x121\n" +
 	"\x06routes\x18\x01 \x01(\v2\x19.slimcp.v1.RecalledRoutesR\x06routes\x12\x18\n" +
-	"\aresumed\x18\x02 \x01(\bR\aresumed\"d\n" +
+	"\aresumed\x18\x02 \x01(\bR\aresumed\x12+\n" +
+	"\x04pins\x18\x03 \x01(\v2\x17.slimcp.v1.RecalledPinsR\x04pins\":\n" +
+	"\fRecalledPins\x12\x12\n" +
+	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x16\n" +
+	"\x06routes\x18\x02 \x03(\x06R\x06routes\"d\n" +
 	"\x0eRecalledRoutes\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x10\n" +
 	"\x03sum\x18\x02 \x01(\x06R\x03sum\x12,\n" +
@@ -396,23 +470,25 @@ func file_proto_slimcp_v1_ledger_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_ledger_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_proto_slimcp_v1_ledger_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_proto_slimcp_v1_ledger_proto_goTypes = []any{
 	(*RecallRequest)(nil),  // 0: slimcp.v1.RecallRequest
 	(*Recall)(nil),         // 1: slimcp.v1.Recall
-	(*RecalledRoutes)(nil), // 2: slimcp.v1.RecalledRoutes
-	(*RecalledRoute)(nil),  // 3: slimcp.v1.RecalledRoute
-	(*KnownNames)(nil),     // 4: slimcp.v1.KnownNames
-	(*Notice)(nil),         // 5: slimcp.v1.Notice
+	(*RecalledPins)(nil),   // 2: slimcp.v1.RecalledPins
+	(*RecalledRoutes)(nil), // 3: slimcp.v1.RecalledRoutes
+	(*RecalledRoute)(nil),  // 4: slimcp.v1.RecalledRoute
+	(*KnownNames)(nil),     // 5: slimcp.v1.KnownNames
+	(*Notice)(nil),         // 6: slimcp.v1.Notice
 }
 var file_proto_slimcp_v1_ledger_proto_depIdxs = []int32{
-	2, // 0: slimcp.v1.Recall.routes:type_name -> slimcp.v1.RecalledRoutes
-	3, // 1: slimcp.v1.RecalledRoutes.told:type_name -> slimcp.v1.RecalledRoute
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 0: slimcp.v1.Recall.routes:type_name -> slimcp.v1.RecalledRoutes
+	2, // 1: slimcp.v1.Recall.pins:type_name -> slimcp.v1.RecalledPins
+	4, // 2: slimcp.v1.RecalledRoutes.told:type_name -> slimcp.v1.RecalledRoute
+	3, // [3:3] is the sub-list for method output_type
+	3, // [3:3] is the sub-list for method input_type
+	3, // [3:3] is the sub-list for extension type_name
+	3, // [3:3] is the sub-list for extension extendee
+	0, // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_ledger_proto_init() }
@@ -426,7 +502,7 @@ func file_proto_slimcp_v1_ledger_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_ledger_proto_rawDesc), len(file_proto_slimcp_v1_ledger_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

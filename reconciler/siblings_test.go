@@ -643,3 +643,95 @@ func TestExplainDoesNotVouchForAStepBesideASilentSibling(t *testing.T) {
 		}
 	})
 }
+
+// A new leader reads only the connections of a node without links, and the state has no record of the peer.
+func TestRouteToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
+	elect := func(w *world.World) { w.Resign(); w.Lead() }
+	startSuccessor := func(w *world.World) { w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2)) }
+	for order, steps := range map[string][]func(*world.World){
+		"the agent starts afterwards":  {elect, func(*world.World) { pass(time.Minute) }, startSuccessor},
+		"the agent starts just before": {startSuccessor, func(*world.World) { pass(time.Second) }, elect},
+	} {
+		for sweeps, options := range map[string]world.Options{
+			"no sweeps":   noSweep(world.Options{}),
+			"rare sweeps": {Reconciler: reconciler.Options{ReconcilePeriod: time.Hour}},
+		} {
+			t.Run(order+"/"+sweeps, func(t *testing.T) {
+				world.Run(t, options, func(_ *testing.T, w *world.World) {
+					w.Join("a", "1", withStaticPeers)
+					peer := w.Join("a", "2", withStaticPeers)
+					peer.Announce(world.Name("a2"))
+					w.Settle()
+					peer.Kill()
+					pass(5 * time.Minute)
+					w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/2"}}})
+					for _, step := range steps {
+						step(w)
+					}
+					awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+				})
+			})
+		}
+	}
+}
+
+// The node's last list is older than the peer.
+func TestRouteToAPeerThatCameAndWentBetweenTwoListsIsReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(_ *testing.T, w *world.World) {
+		staticGroup(w, "1")
+		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
+		pass(time.Minute)
+		peer := w.Join("a", "2", withStaticPeers)
+		peer.Announce(world.Name("a2"))
+		pass(2 * time.Second)
+		peer.Kill()
+		pass(time.Second)
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/2"}}})
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+	})
+}
+
+func TestNodeWithoutPeersIsNotReadForAChangeOfNames(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "1")
+		pass(lookBound)
+		w.Taps.Record()
+		w.Network.Node("a/1").Announce(world.Name("new"))
+		if pass(lookBound); len(w.Taps.Pushes("a/1")) > 0 {
+			t.Errorf("the node was asked %v", w.Taps.Pushes("a/1"))
+		}
+	})
+}
+
+// Two members at one node leave dead routes at its peer (protocol E20). These cost a later channel of that name
+// nothing, but they take the sessions of an agent.
+func TestDeadRoutesOfAChannelOnOneNodeAreReportedOnlyBesideAnAgent(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		s, next := &sites{World: w, t: t}, world.NewChannel("room", "next moderator")
+		s.each(room.Join, "a/2", "a/2")
+		s.each(room.Leave, "a/2", "a/2")
+		s.each(next.Join, "a/1")
+		keepSiblingFindings(t, w, 2*lookBound, "")
+		s.each(next.Leave, "a/1")
+		w.Network.Node("a/1").Announce(world.NewChannel("room", "agent")[0])
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [room room] at [a/2]")
+	})
+}
+
+// Its ids come in pairs, as those of a channel do.
+func TestDeadRoutesOfAServiceWithTwoInstancesOnANodeAreReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(_ *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		first, second := w.Network.Node("a/1"), w.Network.Node("a/2")
+		second.Announce(instanceIn("v"))
+		second.Announce(instanceIn("w"))
+		w.Settle()
+		restartInTurn(w, "2")
+		second.Withdraw(instanceIn("v"))
+		second.Withdraw(instanceIn("w"))
+		first.Announce(instanceIn("x"))
+		first.Announce(instanceIn("y"))
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [svc svc] at [a/2]")
+	})
+}

@@ -15,6 +15,8 @@ type Registry struct {
 	mu    sync.Mutex
 	live  map[fsm.Name]*channel // by service
 	ended *recent
+	// onOneNode has the ids of the channels that have had several members at one node.
+	onOneNode *recent
 }
 
 // channel is a name that has members. Each moderator gives it two ids of its own.
@@ -26,7 +28,9 @@ type channel struct {
 }
 
 // New returns a registry that knows no channel.
-func New() *Registry { return &Registry{live: map[fsm.Name]*channel{}, ended: newRecent()} }
+func New() *Registry {
+	return &Registry{live: map[fsm.Name]*channel{}, ended: newRecent(), onOneNode: newRecent()}
+}
 
 func serviceOf(name fsm.Name) fsm.Name {
 	name.ID = fsm.NoInstance
@@ -40,6 +44,7 @@ func (r *Registry) Follow(changes fsm.Changes, view *fsm.View) {
 	for service := range r.candidates(changes, view) {
 		r.update(view, service)
 	}
+	r.followWithdrawals(changes.Forgotten, view)
 	if changes.Trees {
 		for _, c := range r.live {
 			c.forgive(view)

@@ -40,7 +40,7 @@ type Options struct {
 	Term    uint64
 	// AwaitRoom waits until the leader has memory for the whole route list of a node of a group, or the context ends.
 	AwaitRoom func(ctx context.Context, group string) (leave func())
-	// IsChannel reports whether the leader knows a name to be that of a channel.
+	// IsChannel reports whether the leader knows an id to be a channel's, and no service has its name.
 	IsChannel func(fsm.Name) bool
 	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
 	Period time.Duration
@@ -75,8 +75,7 @@ type group struct {
 	// sums has the last sums of each connected node, nil before its session's first list.
 	sums  map[string]*balance
 	timer *time.Timer // queues the group when it is due
-	// peered is true once the group has had two nodes, or a route to a peer. A node can keep such a
-	// route after its last sibling was forgotten.
+	// peered is true once this leader has seen two connected nodes in the group.
 	peered bool
 	// due is when the next look begins, and firstEvent the oldest event that waits for it. Both
 	// are zero if there is none.
@@ -140,12 +139,29 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 		w.namesAt = view.Index()
 	}
 	// A route that a node cannot get rid of looks right for as long as its sibling offers the name. Any
-	// change may end that. Changes just before an election are left to the sweeps, if there are any.
-	if (changes.All && w.options.Period == 0 || changes.Trees || len(changes.Names)+len(changes.Services) > 0) && w.isSmall(view) {
+	// change may end that.
+	if w.isSmall(view) && (changes.Trees || len(changes.Names)+len(changes.Services) > 0 || changes.All && w.mayOweLooks(view)) {
 		for _, g := range w.groups {
 			g.event()
 		}
 	}
+}
+
+// mayOweLooks reports whether a new leader looks at all groups, since names have changed just before the election.
+// Without sweeps it always does, because nothing else would make up for a look that its predecessor has missed.
+func (w *Watcher) mayOweLooks(view *fsm.View) bool {
+	since := view.Clock().Add(-recently)
+	for record := range view.Names() {
+		if record.UpdatedAt.After(since) {
+			return true
+		}
+	}
+	for tombstone := range view.Tombstones() {
+		if tombstone.RemovedAt.After(since) {
+			return true
+		}
+	}
+	return w.options.Period == 0
 }
 
 // RoutesEnded plans a look at a group in which a node has lost routes with their connection. A silent
@@ -292,8 +308,8 @@ func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
 	if g == nil || sums == nil {
 		return
 	}
-	g.sums[nodeID], g.peered = balanceOf(w.seed, name, nodeID, sums), g.peered || len(sums.GetHeard()) > 0
-	if w.options.Period > 0 && len(unbalanced(g.sums)) > 0 {
+	g.sums[nodeID] = balanceOf(w.seed, name, nodeID, sums)
+	if len(unbalanced(g.sums)) > 0 {
 		g.plan(max(quietTime, time.Until(g.lastLookAt.Add(w.options.Period))))
 	}
 }
@@ -343,7 +359,18 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 		g.plan(againAfter)
 	}
 	record, _ := w.options.Store.View().Group(name)
-	return g, g.last, g.last.reported || !crowded && (g.peered || record != nil && record.Nodes > 1)
+	return g, g.last, g.last.reported || !crowded && (g.mayRouteToPeers() || record != nil && record.Nodes > 1)
+}
+
+// mayRouteToPeers is false only if the list of the group's single node has shown no route to a peer. The state
+// cannot rule such a route out, since a node keeps it after the peer's record is gone.
+func (g *group) mayRouteToPeers() bool {
+	for _, sums := range g.sums {
+		if sums == nil || sums.heard != 0 {
+			return true
+		}
+	}
+	return g.peered
 }
 
 // end keeps the outcome of a look, and plans the next one.

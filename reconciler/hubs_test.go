@@ -81,11 +81,8 @@ func (f *hubFleet) losesNothing(steps func()) {
 				return
 			case <-time.After(sampleStep):
 			}
-			if err := f.arrive(siteIDs...); err != nil {
-				// The duration tells an outage from a sample that fell between two commands of one instant.
-				at := time.Since(began)
-				pass(time.Nanosecond)
-				lost <- fmt.Errorf("after %v: %w; for only an instant: %t", at, err, f.arrive(siteIDs...) == nil)
+			if err := f.unexcusedLoss(); err != nil {
+				lost <- fmt.Errorf("after %v: %w", time.Since(began), err)
 				return
 			}
 		}

@@ -68,13 +68,19 @@ func repairDeadline() time.Duration {
 	return 15*time.Second + reconciler.DefaultDepartureHold + grace + 10*time.Second + releaseTime + lookTime
 }
 
+var rareSeedsWithoutSweeps = []uint64{
+	3723111901454, 3723111901498, // A node with pinned routes gets or loses a peer.
+	223371303499350, 3723111901562, 59624230079850, // A drained node departs, and still runs.
+	267343460400062, // A hold-down is due to end as the judge looks.
+}
+
 // TestModelWithoutSweeps is TestModel with a deadline: after the last of some events, every
 // session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
 	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
-	seeds, counts := modelSeeds(modelRounds), map[string]int{}
+	seeds, counts := modelSeeds(modelRounds, rareSeedsWithoutSweeps...), map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutSweeps(t, newRound(seed, 8, counts)) })
 	}
@@ -188,9 +194,13 @@ func (m *model) drain() bool {
 
 func (m *model) setDrained(member *member, drained bool) bool {
 	m.note("drain %s %v", member.node.ID(), drained)
-	if _, known := m.w.View().Node(member.node.ID()); !known {
+	node, known := m.w.View().Node(member.node.ID())
+	if !known {
 		m.miss("the state does not know the node")
 		return false
+	}
+	if _, seen := member.departedDrained[node.LastSession.Name]; node.State == fsm.NodeDeparted && !seen {
+		member.departedDrained = map[fsm.SessionName]bool{node.LastSession.Name: node.Drained()}
 	}
 	m.w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: member.node.ID(), Drained: drained}}})
 	return true

@@ -48,14 +48,14 @@ func (m *model) judge(deadline time.Duration) {
 	defer func() { m.judging = false }()
 	m.finalize() // Before that, the state cannot hold what is found inside a group.
 	if len(m.mends) > 0 {
-		m.pass(repairDeadline())
+		m.awaitRepair()
 		m.expectExplained(deadline-repairDeadline(), nil)
 		for m.mendOne() {
 		}
 		deadline += time.Minute // A link that has failed for long is dialled once a minute.
 	}
 	for range maxRemedies {
-		m.pass(repairDeadline())
+		m.awaitRepair()
 		m.expectExplained(deadline-repairDeadline(), []slimcppb.Reason{siblingRoutes, pathTooLong, noPath})
 		if !m.applyRemedies(deadline - repairDeadline()) {
 			m.expectExplained(0, []slimcppb.Reason{})
@@ -64,6 +64,21 @@ func (m *model) judge(deadline time.Duration) {
 		}
 	}
 	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings())
+}
+
+// awaitRepair lets the repairDeadline pass. The end of a hold-down moves routes like any other event, so one that is
+// due just before the deadline is brought forward to now.
+func (m *model) awaitRepair() {
+	for _, member := range m.members {
+		node, known := m.w.View().Node(member.node.ID())
+		if !known || !node.IsHeldDown() || node.Drained() {
+			continue
+		}
+		if ahead := repairDeadline() - time.Until(node.Aside.HeldUntil); ahead >= 0 && ahead < releaseTime {
+			m.setDrained(member, false) // This ends a hold-down.
+		}
+	}
+	m.pass(repairDeadline())
 }
 
 // expectExplained fails unless, within some time, each session works or has a cause. Unless causes
@@ -316,7 +331,7 @@ func (m *model) unexplained(causes []slimcppb.Reason, all bool) (failures []stri
 		case s.lost == "" && (answer.GetWorks() || explained):
 			continue
 		case !explained || !counts:
-		case pages || m.mayStayQuiet(s):
+		case pages || m.mayStayQuiet(s, found):
 			continue
 		default:
 			s.lost += `, and "status" has no message at risk`
@@ -368,18 +383,20 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 	return (drawn || host.remedied) && reaches(group, own) && allows(m.rule.GetAnnounce(), own) && allows(m.rule.GetExport(), group)
 }
 
-// isStranger reports whether a node was cut off before the log had its registration. Nothing can
+// isStranger reports whether a node was cut off, gave up or hung before the log had its registration. Nothing can
 // name such a node.
 func (m *model) isStranger(node *dataplane.Node) bool {
 	_, known := m.w.View().Node(node.ID())
-	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && (member.isolated || node.GaveUp() != nil) })
+	return !known && slices.ContainsFunc(m.members, func(member *member) bool {
+		return member.node == node && (member.isolated || member.keptSilent || node.GaveUp() != nil)
+	})
 }
 
 var nameInText = regexp.MustCompile(`org/\S+`)
 
 // mayStayQuiet reports whether a lost session needs a node whose absence pages nobody. Each of these
 // excuses is a line in docs/limits.md or docs/internals/faults.md.
-func (m *model) mayStayQuiet(s session) bool {
+func (m *model) mayStayQuiet(s session, status findings.List) bool {
 	view := m.w.View()
 	return slices.ContainsFunc(m.members, func(member *member) bool {
 		if member.node != s.from && !slices.Contains(s.to, member) {
@@ -390,9 +407,7 @@ func (m *model) mayStayQuiet(s session) bool {
 		if !known || node.State != fsm.NodeDeparted {
 			return m.isStranger(member.node)
 		}
-		hadOwnService := slices.Contains(node.LastNames.Services, fsm.ServiceOf(world.Key(callerName(member.node))))
-		beforeUpgrade := node.LastSession.Index < m.finalizedAt
-		return !hadOwnService || node.Drained() || beforeUpgrade || time.Since(node.LastSession.At) > 15*time.Minute
+		return m.looksLikeAScaleDown(member, node, status)
 	})
 }
 

@@ -108,7 +108,7 @@ func (m *model) expectCurrent() {
 	}
 	for _, found := range outdated() {
 		bound := lookTime
-		if m.keptSilent > 0 { // Many nodes that stop together count as silent only after five minutes.
+		if slices.ContainsFunc(m.members, func(member *member) bool { return member.keptSilent }) { // Many nodes that stop together count as silent only after five minutes.
 			bound += 5 * time.Minute
 		}
 		for end := time.Now().Add(bound); slices.Contains(outdated(), found); m.pass(judgeStep) {

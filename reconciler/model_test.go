@@ -44,7 +44,7 @@ func TestModel(t *testing.T) {
 	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
-	seeds := modelSeeds(sweptRounds)
+	seeds := modelSeeds(sweptRounds, 281066578248164) // There a node hangs before the log has its registration.
 	counts := map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, newRound(seed, modelQuiesces, counts)) })
@@ -65,8 +65,9 @@ func expectEveryKind(t *testing.T, kinds []event, counts map[string]int, full bo
 	}
 }
 
-// modelSeeds returns the seeds of the rounds that the flags ask for.
-func modelSeeds(rounds int) []uint64 {
+// modelSeeds returns the seeds of the rounds that the flags ask for. The default rounds include the rare seeds, which
+// lead to a case that the first seeds lack.
+func modelSeeds(rounds int, rare ...uint64) []uint64 {
 	first := max(*modelSeed, 1)
 	switch {
 	case *modelLong > 0:
@@ -77,6 +78,9 @@ func modelSeeds(rounds int) []uint64 {
 	seeds := make([]uint64, rounds)
 	for i := range seeds {
 		seeds[i] = first + uint64(i)
+	}
+	if *modelLong == 0 && *modelSeed == 0 {
+		seeds = append(seeds, rare...)
 	}
 	return seeds
 }
@@ -156,7 +160,6 @@ type model struct {
 	meshed     bool      // by a remedy
 	stalled    bool      // the log
 	unswept    bool      // no sweep finds what nodes do not report
-	keptSilent int       // nodes that stay stalled during the first judgement
 	steps      []string
 	story      []string // the steps and the remarks, with their times
 	judging    bool
@@ -186,6 +189,11 @@ type member struct {
 	port     int
 	isolated bool // from the control plane
 	cut      bool // The model has cut a stream of this process, so it may have given up.
+	// keptSilent is true while the node stays stalled for the first judgement.
+	keptSilent bool
+	// departedDrained says whether the node was drained when it departed, by its last session. It has an entry only if
+	// a step has drained or undrained the node since.
+	departedDrained map[fsm.SessionName]bool
 }
 
 // modelSchema lets every third round begin before finalize-upgrade.
@@ -289,11 +297,11 @@ func (m *model) rest() {
 	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
 		if member.silent && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
-			m.keptSilent++
+			member.keptSilent = true
 			m.mends = append(m.mends, func() {
 				m.note("stall %s false", member.node.ID())
 				member.node.Stall(false)
-				m.keptSilent--
+				member.keptSilent = false
 			})
 		} else {
 			member.node.Stall(false)

@@ -156,13 +156,16 @@ func (m *model) endClients(keep int) {
 	}
 }
 
+// With these seeds a channel ends that had all its members on one node, and another gets its name.
+var seedsOfChannelsOnOneNode = []uint64{34549380731036, 34549380731090, 34549380731161, 273997906085966}
+
 // TestModelWithoutFaults has only channels and short-lived clients. They cost no link and no message
 // of other applications, each member hears each other one once, and "status" finds nothing new.
 func TestModelWithoutFaults(t *testing.T) {
 	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
-	seeds, counts := modelSeeds(calmRounds), map[string]int{}
+	seeds, counts := modelSeeds(calmRounds, seedsOfChannelsOnOneNode...), map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutFaults(t, newRound(seed, 3, counts)) })
 	}

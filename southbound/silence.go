@@ -12,16 +12,17 @@ func (st *stream) handedOver(id string, w *waiter) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.waiters[id] == w && w.silent != nil {
-		w.silence = time.AfterFunc(SilentAfter/silenceSteps, func() { st.countSilence(id, w) })
+		w.silence = time.AfterFunc(SilentAfter/silenceSteps, func() { st.countSilence(id) })
 	}
 }
 
 // countSilence counts a step in which the node said nothing about a request. While
 // what it said before is being handled, its answer may wait behind that.
-func (st *stream) countSilence(id string, w *waiter) {
+func (st *stream) countSilence(id string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.waiters[id] != w {
+	w, waiting := st.waiters[id]
+	if !waiting {
 		return
 	}
 	if !st.handling.Load() {

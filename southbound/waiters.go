@@ -45,6 +45,9 @@ type request struct {
 }
 
 // waiter gathers the answer to one request. stream.mu guards it.
+//
+// Its timers know only the request's id. The runtime can keep a stopped timer until that is due, and a timer that
+// referred to the waiter would keep the command and the answer in memory for as long.
 type waiter struct {
 	request
 	kind    answerKind
@@ -74,15 +77,16 @@ func (st *stream) request(message *controllerpb.ControlMessage, request request)
 	if w.kind == routeList {
 		st.routeLists++
 	}
-	w.timer = time.AfterFunc(request.timeout, func() { st.expire(id, w) })
+	w.timer = time.AfterFunc(request.timeout, func() { st.expire(id) })
 	st.service.stats.calls.Add(1)
 	return nil
 }
 
 // expire ends a call that was not answered in time.
-func (st *stream) expire(id string, w *waiter) {
+func (st *stream) expire(id string) {
 	st.mu.Lock()
-	if st.waiters[id] != w {
+	w, waiting := st.waiters[id]
+	if !waiting {
 		st.mu.Unlock()
 		return
 	}

@@ -23,16 +23,22 @@ type Log struct {
 	mu sync.Mutex
 }
 
+// New returns a state with a topology of one segment, and no node.
+func New(tb testing.TB, graces *slimcppb.Graces, links ...*slimcppb.Adjacency) *Log {
+	tb.Helper()
+	l := &Log{Store: fsm.New(), tb: tb}
+	l.Do(&slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion})
+	l.Do(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{
+		Graces: graces, Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{{Name: "default", Links: links}}},
+	}})
+	return l
+}
+
 // Linked returns a state with one link that is up, from a/n1 to b/z. The source has the siblings a/x and
 // a/y. The node b/z announces Name, and has the sibling b/n1.
 func Linked(tb testing.TB, graces *slimcppb.Graces) (*Log, *fsm.Link) {
 	tb.Helper()
-	l := &Log{Store: fsm.New(), tb: tb}
-	l.Do(&slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion})
-	segment := &slimcppb.Segment{Name: "default", Links: []*slimcppb.Adjacency{{Group: "a", Neighbors: []string{"b"}}}}
-	l.Do(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{
-		Graces: graces, Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{segment}},
-	}})
+	l := New(tb, graces, &slimcppb.Adjacency{Group: "a", Neighbors: []string{"b"}})
 	l.register("b", "z", &slimcppb.ConnectionDetail{ExternalEndpoint: new("b:1")})
 	l.register("b", "n1")
 	for _, node := range []string{"n1", "x", "y"} {

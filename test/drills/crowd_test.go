@@ -110,6 +110,9 @@ func (g guest) hasHeardAny() (has bool) {
 // heardTwice describes each message that has reached a guest more than once.
 func (l *lab) heardTwice() (messages []string) {
 	for _, n := range l.nodes {
+		if n.crowd == nil {
+			continue
+		}
 		n.crowd.look(func() {
 			for h, copies := range n.crowd.heard {
 				if copies > 1 {

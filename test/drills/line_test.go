@@ -28,13 +28,15 @@ type line struct {
 	shape
 	queue  chan packet
 	freeAt time.Time
+	// spared are the hosts whose packets take another way.
+	spared map[*host]bool
 }
 
-// narrow puts a line between a host and all others.
-func (n *network) narrow(h *host, to shape) {
+// narrow puts a line between a host and all others but the spared ones.
+func (n *network) narrow(h *host, to shape, spared map[*host]bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	h.up, h.down = &line{shape: to, queue: n.newQueue()}, &line{shape: to, queue: n.newQueue()}
+	h.up, h.down = &line{shape: to, queue: n.newQueue(), spared: spared}, &line{shape: to, queue: n.newQueue(), spared: spared}
 }
 
 func (l *line) carry(data []byte, to *host) {
@@ -85,9 +87,8 @@ func TestTrafficOnASlowLineMovesNoSidecar(t *testing.T) {
 		shape
 		saturated bool
 	}{
-		"round trips of 1.2 s":          {shape{100e6, 600 * time.Millisecond, s}, false},
-		"saturated with a deep buffer":  {shape{2e6, 20 * time.Millisecond, s}, true},
-		"saturated with a short buffer": {shape{2e6, 20 * time.Millisecond, 100 * time.Millisecond}, true},
+		"round trips of 1.2 s":         {shape{100e6, 600 * time.Millisecond, s}, false},
+		"saturated with a deep buffer": {shape{2e6, 20 * time.Millisecond, s}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -95,13 +96,39 @@ func TestTrafficOnASlowLineMovesNoSidecar(t *testing.T) {
 			gateway := l.gateway("a")
 			attachments := func() int { return strings.Count(gateway.sidecar.Text(process.Stderr), "attached to the cluster") }
 			before := attachments()
-			if l.net.narrow(gateway.host, c.shape); c.saturated {
+			if l.net.narrow(gateway.host, c.shape, nil); c.saturated {
 				l.net.saturate(gateway.host, l.net.add(0))
 			}
 			if poll(2*time.Minute, func() bool { return attachments() != before }); attachments() != before {
 				t.Errorf("the sidecar has left its replica:\n%s", gateway.sidecar.Text(process.Stderr))
 			}
 		})
+	}
+}
+
+// TCP doubles its pause each time that it loses the same packet again, so no timeout tells such a line from a silent
+// replica. The sidecar may therefore move, but that must cost no message and no link.
+//
+// The other nodes are spared the line. Its pauses also outlast their keepalives, which would end a link whether or
+// not the sidecar moves.
+func TestTrafficLosesNothingWhileASidecarsLineDropsPackets(t *testing.T) {
+	prepare(t)
+	l := startLab(t, variant{drill{layout: siteAndHub}, secure, standard})
+	gateway := l.gateway("a")
+	l.startBystanders([2]*machine{gateway, l.gateway("b")})
+	otherNodes := map[*host]bool{}
+	for _, n := range l.nodes {
+		otherNodes[n.host] = n != gateway
+	}
+	harm := l.harmOf(func() error {
+		l.net.narrow(gateway.host, shape{2e6, 20 * time.Millisecond, 100 * time.Millisecond}, otherNodes)
+		l.net.saturate(gateway.host, l.net.add(0))
+		poll(2*time.Minute, func() bool { return false })
+		return nil
+	})
+	t.Logf("the sidecar has attached %d times", strings.Count(gateway.sidecar.Text(process.Stderr), "attached to the cluster"))
+	if len(harm) > 0 {
+		t.Errorf("%s\n%s", strings.Join(harm, "\n"), l.state())
 	}
 }
 

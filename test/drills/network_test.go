@@ -192,7 +192,7 @@ func (n *network) forward(from *host, data []byte) {
 	}
 	n.connections[c] = false
 	from.sent[to] += len(data)
-	if narrow := cmp.Or(from.up, to.down); narrow != nil {
+	if narrow := cmp.Or(from.up, to.down); narrow != nil && !narrow.spared[from] && !narrow.spared[to] {
 		narrow.carry(data, to)
 		return
 	}

@@ -1,6 +1,7 @@
 package topology_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +51,7 @@ func TestPathsLeadAroundBypassedGroups(t *testing.T) {
 		"own names in two segments":   {"a~b a~x a~y | a~b b~x b~y", "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya"}},
 		"two hubs and two segments":   {"a~b b~x | a~b a~x", "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ax", "bx"}},
 		"a hub two hops behind one":   {"a~y y~b b~x | a~x", "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ax", "ybx"}},
+		"both behind a blocked pair":  {"x~y y~a y~b | b~x | a~x", "x~y", topology.Bypassed{"a": first, "b": second}, "x", []string{"ax", "ybx"}},
 		"the longest way that works":  {"a~b b~c c~d d~e e~f f~g g~a", "", topology.Bypassed{"a": first}, "b", []string{"gfedcb"}},
 		"no way that is too long":     {"a~b b~c c~d d~e e~f f~g g~h h~a", "", topology.Bypassed{"a": first}, "b", []string{"hab", "ghab"}},
 		"nor one for a group behind":  {"a~b b~c c~d d~e e~f f~g g~a g~x", "", topology.Bypassed{"a": first}, "b", []string{"xgab"}},
@@ -82,20 +84,32 @@ func joinedAround(graph *spt.Graph, bypassed topology.Bypassed, from, to string)
 }
 
 func TestNoPathPassesABypassedGroupWithoutNeed(t *testing.T) {
+	const seedOfTwoBypassedHubs = 985717455
+	if path := rapid.Custom(drawNeedlessPath).Example(seedOfTwoBypassedHubs); path != "" {
+		t.Fatal(path)
+	}
 	rapid.Check(t, func(t *rapid.T) {
-		groups, graph := drawGraph(t)
-		to := rapid.SampledFrom(groups).Draw(t, "announcing")
-		for _, from := range groups {
-			path := graph.Forest([]string{to}).Path(from, to)
-			passes := len(path) > 2 && slices.ContainsFunc(path[1:len(path)-1], func(group string) bool { return graph.Bypassed()[group].Degree > 0 })
-			for _, segment := range graph.Segments() {
-				// In a larger segment some way around may be too long.
-				if passes && segment.Graph.Len() <= 6 && joinedAround(segment.Usable(), graph.Bypassed(), from, to) {
-					t.Fatalf("the path %v passes one of %v, and segment %s has a way around", path, graph.Bypassed(), segment.Name)
-				}
-			}
+		if path := drawNeedlessPath(t); path != "" {
+			t.Fatal(path)
 		}
 	})
+}
+
+// drawNeedlessPath draws a graph, and describes a path that passes a bypassed group without need, if it has one.
+func drawNeedlessPath(t *rapid.T) string {
+	groups, graph := drawGraph(t)
+	to := rapid.SampledFrom(groups).Draw(t, "announcing")
+	for _, from := range groups {
+		path := graph.Forest([]string{to}).Path(from, to)
+		passes := len(path) > 2 && slices.ContainsFunc(path[1:len(path)-1], func(group string) bool { return graph.Bypassed()[group].Degree > 0 })
+		for _, segment := range graph.Segments() {
+			// In a larger segment some way around may be too long.
+			if passes && segment.Graph.Len() <= 6 && joinedAround(segment.Usable(), graph.Bypassed(), from, to) {
+				return fmt.Sprintf("the path %v passes one of %v, and segment %s has a way around", path, graph.Bypassed(), segment.Name)
+			}
+		}
+	}
+	return ""
 }
 
 func TestRelays(t *testing.T) {

@@ -30,8 +30,9 @@ func drawGraph(t *rapid.T) ([]string, *topology.Graph) {
 		segments = append(segments, segment)
 	}
 	blocked := topology.NewPairs()
+	configured := topology.Build(segments, slices.Clone(groups), topology.NewPairs(), topology.Options{Templates: true})
 	for range rapid.IntRange(0, 6).Draw(t, "blocked") {
-		if a, b := one.Draw(t, "blocked from"), one.Draw(t, "blocked to"); a != b {
+		if a, b := one.Draw(t, "blocked from"), one.Draw(t, "blocked to"); configured.Allowed(a, b) { // The state blocks no other pair.
 			blocked.Put(a, b, true)
 		}
 	}
@@ -103,17 +104,17 @@ func TestKeepsPathsIsNeverWrong(t *testing.T) {
 		if !graph.KeepsPaths(gone) {
 			return
 		}
-		var segments []topology.Segment
+		var segments []*slimcppb.Segment
 		for _, segment := range graph.Segments() {
-			var edges [][2]string
+			rest := &slimcppb.Segment{Name: segment.Name}
 			for a, b := range segment.Graph.Edges() {
 				if a != gone && b != gone {
-					edges = append(edges, [2]string{a, b})
+					rest.Links = append(rest.Links, &slimcppb.Adjacency{Group: a, Neighbors: []string{b}})
 				}
 			}
-			segments = append(segments, topology.FromEdges(segment.Name, edges, groups))
+			segments = append(segments, rest)
 		}
-		without := topology.New(segments, graph.Blocked()).Bypassing(graph.Bypassed())
+		without := topology.Build(segments, slices.Clone(groups), graph.Blocked(), topology.Options{KeepsSegments: true}).Bypassing(graph.Bypassed())
 		announcing := rapid.SliceOfNDistinct(rapid.SampledFrom(groups), 1, 3, rapid.ID).Filter(func(drawn []string) bool {
 			return !slices.Contains(drawn, gone)
 		}).Draw(t, "announcing")

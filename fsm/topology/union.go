@@ -2,6 +2,7 @@ package topology
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -79,7 +80,7 @@ type treeEdge struct {
 	part          int
 	group, parent string
 	bypass        Bypass // the worse one of its ends
-	transit       Bypass // the worst one of the groups between the group and the root
+	transit       Bypass // the worst one of the groups between the group and the root; a blocked pair is worse than any
 }
 
 // edgesBestFirst returns the edges of all parts. Those that are equally good are in order of their
@@ -90,7 +91,7 @@ type treeEdge struct {
 func (g *Graph) edgesBestFirst(parts []part) []treeEdge {
 	var usable, unusable []treeEdge
 	for i, p := range parts {
-		transits := map[string]Bypass{} // by group, if its path passes a bypassed one
+		transits := map[string]Bypass{} // by group, unless it is zero
 		for group := range p.tree.Reach() {
 			parent, ok := p.tree.Parent(group)
 			if !ok {
@@ -99,19 +100,26 @@ func (g *Graph) edgesBestFirst(parts []part) []treeEdge {
 			e := treeEdge{part: i, group: group, parent: parent, bypass: g.bypassed[group]}
 			if parent != p.members[0] {
 				e.bypass = worse(e.bypass, g.bypassed[parent])
-				if transit := worse(transits[parent], g.bypassed[parent]); transit != (Bypass{}) && !g.ignoresTransit {
-					e.transit, transits[group] = transit, transit
-				}
+				e.transit = worse(transits[parent], g.bypassed[parent])
 			}
 			if g.blocked.Has(group, parent) {
+				e.transit = Bypass{Degree: math.MaxInt}
 				unusable = append(unusable, e)
 			} else {
 				usable = append(usable, e)
 			}
+			if e.transit != (Bypass{}) {
+				transits[group] = e.transit
+			}
 		}
 	}
 	if len(g.bypassed) > 0 {
-		slices.SortStableFunc(usable, func(a, b treeEdge) int { return cmp.Or(a.bypass.Compare(b.bypass), a.transit.Compare(b.transit)) })
+		slices.SortStableFunc(usable, func(a, b treeEdge) int {
+			if order := a.bypass.Compare(b.bypass); order != 0 || g.ignoresTransit {
+				return order
+			}
+			return a.transit.Compare(b.transit)
+		})
 	}
 	return append(usable, unusable...)
 }

@@ -388,7 +388,7 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 func (m *model) isStranger(node *dataplane.Node) bool {
 	_, known := m.w.View().Node(node.ID())
 	return !known && slices.ContainsFunc(m.members, func(member *member) bool {
-		return member.node == node && (member.isolated || member.keptSilent || node.GaveUp() != nil)
+		return member.node == node && (member.isolated || member.hangsUnregistered || node.GaveUp() != nil)
 	})
 }
 

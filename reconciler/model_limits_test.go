@@ -65,13 +65,18 @@ func TestJudgeExcusesOnlyWhatLooksLikeAScaleDown(t *testing.T) {
 // the new route without a wait between them, and a simulated node takes no time for either.
 const swapGap = time.Millisecond
 
-// mustDeleteBeforeItSets reports whether a site has both its links at one node with a peer (protocol C4, E15).
+// mustDeleteBeforeItSets reports whether a site has both its links at one node with a peer, and that node has
+// yet to confirm a move of its routes (protocol C4, E15).
 func (f *hubFleet) mustDeleteBeforeItSets(site string) bool {
 	view := f.View()
 	group, _ := view.Group(site)
 	first, hasFirst := view.LinkBetween(site, "a")
 	second, hasSecond := view.LinkBetween(site, "b")
-	return hasFirst && hasSecond && first.End(site) == second.End(site) && group.Present > 1
+	if !hasFirst || !hasSecond || first.End(site) != second.End(site) {
+		return false
+	}
+	gateway, known := view.Node(first.End(site))
+	return known && group.Present > 1 && !view.FollowsPaths(gateway)
 }
 
 // unexcusedLoss returns an error if a message between the sites is lost now. A site that must delete a route before it
@@ -97,13 +102,18 @@ func TestJudgeExcusesOnlyTheGapBetweenADeletionAndItsSet(t *testing.T) {
 	withShapes(t, world.Options{}, siteShapes, func(t *testing.T, f *hubFleet) {
 		link := f.Link("x", "a")
 		route := []*controllerpb.Route{push.Route(world.Key(world.Name("y/n")), link.ID)}
-		for _, gap := range []time.Duration{swapGap - time.Microsecond, swapGap + time.Microsecond} {
+		expect := func(gap time.Duration, excused bool) {
+			t.Helper()
 			f.Push(link.SourceNode, &controllerpb.ConfigurationCommand{RoutesToDelete: route})
 			time.AfterFunc(gap, func() { f.Push(link.SourceNode, &controllerpb.ConfigurationCommand{RoutesToSet: route}) })
-			if err, excused := f.unexcusedLoss(), f.shape == linksTogether && gap < swapGap; (err == nil) != excused {
+			if err := f.unexcusedLoss(); (err == nil) != excused {
 				t.Errorf("of a gap of %v the judge says: %v", gap, err)
 			}
-			pass(time.Second)
+			pass(2 * swapGap)
 		}
+		expect(swapGap-time.Microsecond, false) // No route is moving.
+		f.setDrained(f.a, true)                 // The sites move a second after the standby.
+		expect(swapGap+time.Microsecond, false)
+		expect(swapGap-time.Microsecond, f.shape == linksTogether)
 	})
 }

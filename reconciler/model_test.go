@@ -189,8 +189,9 @@ type member struct {
 	port     int
 	isolated bool // from the control plane
 	cut      bool // The model has cut a stream of this process, so it may have given up.
-	// keptSilent is true while the node stays stalled for the first judgement.
-	keptSilent bool
+	// keptSilent is true while the node stays stalled for the first judgement, and hangsUnregistered if the log
+	// has lacked its registration since before that.
+	keptSilent, hangsUnregistered bool
 	// departedDrained says whether the node was drained when it departed, by its last session. It has an entry only if
 	// a step has drained or undrained the node since.
 	departedDrained map[fsm.SessionName]bool
@@ -297,11 +298,12 @@ func (m *model) rest() {
 	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
 		if member.silent && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
-			member.keptSilent = true
+			_, known := m.w.View().Node(member.node.ID())
+			member.keptSilent, member.hangsUnregistered = true, !known
 			m.mends = append(m.mends, func() {
 				m.note("stall %s false", member.node.ID())
 				member.node.Stall(false)
-				member.keptSilent = false
+				member.keptSilent, member.hangsUnregistered = false, false
 			})
 		} else {
 			member.node.Stall(false)

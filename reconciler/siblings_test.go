@@ -727,8 +727,14 @@ func TestDeadRoutesOfAServiceWithTwoInstancesOnANodeAreReported(t *testing.T) {
 		second.Announce(instanceIn("v"))
 		second.Announce(instanceIn("w"))
 		w.Settle()
-		restartInTurn(w, "2")
+		for _, instance := range []string{"v", "w"} { // Each reconnects before its old connection ends.
+			second.Announce(instanceIn(instance))
+			pass(time.Second)
+			second.Withdraw(instanceIn(instance))
+			pass(time.Minute)
+		}
 		second.Withdraw(instanceIn("v"))
+		pass(5 * time.Second)
 		second.Withdraw(instanceIn("w"))
 		first.Announce(instanceIn("x"))
 		first.Announce(instanceIn("y"))

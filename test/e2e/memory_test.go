@@ -68,8 +68,11 @@ func readPeersLists(t *testing.T, r *process.Replica, f *fleet, nodesOfGroup int
 			f.control(t, "announce", fmt.Sprintf("group-%d/node-1", group+1), fmt.Sprintf("late/group-%d/app-%d", group+1, round))
 		}
 	}
+	if r.Exited() {
+		t.Fatal("the replica has ended")
+	}
 	read := lists() - before
-	if t.Logf("the leader has read %v lists of peers", read); r.Exited() || read <= 0 {
-		t.Fatalf("the replica has ended: %v", r.Exited())
+	if t.Logf("the leader has read %v lists of peers", read); read <= 0 {
+		t.Error("the leader has compared no group")
 	}
 }

@@ -10,20 +10,20 @@ import (
 // A channel whose members are all at one node has one announcer, so the registry does not know it. But it leaves dead
 // routes at the node's peers (protocol E20), and these must raise no alarm while only channels use the name.
 //
-// What shows such a channel is that the node has announced two ids more than once each. That is weaker evidence than
-// two announcers, since a node can also repeat an announcement when it reconnects. So it counts only for those very
-// ids, and decides nothing about routes or links.
+// What shows such a channel is that the node has announced two ids more than once each, and withdraws them together.
+// That is weaker evidence than two announcers, since an application that reconnects can repeat its announcement too.
+// So it counts only for those very ids, and decides nothing about routes or links.
 
 // followWithdrawals records the ids of the channels that one of a node's several members has left. The state keeps a
 // repeated announcement until the leader has audited its withdrawal (protocol N7). r.mu is held.
 func (r *Registry) followWithdrawals(withdrawals []fsm.NodeName, view *fsm.View) {
 	for _, withdrawn := range withdrawals {
 		record, ok := view.NameRecord(withdrawn.Name)
-		if !ok || !isRepeatedBy(withdrawn.NodeID, record) || r.onOneNode.has(withdrawn.Name) {
+		if !ok || !withdrawsRepeated(withdrawn.NodeID, record) || r.onOneNode.has(withdrawn.Name) {
 			continue
 		}
 		for other := range view.Instances(withdrawn.Name) {
-			if other.Name != withdrawn.Name && isRepeatedBy(withdrawn.NodeID, other) {
+			if other.Name != withdrawn.Name && withdrawsRepeated(withdrawn.NodeID, other) {
 				r.onOneNode.add(withdrawn.Name)
 				r.onOneNode.add(other.Name)
 			}
@@ -31,8 +31,11 @@ func (r *Registry) followWithdrawals(withdrawals []fsm.NodeName, view *fsm.View)
 	}
 }
 
-func isRepeatedBy(nodeID string, record *fsm.NameRecord) bool {
-	return slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodeID && a.Repeated })
+// withdrawsRepeated reports whether a node has announced an id more than once, and has just withdrawn it.
+func withdrawsRepeated(nodeID string, record *fsm.NameRecord) bool {
+	return slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
+		return a.NodeID == nodeID && a.Repeated && a.DoubtedAt > 0
+	})
 }
 
 // KnowsOnOneNode reports whether an id is that of a channel which has had several members at one node. It is false

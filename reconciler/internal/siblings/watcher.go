@@ -40,7 +40,7 @@ type Options struct {
 	Term    uint64
 	// AwaitRoom waits until the leader has memory for the whole route list of a node of a group, or the context ends.
 	AwaitRoom func(ctx context.Context, group string) (leave func())
-	// IsChannel reports whether the leader knows an id to be a channel's, and no service has its name.
+	// IsChannel reports whether the leader takes a name with its id for a channel's.
 	IsChannel func(fsm.Name) bool
 	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
 	Period time.Duration
@@ -299,7 +299,7 @@ func (g *group) plan(wait time.Duration) {
 
 // Listed takes the sums of a list that was read anyway, so that an idle group costs no list of its
 // own. The sums of siblings are minutes apart, and differ whenever a name came or went in between.
-// So a difference only leads to a look, once in a Period at most.
+// So a difference only leads to a look, once in a Period or a quietTime at most, whichever is longer.
 func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -358,15 +358,17 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 	if !crowded && time.Since(g.lastEvent) < quietTime { // The lists may not show the last event yet.
 		g.plan(againAfter)
 	}
-	record, _ := w.options.Store.View().Group(name)
-	return g, g.last, g.last.reported || !crowded && (g.mayRouteToPeers() || record != nil && record.Nodes > 1)
+	view := w.options.Store.View()
+	record, _ := view.Group(name)
+	return g, g.last, g.last.reported || !crowded && (w.mayRouteToPeers(g, view) || record != nil && record.Nodes > 1)
 }
 
-// mayRouteToPeers is false only if the list of the group's single node has shown no route to a peer. The state
-// cannot rule such a route out, since a node keeps it after the peer's record is gone.
-func (g *group) mayRouteToPeers() bool {
+// mayRouteToPeers reports whether a node of a group may have a route to a peer. Only its list can rule that out, since
+// a node keeps such a route after the peer's record is gone. In a large fleet the first list is left to the node's
+// driver, which passes it to Listed. w.mu is held.
+func (w *Watcher) mayRouteToPeers(g *group, view *fsm.View) bool {
 	for _, sums := range g.sums {
-		if sums == nil || sums.heard != 0 {
+		if sums == nil && w.isSmall(view) || sums != nil && sums.heard != 0 {
 			return true
 		}
 	}

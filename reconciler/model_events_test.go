@@ -71,6 +71,7 @@ func repairDeadline() time.Duration {
 var rareSeedsWithoutSweeps = []uint64{
 	3723111901454, 3723111901498, // A node with pinned routes gets or loses a peer.
 	223371303499350, 3723111901562, 59624230079850, // A drained node departs, and still runs.
+	157057287243993, 157057287244042, // A link with pinned routes ends beside a dead peer.
 	267343460400062, // A hold-down is due to end as the judge looks.
 }
 

@@ -425,3 +425,20 @@ func TestNewLeaderInterruptsNoPinnedRouteAtANodeThatHasGotAPeer(t *testing.T) {
 		}
 	}
 }
+
+// The end of a link makes a node forget only the routes with the listed text. It takes a pinned one for set over the
+// next connection with that number, and passes over it in each full state.
+func TestPinnedRouteReturnsBesideADeadPeerAfterItsLinkHasEnded(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		f.each(room.Join, "y/n", "x/n")
+		f.Settle()
+		f.PowerOff(f.Network.Node("x/second"))
+		pass(30 * time.Second)
+		f.Taps.Record()
+		f.Network.Break(f.Link("x", "a").ID)
+		pass(2 * time.Minute)
+		if arrivals(t, f.World, "x/n", room[0], "y/n") != 1 {
+			t.Errorf("the gateway lacks the channel's route after %d full states", f.fullStates("x/n"))
+		}
+	})
+}

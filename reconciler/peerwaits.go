@@ -102,7 +102,13 @@ func (d *routeDriver) setsAgain(c changes) bool {
 }
 
 // mayMeetDeadPeer reports whether changes go out as a full state because a sibling may be dead.
+//
+// Pinned routes that a list has lacked are set by an increment all the same. A node reports a lost link only by the
+// listed texts, so it would pass over them in every full state (see afterDrift).
 func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
+	if onlyPins := len(c.deletes) == 0 && len(c.sets) == len(c.pinnedSets); onlyPins && time.Since(d.driftedAt) < afterDrift {
+		return false
+	}
 	isLone := max(len(c.deletes), len(c.sets))+len(c.repins) <= 1
 	return !isLone && !d.mirror.Assumed && push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) && !d.setsAgain(c)
 }

@@ -140,7 +140,8 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 	}
 	// A route that a node cannot get rid of looks right for as long as its sibling offers the name. Any
 	// change may end that.
-	if w.isSmall(view) && (changes.Trees || len(changes.Names)+len(changes.Services) > 0 || changes.All && w.mayOweLooks(view)) {
+	routesChanged := changes.Trees || len(changes.Names)+len(changes.Services) > 0
+	if w.isSmall(view) && (routesChanged || changes.All && w.mayOweLooks(view)) {
 		for _, g := range w.groups {
 			g.event()
 		}
@@ -360,7 +361,9 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 	}
 	view := w.options.Store.View()
 	record, _ := view.Group(name)
-	return g, g.last, g.last.reported || !crowded && (w.mayRouteToPeers(g, view) || record != nil && record.Nodes > 1)
+	hasSeveralNodes := record != nil && record.Nodes > 1
+	mayHaveFault := hasSeveralNodes || w.mayRouteToPeers(g, view)
+	return g, g.last, g.last.reported || !crowded && mayHaveFault
 }
 
 // mayRouteToPeers reports whether a node of a group may have a route to a peer. Only its list can rule that out, since

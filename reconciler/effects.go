@@ -113,7 +113,7 @@ func (d *routeDriver) applyEffects(view *fsm.View, a routeEffects) {
 		d.l.noteRestoreRead(view)
 	}
 	d.l.applyReviews(d.id, a.reviews)
-	d.noteHarmless(view, a.harmless)
+	d.watchServices(d.l.harmless, view, a.harmless)
 	d.noteLingering(a.lingering)
 	d.removeUndeletable(view, a.undeletable)
 	if a.lookAgain > 0 {

@@ -203,7 +203,7 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.keptOut.follow(changes, view)
 	l.late.follow(changes, view)
 	if len(changes.Names)+len(changes.Services) > 0 {
-		l.reviewHarmless(view, changes)
+		l.followServices(view, changes)
 	}
 	if changes.Fleet { // it says how links are dialled and tested
 		for link := range view.Links() {

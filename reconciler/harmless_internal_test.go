@@ -33,9 +33,9 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 			for i := range 2 * maxHarmless { // A hub has these over many links.
 				services[fmt.Sprint("o/n/s", i)] = true
 			}
-			l.undeletable.harmless["hub/n"] = services
+			l.harmless.services["hub/n"] = services
 			l.wake(test.changes, l.view())
-			wait(2 * undeletableInterval)
+			wait(2 * serviceWatchDelay)
 			if got := l.timers.Len(); got != test.reviews {
 				t.Errorf("%s: %d reviews, want %d", name, got, test.reviews)
 			}

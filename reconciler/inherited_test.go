@@ -86,17 +86,121 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 	})
 }
 
-func TestTheDeletionOfATakeoversRouteIsCheckedIfItsServiceHasAnotherInstance(t *testing.T) {
+// withRouteSetTwice plays with a large fleet without sweeps. Node a/n links groups b and c, and an earlier leader
+// has set its route to the instance at b/n twice.
+func withRouteSetTwice(t *testing.T, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {
+	t.Helper()
+	options := noSweep(world.Options{Reconciler: reconciler.Options{LongList: 1}})
+	withSites(t, options, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
+		b.Announce(serviceInstance(1))
+		s.Settle()
+		route := push.Route(world.Key(serviceInstance(1)), s.Link("a", "b").ID)
+		s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{route}})
+		s.Resign()
+		s.Lead()
+		pass(5 * time.Minute)
+		play(t, s, a, b, c)
+	})
+}
+
+func TestRouteSetTwiceGoesInALargeFleetOnceItTakesSessions(t *testing.T) {
+	for name, test := range map[string]struct {
+		startsFirst, isLocal bool
+	}{
+		"another group has an instance":     {startsFirst: true},
+		"another group gets one later":      {},
+		"the node itself has an instance":   {startsFirst: true, isLocal: true},
+		"the node itself gets one later on": {isLocal: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, host *dataplane.Node) {
+				if test.isLocal {
+					host = a
+				}
+				route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
+				if test.startsFirst {
+					host.Announce(serviceInstance(2))
+					pass(time.Minute)
+				}
+				b.Withdraw(serviceInstance(1))
+				if !test.startsFirst {
+					if pass(time.Hour); !world.Routes(a)[route] {
+						t.Fatal("the route has not outlasted its deletion")
+					}
+					host.Announce(serviceInstance(2))
+				}
+				if pass(20 * time.Second); world.Routes(a)[route] {
+					t.Error("the route of the ended instance is still there")
+				}
+			})
+		})
+	}
+}
+
+// Another instance can lose sessions to the route only after the paths have changed.
+func TestRouteSetTwiceGoesWhenAnotherInstanceGetsANewPath(t *testing.T) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+		s.SetTopology(world.Segment("default", "a~b", "b~c"))
+		pass(time.Minute)
+		c.Announce(serviceInstance(2))
+		pass(time.Minute)
+		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
+		b.Withdraw(serviceInstance(1))
+		if pass(time.Minute); !world.Routes(a)[route] {
+			t.Fatal("the route has not outlasted its deletion")
+		}
+		s.SetTopology(world.Segment("default", "a~b", "a~c"))
+		if pass(time.Minute); world.Routes(a)[route] {
+			t.Error("the route of the ended instance is still there")
+		}
+	})
+}
+
+// A node takes no command while it makes its list, so the restart of an agent must not cost each site one.
+func TestInheritedInstanceThatIsReplacedInItsGroupCostsNoList(t *testing.T) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, _ *dataplane.Node) {
+		s.Taps.Record()
+		b.Withdraw(serviceInstance(1))
+		pass(time.Minute)
+		b.Announce(serviceInstance(2))
+		if pass(time.Minute); lists(s.World, a.ID()) != 0 {
+			t.Errorf("the routes of node a were read %d times, want never", lists(s.World, a.ID()))
+		}
+	})
+}
+
+func TestManyDeletionsOfInheritedRoutesCostOneList(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
-		ended := dataplane.NewName("org", "ns", "service", 0, 1)
-		a.Announce(dataplane.NewName("org", "ns", "service", 0, 2))
+		const count = 150
+		for id := range uint64(count) {
+			a.Announce(serviceInstance(id + 1))
+		}
+		pass(time.Minute)
+		w.Resign()
+		w.Lead()
+		pass(time.Minute)
+		w.Taps.Record()
+		for id := range uint64(count) {
+			a.Withdraw(serviceInstance(id + 1))
+		}
+		if pass(time.Minute); lists(w, b.ID()) != 1 {
+			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))
+		}
+	})
+}
+
+// An earlier leader may have left a route of the same name behind, so the node may have this one twice.
+func TestDeletionOfATakeoversRouteIsCheckedIfItCouldTakeSessions(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		b.Announce(serviceInstance(2))
 		pass(10 * time.Second)
 		w.Resign()
 		w.Lead()
-		a.Announce(ended)
+		a.Announce(serviceInstance(1))
 		pass(time.Minute)
 		w.Taps.Record()
-		a.Withdraw(ended)
+		a.Withdraw(serviceInstance(1))
 		if pass(20 * time.Second); lists(w, b.ID()) != 1 {
 			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))
 		}

@@ -73,6 +73,7 @@ var rareSeedsWithoutSweeps = []uint64{
 	223371303499350, 3723111901562, 59624230079850, // A drained node departs, and still runs.
 	157057287243993, 157057287244042, // A link with pinned routes ends beside a dead peer.
 	267343460400062, // A hold-down is due to end as the judge looks.
+	242623310866437, // A route that was set twice outlasts an election, and then its deletion.
 }
 
 // TestModelWithoutSweeps is TestModel with a deadline: after the last of some events, every

@@ -183,6 +183,10 @@ type leadership struct {
 	queries      *routequery.Tracker
 	withdrawals  *linger.Board
 
+	// harmless watches the services of undeletable routes that mislead nothing so far (protocol N6), and
+	// unproven watches those of routes whose deletion no list has proven (protocol C2).
+	harmless, unproven *serviceWatch
+
 	generations *generations
 	deletions   release.RestoreHold
 	late        lateSites
@@ -231,6 +235,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.current.Store(view)
 	l.outbox = &outbox{view: l.view, propose: l.propose, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
+	l.harmless, l.unproven = newServiceWatch(timerMark), newServiceWatch(timerUnproven)
 	l.channels = channels.New()
 	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timer{kind: timerRoom}, roomPause) }}
 	l.late.review = l.reviewRoutes

@@ -75,7 +75,8 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 	}
 	d.forgetMarkedLingering()
 	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Pass {
-		d.l.undeletable.forget(d.id)
+		d.l.harmless.forget(d.id) // The pass finds these routes again.
+		d.reviewUnproven(view)    // The paths may have changed.
 		pass := d.differing(view, node, forwarding, trySums)
 		if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
 			pass.Names = slices.Compact(slices.SortedFunc(slices.Values(append(pass.Names, recalled...)), desired.Compare))
@@ -377,24 +378,6 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*contro
 	return acks
 }
 
-// checkInherited plans a list after the deletion of a route that an earlier leader may have set twice.
-// The route of a name that moves loses messages at once. A long list must serve many deletions.
-func (d *routeDriver) checkInherited(view *fsm.View, name fsm.NameKey, route mirror.Route) {
-	if moves, short := desired.LookUp(view, name).Record != nil, view.NameCount() < d.l.LongList; moves && short {
-		d.readAfter(resync.InheritedRoute, doubtInterval)
-	} else if moves || short || route.SetUnread && hasInstance(view, name) {
-		d.readAfter(resync.InheritedRoute, 15*time.Second)
-	}
-}
-
-// hasInstance reports whether the service of a name has an instance, whose sessions a stale route could take.
-func hasInstance(view *fsm.View, name fsm.NameKey) bool {
-	for range view.Instances(name.Name()) {
-		return true
-	}
-	return false
-}
-
 // needsProof reports whether commands must wait for a list that shows a deleted route gone. A route that
 // was set during a takeover needs that only if its name moves, or is a channel's, since channels leave
 // routes behind. Otherwise each agent that started then would stop all gateways when it ends.
@@ -420,7 +403,7 @@ func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 		if route := held.Routes[key.Name]; missing || d.needsProof(key.Name, route) {
 			d.reads.Request(resync.DeletionUnproven) // the answer proves nothing if the node set it twice
 		} else if route.Found || route.SetUnread {
-			d.checkInherited(d.l.view(), key.Name, route)
+			d.checkInherited(d.l.view(), key)
 		}
 		if missing {
 			d.noteEnded(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))

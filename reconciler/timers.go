@@ -27,6 +27,7 @@ const (
 	timerMark                        // It compares all of the node's routes.
 	timerConfirm                     // It proposes a confirmation that has waited.
 	timerLinger                      // It checks the routes of withdrawn names that the node still has.
+	timerUnproven                    // It checks whether a deleted route that the node may have kept would do harm.
 	timerDoubts                      // It checks the node's unconfirmed withdrawals.
 	timerNode                        // It checks a node that has no session, or is leaving.
 	timerDrain                       // It moves the next link of a drained node.
@@ -79,6 +80,8 @@ func (l *leadership) tickDriver(d *driver, kind timerKind) {
 		d.routes.confirmNow()
 	case timerLinger:
 		d.routes.reviewLingering()
+	case timerUnproven:
+		d.routes.onUnprovenTimer()
 	case timerDoubts:
 		d.lists.settleDoubts()
 	case timerMark:

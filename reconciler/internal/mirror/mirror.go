@@ -20,6 +20,8 @@ type Mirror struct {
 	Unconfirmed map[fsm.NameKey]struct{}
 	// Mismatched says that the last digest differed, so the next list is read in full.
 	Mismatched bool
+	// Unproven are routes that the node has deleted since its last list, but may have had twice.
+	Unproven []Key
 	// settingPinned are the new routes that the last request has set with the pinned text.
 	settingPinned map[Key]bool
 }

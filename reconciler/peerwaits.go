@@ -102,15 +102,31 @@ func (d *routeDriver) setsAgain(c changes) bool {
 }
 
 // mayMeetDeadPeer reports whether changes go out as a full state because a sibling may be dead.
-//
-// Pinned routes that a list has lacked are set by an increment all the same. A node reports a lost link only by the
-// listed texts, so it would pass over them in every full state (see afterDrift).
 func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
-	if onlyPins := len(c.deletes) == 0 && len(c.sets) == len(c.pinnedSets); onlyPins && time.Since(d.driftedAt) < afterDrift {
-		return false
-	}
 	isLone := max(len(c.deletes), len(c.sets))+len(c.repins) <= 1
 	return !isLone && !d.mirror.Assumed && push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) && !d.setsAgain(c)
+}
+
+// lostPin returns a pinned route that is to be set alone, by an increment, ahead of a step that would be a full state.
+//
+// A node reports a lost link only by the listed texts. So it takes its pinned routes for set over the link's next
+// connection, and passes over them in every full state, as a list then shows (see afterDrift). An increment sets
+// such a route, but waits 5 s for a dead peer. So while other names wait, these routes alternate with full states.
+func (d *routeDriver) lostPin(next step) (_ mirror.Key, found bool) {
+	if time.Since(d.driftedAt) >= afterDrift || !d.mayMeetDeadPeer(next.changes) {
+		return mirror.Key{}, false
+	}
+	othersWait := d.batch.Waiting() || len(next.deletes)+len(next.repins) > 0 || len(next.sets) > len(next.pinnedSets)
+	if d.sentLostPin && othersWait {
+		return mirror.Key{}, false
+	}
+	for _, route := range next.pinnedSets {
+		// A name's old route must go before its new one is set (E15), and a refused route has its own retries.
+		if _, refused := d.failures[route]; !refused && !d.mirror.RoutesName(route.Name) {
+			return route, true
+		}
+	}
+	return mirror.Key{}, false
 }
 
 // callRoutes sends changes as increments, or as one full state. In either case handle gets an answer for the

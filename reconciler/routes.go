@@ -35,6 +35,8 @@ type routeDriver struct {
 	lingering map[fsm.NameKey]lingeringRoute
 	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
 	peersAnswered uint64
+	// sentLostPin is true if the last step had nothing but a route that lostPin has chosen.
+	sentLostPin bool
 	// ackedAtStart is the index that the node had confirmed when the driver began, or before its sidecar moved.
 	ackedAtStart uint64
 	// passedAt is when the driver last proposed that another process get the commands (protocol S8).
@@ -99,6 +101,11 @@ func (d *routeDriver) takeStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 		return d.listFirst(resync.FullState) // The step goes out as a full state, which removes what it does not name.
 	case d.mayFindLinkEnded(view, next):
 		return d.deleteFirst(view, node, next)
+	}
+	pin, goesAlone := d.lostPin(next)
+	if d.sentLostPin = goesAlone; goesAlone {
+		alone := []mirror.Key{pin}
+		next = step{changes: changes{sets: alone, pinnedSets: alone}} // It ends no name of the batch.
 	}
 	return d.sendStep(view, node, next)
 }

@@ -10,49 +10,53 @@ import (
 )
 
 // An earlier leader may have set a route twice. The node then acknowledges its deletion, and keeps it (E5).
-// Only the node's route list shows that (protocol C2).
+// Only the node's route list shows that, and until then the deletion is unproven (protocol C2).
 
 const (
 	// inheritedListDelay lets one list prove many deletions.
 	inheritedListDelay = 15 * time.Second
-	// maxUnproven bounds the deletions that a driver remembers. Any more have the list read.
-	maxUnproven = 100
+	// maxUnproven bounds the unproven deletions that a driver remembers. With any more, the list is read.
+	maxUnproven = 1000
 )
 
 // checkInherited follows the deletion of a route that an earlier leader may have set twice. A short list is
-// always read, and soon if the name has moved, since a remaining route then loses messages at once. A node
-// takes no command while it makes a long list, so that is read only if a remaining route would do harm.
+// always read. So is a long one if the name has moved, since a remaining route then loses messages at once. But a node
+// takes no command while it makes a long list, so after a name's end that waits until a remaining route would do harm.
 func (d *routeDriver) checkInherited(view *fsm.View, route mirror.Key) {
 	isShort, hasMoved := view.NameCount() < d.l.LongList, desired.LookUp(view, route.Name).Record != nil
 	switch {
 	case isShort && hasMoved:
 		d.readAfter(resync.InheritedRoute, doubtInterval)
-	case isShort || len(d.mirror.Unproven) >= maxUnproven:
+	case isShort || hasMoved:
 		d.readAfter(resync.InheritedRoute, inheritedListDelay)
+	case len(d.mirror.Unproven) >= maxUnproven:
+		d.readAfter(resync.InheritedRoute, assumedCheck.delay(view, d.id)) // All sites get here at the same time.
 	default:
-		d.mirror.Unproven = append(d.mirror.Unproven, route)
+		service := fsm.ServiceOf(route.Name.Name())
+		d.mirror.AddUnproven(route, service)
+		d.l.unproven.remove(d.id, service) // The watch does not cover this route yet.
 		d.after(timerUnproven, 0)
 	}
 }
 
-// reviewUnproven plans a list if a route whose deletion is unproven would mislead messages. Otherwise it
-// runs again when the service of such a route changes. d.mu is held.
+// reviewUnproven plans a list if a route whose deletion is unproven would mislead messages. Otherwise it watches
+// the route's service, and passes over that route until the service changes. d.mu is held.
 //
 // Say that an agent at site a restarts. Site b has routed the old instance to the hub, and routes the new one
 // there too, so a remaining route harms nobody. If an instance starts at b itself, that route would take its sessions.
 func (d *routeDriver) reviewUnproven(view *fsm.View) {
-	d.l.unproven.forget(d.id)
 	node, known := view.Node(d.id)
 	if !known || len(d.mirror.Unproven) == 0 {
 		return
 	}
 	with := comparison{view: view, node: node, forwarding: view.ForwardingLinks(d.id)}
 	var harmless []fsm.NameKey
-	for _, route := range d.mirror.Unproven {
-		if _, connected := d.mirror.Link(route.LinkID); !connected {
-			continue // The route has gone with its connection.
+	for route, service := range d.mirror.Unproven {
+		if _, connected := d.mirror.Link(route.LinkID); !connected || d.l.unproven.has(d.id, service) {
+			continue
 		}
-		if misleads(&with, route) {
+		hasReturned := desired.Over(with.forwarding, route.LinkID, desired.LookUp(view, route.Name))
+		if !hasReturned && misleads(&with, route) {
 			d.readAfter(resync.InheritedRoute, inheritedListDelay)
 			return
 		}

@@ -170,11 +170,57 @@ func TestInheritedInstanceThatIsReplacedInItsGroupCostsNoList(t *testing.T) {
 	})
 }
 
-func TestManyDeletionsOfInheritedRoutesCostOneList(t *testing.T) {
+// A list shows the route once, whether or not the node has kept it beside the new one.
+func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAndEndedAgain(t *testing.T) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
+		s.Taps.Record()
+		b.Withdraw(serviceInstance(1))
+		pass(time.Minute)
+		b.Announce(serviceInstance(1))
+		if pass(time.Minute); lists(s.World, a.ID()) != 0 {
+			t.Errorf("the return has cost %d lists, which can prove nothing", lists(s.World, a.ID()))
+		}
+		b.Withdraw(serviceInstance(1))
+		pass(time.Minute)
+		c.Announce(serviceInstance(2))
+		if pass(20 * time.Second); world.Routes(a)[route] {
+			t.Error("the route of the ended instance is still there")
+		}
+	})
+}
+
+// The list that checks a recall can be minutes away, and the ledger believes the node's acknowledgement.
+func TestUnprovenDeletionIsRememberedWhenTheSidecarMoves(t *testing.T) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		w.SetTopology(world.Segment("default", "a~b"))
+		for i := range 100 { // The checks of recalls are spread over a second for each group.
+			w.Join(fmt.Sprint("unlinked-", i), "n")
+		}
+		a.Announce(serviceInstance(1))
+		pass(time.Minute)
+		w.Resign()
+		w.Lead()
+		pass(3 * time.Minute)
+		a.Withdraw(serviceInstance(1))
+		pass(time.Minute)
+		lists := countNodeLists(w, b)
+		w.CloseStream(b)
+		pass(5 * time.Second)
+		b.Announce(serviceInstance(2))
+		if pass(20 * time.Second); lists() != 1 {
+			t.Errorf("the routes of node b were read %d times, want once", lists())
+		}
+	})
+}
+
+func TestHarmlessDeletionsOfInheritedRoutesCostOneListForAThousand(t *testing.T) {
+	suite.Long(t)
 	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
-		const count = 150
+		const count = 1500
 		for id := range uint64(count) {
 			a.Announce(serviceInstance(id + 1))
+			pass(20 * time.Millisecond)
 		}
 		pass(time.Minute)
 		w.Resign()
@@ -183,6 +229,7 @@ func TestManyDeletionsOfInheritedRoutesCostOneList(t *testing.T) {
 		w.Taps.Record()
 		for id := range uint64(count) {
 			a.Withdraw(serviceInstance(id + 1))
+			pass(100 * time.Millisecond)
 		}
 		if pass(time.Minute); lists(w, b.ID()) != 1 {
 			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))

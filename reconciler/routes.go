@@ -78,7 +78,8 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 	d.forgetMarkedLingering()
 	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Pass {
 		d.l.harmless.forget(d.id) // The pass finds these routes again.
-		d.reviewUnproven(view)    // The paths may have changed.
+		d.l.unproven.forget(d.id) // The paths may have changed.
+		d.reviewUnproven(view)
 		pass := d.differing(view, node, forwarding, trySums)
 		if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
 			pass.Names = slices.Compact(slices.SortedFunc(slices.Values(append(pass.Names, recalled...)), desired.Compare))
@@ -456,8 +457,11 @@ func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *c
 			held.Routes = make(map[fsm.NameKey]mirror.Route, d.expectedRoutes(key.LinkID, sets))
 		}
 		withdrawn := slices.Contains(d.withdrawn, key)
+		_, mayHaveStayed := d.mirror.Unproven[key]
+		delete(d.mirror.Unproven, key) // No list can tell the old route from the new one.
 		held.Routes[key.Name] = mirror.Route{
-			SetUnread: d.mirror.Assumed, Doubtful: withdrawn, Withdrawn: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
+			SetUnread: d.mirror.Assumed || mayHaveStayed,
+			Doubtful:  withdrawn, Withdrawn: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
 		}
 		delete(d.failures, key)
 		d.linkStates.Of(key.LinkID).Missing = 0

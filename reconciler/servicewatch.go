@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"slices"
 	"sync"
 	"time"
 
@@ -27,15 +26,31 @@ func newServiceWatch(kind timerKind) *serviceWatch {
 	return &serviceWatch{kind: kind, services: map[string]map[string]bool{}}
 }
 
-// add watches the services of some names for a node, until its timer fires.
-func (w *serviceWatch) add(nodeID string, names []fsm.NameKey) {
+// add watches services for a node. A watch ends when its service changes.
+func (w *serviceWatch) add(nodeID string, services ...string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.services[nodeID] == nil {
 		w.services[nodeID] = map[string]bool{}
 	}
-	for _, name := range names {
-		w.services[nodeID][fsm.ServiceOf(name.Name())] = true
+	for _, service := range services {
+		w.services[nodeID][service] = true
+	}
+}
+
+// has reports whether a node watches a service, which has therefore not changed since add.
+func (w *serviceWatch) has(nodeID, service string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.services[nodeID][service]
+}
+
+// remove ends a node's watches of some services.
+func (w *serviceWatch) remove(nodeID string, services ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, service := range services {
+		delete(w.services[nodeID], service)
 	}
 }
 
@@ -46,7 +61,7 @@ func (w *serviceWatch) forget(nodeID string) {
 	delete(w.services, nodeID)
 }
 
-// takeDue returns the timers of the nodes that watch a changed service or are gone, and ends their watches.
+// takeDue ends the watches of changed services, and returns the timers of their nodes.
 func (w *serviceWatch) takeDue(view *fsm.View, changes fsm.Changes) (due []timer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -61,9 +76,14 @@ func (w *serviceWatch) takeDue(view *fsm.View, changes fsm.Changes) (due []timer
 		changed = append(changed, fsm.ServiceOf(change.Name))
 	}
 	for id, services := range w.services {
-		_, known := view.Node(id)
-		if !known || slices.ContainsFunc(changed, func(service string) bool { return services[service] }) {
+		watched := len(services)
+		for _, service := range changed {
+			delete(services, service)
+		}
+		if len(services) < watched {
 			due = append(due, timerKey(w.kind, id))
+		}
+		if _, known := view.Node(id); !known || len(services) == 0 {
 			delete(w.services, id)
 		}
 	}
@@ -75,8 +95,13 @@ func (d *routeDriver) watchServices(watch *serviceWatch, view *fsm.View, names [
 	if len(names) == 0 {
 		return
 	}
-	watch.add(d.id, names)
-	if d.l.changedAt.Load() > view.Index() { // That change may have come before the watch.
+	services := make([]string, len(names))
+	for i, name := range names {
+		services[i] = fsm.ServiceOf(name.Name())
+	}
+	watch.add(d.id, services...)
+	if d.l.changedAt.Load() > view.Index() { // One of them may have changed before its watch began.
+		watch.remove(d.id, services...)
 		d.after(watch.kind, serviceWatchDelay)
 	}
 }

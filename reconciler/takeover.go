@@ -163,7 +163,9 @@ func (d *listDriver) takeOver(view *fsm.View, answer *southbound.Answer) slot.Ne
 func (d *listDriver) takeRecalled(view *fsm.View, fresh map[string]*mirror.Link, resumed bool) slot.Next {
 	d.l.counters.recalls.WithLabelValues(resultMatched).Inc()
 	d.reads.Assume()
+	unproven := d.guess.Unproven
 	d.load(view, fresh, true)
+	d.mirror.Unproven = unproven // The sidecar believes each acknowledged deletion.
 	d.recalled = true
 	check := recalledCheck
 	if d.afterBurst {

@@ -1,6 +1,8 @@
 package mirror
 
 import (
+	"maps"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -23,6 +25,7 @@ func NewGuess() *Mirror {
 // carried out the last command about some routes. It changes nothing.
 func (m *Mirror) HandOn(unanswered []Key) *Mirror {
 	guess := NewGuess()
+	guess.Unproven = maps.Clone(m.Unproven)
 	for name := range m.Unconfirmed {
 		guess.Unconfirmed[name] = struct{}{}
 	}

@@ -20,8 +20,9 @@ type Mirror struct {
 	Unconfirmed map[fsm.NameKey]struct{}
 	// Mismatched says that the last digest differed, so the next list is read in full.
 	Mismatched bool
-	// Unproven are routes that the node has deleted since its last list, but may have had twice.
-	Unproven []Key
+	// Unproven has the routes that the node has deleted since its last list but may have had twice, each with
+	// the service of its name.
+	Unproven map[Key]string
 	// settingPinned are the new routes that the last request has set with the pinned text.
 	settingPinned map[Key]bool
 }
@@ -76,8 +77,8 @@ type Route struct {
 	// Repeated says that a full state set it although the node may have forgotten it, or that its pin is not
 	// acknowledged. There may be two, so an acknowledged deletion proves nothing.
 	Repeated bool
-	// SetUnread says that it was set before any list was read. There are two only if an earlier
-	// leader has left a route of that name behind.
+	// SetUnread says that it was set before any list was read, or before one had proven its last deletion.
+	// There are two only if an earlier leader has left a route of that name behind.
 	SetUnread bool
 	// Pinned says that the node knows it by another text (protocol N14). A found route may be pinned without that.
 	Pinned bool
@@ -189,6 +190,14 @@ func (m *Mirror) Route(key Key) Route {
 		return link.Routes[key.Name]
 	}
 	return Route{}
+}
+
+// AddUnproven records a route that the node has deleted, but may have had twice.
+func (m *Mirror) AddUnproven(route Key, service string) {
+	if m.Unproven == nil {
+		m.Unproven = map[Key]string{}
+	}
+	m.Unproven[route] = service
 }
 
 // NotePin notes that a route is pinned, if the node has it. Until that is proven, the plain one may be there too.

@@ -6,8 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
 func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
@@ -38,6 +41,69 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 			wait(2 * serviceWatchDelay)
 			if got := l.timers.Len(); got != test.reviews {
 				t.Errorf("%s: %d reviews, want %d", name, got, test.reviews)
+			}
+		})
+	}
+}
+
+// withIdleLeadership plays with the driver of a node, whose timers fire into a queue that nothing reads.
+func withIdleLeadership(t *testing.T, play func(t *testing.T, l *leadership, d *driver)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		l := newLeadership(Options{Store: failingPair(t, "n1"), Nodes: deaf{}, Logger: hclog.NewNullLogger()}, rerouteTerm)
+		defer l.shutDownQueues()
+		node, _ := l.view().Node("a/n1")
+		session, _ := node.CommandSession()
+		play(t, l, newDriver(l, node, session, l.view()))
+	})
+}
+
+func TestServiceWatchMissesNoChangeThatCameAfterItsView(t *testing.T) {
+	for ahead, want := range []int{0, 1} {
+		withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
+			l.changedAt.Store(l.view().Index() + uint64(ahead))
+			d.routes.watchServices(l.unproven, l.view(), []fsm.NameKey{timerName.Key()})
+			if wait(2 * serviceWatchDelay); l.timers.Len() != want {
+				t.Errorf("%d reviews after %d later changes, want %d", l.timers.Len(), ahead, want)
+			}
+		})
+	}
+}
+
+func TestServiceWatchKeepsTheServicesOfEarlierSteps(t *testing.T) {
+	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
+		for _, name := range []fsm.Name{timerName, {C0: "other"}} {
+			d.routes.watchServices(l.harmless, l.view(), []fsm.NameKey{name.Key()})
+		}
+		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{timerName}})
+		if wait(2 * serviceWatchDelay); l.timers.Len() != 1 {
+			t.Errorf("%d reviews, want 1", l.timers.Len())
+		}
+	})
+}
+
+func TestServiceWatchKeepsNothingOfANodeThatIsGone(t *testing.T) {
+	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
+		d.id = "a/gone"
+		d.routes.watchServices(l.unproven, l.view(), []fsm.NameKey{timerName.Key()})
+		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{{C0: "other"}}})
+		if len(l.unproven.services) > 0 {
+			t.Errorf("it still watches %v", l.unproven.services)
+		}
+	})
+}
+
+func TestUnprovenDeletionCostsNoListOnceItsConnectionHasEnded(t *testing.T) {
+	for _, isConnected := range []bool{true, false} {
+		withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
+			route := mirror.Key{LinkID: "removed", Name: timerName.Key()} // Any route over such a link misleads.
+			if isConnected {
+				d.mirror.Add(route.LinkID)
+			}
+			d.routes.checkInherited(l.view(), route)
+			d.routes.onUnprovenTimer()
+			if due, _ := d.reads.Due(time.Now().Add(inheritedListDelay)); (len(due) > 0) != isConnected {
+				t.Errorf("the connection stands: %t; lists are planned for %v", isConnected, due)
 			}
 		})
 	}

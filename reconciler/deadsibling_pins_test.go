@@ -75,3 +75,20 @@ func TestManyLostPinsBesideADeadPeerHoldUpNoOtherName(t *testing.T) {
 		}
 	})
 }
+
+// Only the first id can make a step of its own, since the others come while the node waits for its peer.
+func TestNewPinsBesideADeadPeerGoOutTogether(t *testing.T) {
+	withPinsBesideDeadPod(t, nil, func(t *testing.T, f *hubFleet, wait func(time.Duration)) {
+		channels := []world.Channel{room, world.NewChannel("other", "host")}
+		for _, id := range []string{"x/n", "y/n"} {
+			f.Taps.Record()
+			for _, channel := range channels {
+				channel.Join(f.Network.Node(id))
+			}
+			wait(30 * time.Second)
+		}
+		if increments, fullStates := f.pinsSent("x/n"); increments > 1 || fullStates == 0 {
+			t.Errorf("the gateway has got %d pins in increments and %d in full states", increments, fullStates)
+		}
+	})
+}

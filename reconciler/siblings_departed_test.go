@@ -68,3 +68,18 @@ func TestNodeWithoutPeersIsNotReadForAChangeOfNames(t *testing.T) {
 		}
 	})
 }
+
+// The next sweep is hours away, and only a tombstone tells of the change.
+func TestRouteToAnInstanceThatEndsJustBeforeAnElectionIsReported(t *testing.T) {
+	world.Run(t, world.Options{Reconciler: reconciler.Options{ReconcilePeriod: time.Hour}}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 3, 4))
+		restartInTurn(w, "2")
+		keepSiblingFindings(t, w, 5*time.Minute, "")
+		w.Network.Node("a/2").Withdraw(world.Name("a2"))
+		pass(time.Second)
+		w.Resign()
+		w.Lead()
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+	})
+}

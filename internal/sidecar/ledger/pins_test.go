@@ -50,7 +50,11 @@ func TestRecallHasAllPinsOrNone(t *testing.T) {
 	for i := range 1<<14 + 1 {
 		names = append(names, fmt.Sprint(i))
 	}
-	r.setPinned(names...)
+	r.setPinned(names[1:]...)
+	if pins := r.wholeRecall(&slimcppb.RecallRequest{Pins: true}).GetPins(); len(pins.GetRoutes()) != len(names)-1 {
+		t.Errorf("the recall has %d pins, although all fit", len(pins.GetRoutes()))
+	}
+	r.setPinned(names[0])
 	if pins := r.wholeRecall(&slimcppb.RecallRequest{Pins: true}).GetPins(); pins != nil {
 		t.Errorf("the recall has %d pins", len(pins.GetRoutes()))
 	}

@@ -84,7 +84,7 @@ func (f *triangle) claim(link *fsm.Link) {
 func (f *triangle) join(group string)  { f.change(group, false, 1, 2) }
 func (f *triangle) leave(group string) { f.change(group, true, 1, 2) }
 
-func (f *triangle) change(group string, withdraw bool, ids ...int) {
+func (f *triangle) announce(group string, withdraw bool, ids ...int) *slimcppb.Announce {
 	f.sequences[group]++
 	announce := &slimcppb.Announce{Session: sessionOf(group), Sequence: f.sequences[group]}
 	for _, id := range ids {
@@ -92,6 +92,11 @@ func (f *triangle) change(group string, withdraw bool, ids ...int) {
 		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: name, Withdraw: withdraw})
 	}
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: announce}})
+	return announce
+}
+
+func (f *triangle) change(group string, withdraw bool, ids ...int) {
+	announce := f.announce(group, withdraw, ids...)
 	if withdraw { // The withdrawal of a shared id counts only after an audit (protocol N8).
 		audit := &slimcppb.Audit{Asked: f.store.View().Index()}
 		for _, change := range announce.GetChanges() {
@@ -222,4 +227,27 @@ func TestRouteOutOfASegmentGoesThoughNoneLeadsBack(t *testing.T) {
 			t.Errorf("within the segment: %+v; out of it: %+v", within, out)
 		}
 	})
+}
+
+func TestChannelOnOneNodeShowsByTwoRepeatedIDsThatAreWithdrawnTogether(t *testing.T) {
+	for name, test := range map[string]struct {
+		isRepeated bool
+		withdrawn  []int
+		isChannel  bool
+	}{
+		"one of two members leaves":   {true, []int{1, 2}, true},
+		"the ids were announced once": {false, []int{1, 2}, false},
+		"only one id is withdrawn":    {true, []int{1}, false},
+	} {
+		withTriangle(t, func(t *testing.T, f *triangle) {
+			if test.isRepeated {
+				f.join("b")
+			}
+			f.announce("b", true, test.withdrawn...)
+			f.Follow(fsm.Changes{Forgotten: []fsm.NodeName{{NodeID: "b/n", Name: f.name}}}, f.store.View())
+			if got := f.KnowsOnOneNode(f.store.View(), f.name); got != test.isChannel {
+				t.Errorf("%s: it is taken for a channel on one node: %t", name, got)
+			}
+		})
+	}
 }

@@ -16,10 +16,15 @@ type heldGroup struct {
 	sessions uint64
 }
 
-func newHeldGroup(t *testing.T) *heldGroup {
-	g := &heldGroup{t: t, watcher: New(Options{Store: fsm.New(), Period: time.Hour})}
+func newEmptyGroup(t *testing.T, period time.Duration) *heldGroup {
+	g := &heldGroup{t: t, watcher: New(Options{Store: fsm.New(), Period: period})}
 	t.Cleanup(g.watcher.queue.ShutDown)
 	g.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}})
+	return g
+}
+
+func newHeldGroup(t *testing.T) *heldGroup {
+	g := newEmptyGroup(t, time.Hour)
 	g.register("1", false)
 	g.register("2", false)
 	if !g.isLookedAt() {
@@ -81,6 +86,29 @@ func TestASidecarThatOnlyMovesCausesNoLook(t *testing.T) {
 				c.event(g)
 				if got := g.isLookedAt(); got != c.want {
 					t.Errorf("the group is looked at: %t", got)
+				}
+			})
+		})
+	}
+}
+
+// Its first list is left to its driver in a large fleet. Without sweeps every fleet of few nodes counts as small.
+func TestLoneNodeIsLookedAtIfItsListHasAPeer(t *testing.T) {
+	for name, period := range map[string]time.Duration{"sweeps": time.Hour, "no sweeps": 0} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				g := newEmptyGroup(t, period)
+				g.register("1", false)
+				if got, isSmall := g.isLookedAt(), period == 0; got != isSmall {
+					t.Errorf("the node is looked at before its first list: %t", got)
+				}
+				g.watcher.Listed("a/1", &slimcppb.PeerSums{Offered: 1})
+				if g.isLookedAt() {
+					t.Error("a node without routes to peers is looked at")
+				}
+				g.watcher.Listed("a/1", &slimcppb.PeerSums{Offered: 1, Heard: map[uint64]uint64{1: 1}})
+				if !g.isLookedAt() {
+					t.Error("a node with a route to a peer is not looked at")
 				}
 			})
 		})

@@ -11,7 +11,7 @@ import (
 // routes at the node's peers (protocol E20), and these must raise no alarm while only channels use the name.
 //
 // What shows such a channel is that the node has announced two ids more than once each, and withdraws them together.
-// That is weaker evidence than two announcers, since an application that reconnects can repeat its announcement too.
+// That is weaker evidence than two announcers, since an application or a node that reconnects repeats announcements too.
 // So it counts only for those very ids, and decides nothing about routes or links.
 
 // followWithdrawals records the ids of the channels that one of a node's several members has left. The state keeps a
@@ -31,10 +31,11 @@ func (r *Registry) followWithdrawals(withdrawals []fsm.NodeName, view *fsm.View)
 	}
 }
 
-// withdrawsRepeated reports whether a node has announced an id more than once, and has just withdrawn it.
+// withdrawsRepeated reports whether a node may have announced an id more than once, and has just withdrawn it.
+// Two announcements that reach the log together count as one replay.
 func withdrawsRepeated(nodeID string, record *fsm.NameRecord) bool {
 	return slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
-		return a.NodeID == nodeID && a.Repeated && a.DoubtedAt > 0
+		return a.NodeID == nodeID && (a.Repeated || a.Replayed) && a.DoubtedAt > 0
 	})
 }
 

@@ -251,3 +251,22 @@ func TestChannelOnOneNodeShowsByTwoRepeatedIDsThatAreWithdrawnTogether(t *testin
 		})
 	}
 }
+
+// A replica merges two announcements that wait for the same entry of the log into one, which counts as a replay.
+// Real members join within milliseconds, so that often happens to the second id.
+func TestChannelOnOneNodeShowsIfTwoAnnouncementsWereMerged(t *testing.T) {
+	withTriangle(t, func(t *testing.T, f *triangle) {
+		f.announce("b", false, 1)
+		merged := &slimcppb.Name{Component0: "org", Component1: "ns", Component2: "room", InstanceId: fmt.Appendf(nil, "%16d", 3)}
+		f.sequences["b"]++
+		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+			Session: sessionOf("b"), Sequence: f.sequences["b"], Changes: []*slimcppb.NameChange{{Name: merged, Replay: true}},
+		}}})
+		f.announce("b", true, 1, 3)
+		f.Follow(fsm.Changes{Forgotten: []fsm.NodeName{{NodeID: "b/n", Name: f.name}}}, f.store.View())
+		f.change("b", true, 3) // The other ids are in pairs again.
+		if !f.KnowsOnOneNode(f.store.View(), f.name) {
+			t.Error("it is not taken for a channel on one node")
+		}
+	})
+}

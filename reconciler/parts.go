@@ -123,7 +123,8 @@ func (d *driver) lastRoutes() map[mirror.Key]struct{} {
 func (l *leadership) newSiblingWatcher() *siblings.Watcher {
 	return siblings.New(siblings.Options{
 		Store: l.Store, Propose: l.propose, Term: l.term,
-		IsChannel: func(name fsm.Name) bool { return l.channels.Knows(name) || l.channels.KnowsOnOneNode(l.view(), name) },
+		IsChannel:           l.channels.Knows,
+		WasChannelOnOneNode: func(name fsm.Name) bool { return l.channels.KnowsOnOneNode(l.view(), name) },
 		AwaitRoom: func(ctx context.Context, group string) (leave func()) {
 			return l.lists.Await(ctx, resync.WholeListBytes(l.view(), group))
 		},

@@ -15,20 +15,41 @@ type offers struct {
 	read   map[string]bool       // the nodes whose offers are known
 	by     map[fsm.Name][]string // the nodes that offer a name
 	hosted map[fsm.Name]bool     // the names of the group's own applications
+	// hasAgent has the services of which an application of the group announces an odd number of ids. A member
+	// of a channel announces two over its connection.
+	hasAgent map[fsm.Name]bool
 	// knowsChannel, if it is set, reports the channels that have ordinary ids.
 	knowsChannel func(fsm.Name) bool
+	// wasChannelOnOneNode, if it is set, reports the ids of channels that have had all their members at one node.
+	wasChannelOnOneNode func(fsm.Name) bool
 }
 
 func newOffers(group string) *offers {
-	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}, hosted: map[fsm.Name]bool{}}
+	return &offers{
+		group: group, read: map[string]bool{}, by: map[fsm.Name][]string{},
+		hosted: map[fsm.Name]bool{}, hasAgent: map[fsm.Name]bool{},
+	}
 }
 
 func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
 	o.read[nodeID] = true
+	ids := map[way]int{} // It counts those of each service that each application announces.
 	for _, entry := range entries {
-		if name, err := fsm.ParseName(entry.GetName()); err == nil {
-			o.by[name] = append(o.by[name], nodeID)
-			o.hosted[name] = o.hosted[name] || slices.ContainsFunc(entry.GetConnections(), isApplication)
+		name, err := fsm.ParseName(entry.GetName())
+		if err != nil {
+			continue
+		}
+		o.by[name] = append(o.by[name], nodeID)
+		for _, over := range entry.GetConnections() {
+			if isApplication(over) {
+				o.hosted[name] = true
+				ids[way{serviceOf(name), over.GetId()}]++
+			}
+		}
+	}
+	for application, count := range ids {
+		if count%2 == 1 {
+			o.hasAgent[application.service] = true
 		}
 	}
 }
@@ -153,9 +174,12 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 }
 
 // takesEveryRoute reports whether a name's messages go to all who announce it. That holds for a known channel,
-// and for the reserved ids, which many applications share.
+// and for the reserved ids, which many applications share. It holds for a channel on one node until an agent has its name.
 func (o *offers) takesEveryRoute(name fsm.Name) bool {
-	return bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.knowsChannel != nil && o.knowsChannel(name)
+	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.knowsChannel != nil && o.knowsChannel(name) {
+		return true
+	}
+	return o.wasChannelOnOneNode != nil && !o.hasAgent[serviceOf(name)] && o.wasChannelOnOneNode(name)
 }
 
 // routes are the siblings, by name, to which a node's routes have the same fault.

@@ -64,3 +64,30 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 		}
 	}
 }
+
+// A member of a channel announces both ids over its one connection, and two agents have a connection each.
+func TestDeadRoutesOfAChannelOnOneNodeCountBesideTwoAgents(t *testing.T) {
+	served := func(id byte, connection uint64) *controllerpb.RouteEntry {
+		entry := route(instance("room", id), "app")
+		entry.Connections[0].Id = connection
+		return entry
+	}
+	for name, test := range map[string]struct {
+		own   []*controllerpb.RouteEntry
+		stale int
+	}{
+		"a member":             {[]*controllerpb.RouteEntry{served(3, 7), served(4, 7)}, 0},
+		"members of two":       {[]*controllerpb.RouteEntry{served(3, 7), served(5, 8), served(4, 7), served(6, 8)}, 0},
+		"two agents":           {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8)}, 2},
+		"a member beside them": {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8), served(5, 9), served(6, 9)}, 2},
+	} {
+		offers := newOffers("a")
+		offers.wasChannelOnOneNode = func(fsm.Name) bool { return true }
+		offers.add("a/1", test.own)
+		offers.add("a/2", nil)
+		list := append(test.own, route(instance("room", 1), "2"), route(instance("room", 2), "2"))
+		if f := offers.judge(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", list); len(f.stale) != test.stale {
+			t.Errorf("%s: the stale routes are %v, want %d", name, f.stale, test.stale)
+		}
+	}
+}

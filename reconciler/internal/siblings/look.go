@@ -144,7 +144,7 @@ func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[s
 		return nil
 	}
 	offers, found := newOffers(l.group), map[string]*faults{}
-	offers.knowsChannel = l.IsChannel
+	offers.knowsChannel, offers.wasChannelOnOneNode = l.IsChannel, l.WasChannelOnOneNode
 	l.ask(ctx, nodes, southbound.Call{ListRoutes: true, Brief: true}, func(id string, answer southbound.Answer) {
 		offers.add(id, answer.Routes) // a brief list has only what the node offers
 	})

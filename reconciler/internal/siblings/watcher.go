@@ -42,6 +42,9 @@ type Options struct {
 	AwaitRoom func(ctx context.Context, group string) (leave func())
 	// IsChannel reports whether the leader takes a name with its id for a channel's.
 	IsChannel func(fsm.Name) bool
+	// WasChannelOnOneNode reports whether an id is that of a channel which has had several members at one node.
+	// That is weaker evidence than IsChannel has, and agents may use the name by now.
+	WasChannelOnOneNode func(fsm.Name) bool
 	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
 	Period time.Duration
 	// LongList is the number of names from which lists are too long to be read after every change.

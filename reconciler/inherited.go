@@ -30,7 +30,7 @@ func (d *routeDriver) checkInherited(view *fsm.View, route mirror.Key) {
 	case isShort || hasMoved:
 		d.readAfter(resync.InheritedRoute, inheritedListDelay)
 	case len(d.mirror.Unproven) >= maxUnproven:
-		d.readAfter(resync.InheritedRoute, assumedCheck.delay(view, d.id)) // All sites get here at the same time.
+		d.readAfter(resync.InheritedRoute, assumedCheck.delay(view, d.id)) // All sites reach the bound together.
 	default:
 		service := fsm.ServiceOf(route.Name.Name())
 		d.mirror.AddUnproven(route, service)

@@ -33,7 +33,7 @@ func newOffers(group string) *offers {
 
 func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
 	o.read[nodeID] = true
-	ids := map[way]int{} // It counts those of each service that each application announces.
+	ids := map[way]int{} // The number of ids, by service and by the connection of an application.
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		if err != nil {

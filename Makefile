@@ -69,7 +69,7 @@ test-race-ci: ## the detector for the concurrent packages, the slow ones by a sa
 	@scripts/test.sh race-sample $(TEST)
 
 models: ## the random models of the reconciler with new seeds: ROUNDS=200 of each
-	go test -count=1 -timeout 4h -vet=off -run '^TestModel' ./reconciler -args -model.rounds $(or $(ROUNDS),200)
+	go test -count=1 -timeout 4h -vet=off -run '^TestModel' ./test/scenarios -args -model.rounds $(or $(ROUNDS),200)
 
 fuzz: ## every decoder of bytes from outside, 10 s each
 	scripts/fuzz.sh 10s

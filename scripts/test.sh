@@ -24,7 +24,7 @@ export GOGC=${GOGC:-300}
 # All tests of this package are long, since they run whole replicas in real time.
 long_package=./test/ensemble
 # These packages start first, or they would end alone.
-slowest=(./fsm "$long_package" ./cluster ./reconciler)
+slowest=(./fsm "$long_package" ./cluster ./test/scenarios)
 
 # with_tests PATTERN... lists the packages that have tests, each once and in the order of the
 # patterns. "go test" would also compile the others, and one of them links SQLite.
@@ -109,12 +109,12 @@ long)
   run -run "^($(calling 'suite.Long[(]t' "${files[@]}")|$(calling '^func' "$long_package"/*_test.go))\$" "${packages[@]}"
   ;;
 pairs)
-  run ./reconciler -run "^($(calling 'with(EachShape|HeldHub)[(]t,' reconciler/*_test.go))\$" -pairs
+  run ./test/scenarios -run "^($(calling 'with(EachShape|HeldHub)[(]t,' test/scenarios/*_test.go))\$" -pairs
   ;;
 race-sample)
   use_detector
   # The detector makes these packages take minutes each.
-  slow=(./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./internal/sidecar/pacing ./budget)
+  slow=(./test/scenarios ./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./internal/sidecar/pacing ./budget)
   read -ra packages <<<"$(with_tests ./cluster/... ./server/... ./southbound/... ./reconciler/internal/... \
     ./internal/sidecar/... ./admin ./auth/... ./console ./logging ./spire ./watch | without "${slow[@]}")"
   compile "${slow[@]}" "${packages[@]}"

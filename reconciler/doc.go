@@ -9,9 +9,9 @@
 //
 // Read these files first:
 //
-//   - reconciler.go has the leadership and its queues, and follow.go turns changes of the state into work.
-//   - driver.go decides which part of a driver has the turn, and target.go has what the parts share.
-//   - lists.go, routes.go and links.go begin the three parts. step.go compares one name.
+//   - reconciler.go has the leadership and its queues, and leadership_follow.go turns changes of the state into work.
+//   - driver.go decides which part of a driver has the turn, and driver_state.go has what the parts share.
+//   - lists.go, routes.go and links.go begin the three parts. routes_step.go compares one name.
 //
 // The decisions have packages of their own, under internal:
 //

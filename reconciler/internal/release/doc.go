@@ -6,7 +6,7 @@
 //	OLD_CONNECTION   a node cannot delete that route until its link ends     plan.go, node.go
 //	REPORT           a node has lost a link, and is still telling its peers  node.go
 //	UNREAD           a sibling's routes are unknown, so a third is asked     query.go
-//	TURN             groups nearer to the announcer move first               turns.go
+//	TURN             groups nearer to the announcer move first               stagger.go
 //	                 or a site's other gateway has yet to set its routes     handover.go
 //	NO_CONNECTION    the node has answered that it lacks the link            waits.go
 //	TWO_CONNECTIONS  the node lists an old and a new connection of the link  waits.go

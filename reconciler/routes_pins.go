@@ -29,7 +29,7 @@ import (
 // So a route that an earlier driver has set may have either text. To set that text again would leave a route behind
 // (E4). A command ahead therefore moves such a route to a third text, and deletes both others.
 //
-// A node with peers needs another order, which peerpins.go has.
+// A node with peers needs another order, which routes_peerpins.go has.
 
 // These are what the last component of a route's name can end in.
 const (

@@ -95,5 +95,5 @@ func (d *diagnosed) sidecarVersion(node *fsm.Node) string {
 	if d.input.Sidecar != nil {
 		report = d.input.Sidecar(node)
 	}
-	return diagnose.SidecarVersion(node.Held(), report)
+	return diagnose.SidecarVersion(node.HasSidecar(), report)
 }

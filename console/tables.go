@@ -100,7 +100,7 @@ func (t *table) nodes() {
 		for range t.view.NamesOf(node.ID) {
 			names++
 		}
-		if node.Held() && !node.Connected() {
+		if node.HasSidecar() && !node.Connected() {
 			mark = "cut off"
 		}
 		h := t.diagnosis.nodeHealth(node.ID)

@@ -119,7 +119,7 @@ func (a *applier) changeAside(old *Node, state slimcppb.AsideState, heldUntil ti
 // replica, the node is still about to stop. Otherwise it has returned, whatever its sidecar's version is.
 // So has a node whose end the state has seen, although its sidecar may have moved since the restart.
 func (a *applier) asideAfter(session Session, old *Node) Aside {
-	if !old.GoesDown() || old.Held() && (session.Continued || session.Resumed) {
+	if !old.GoesDown() || old.HasSidecar() && (session.Continued || session.Resumed) {
 		return old.Aside
 	}
 	return Aside{State: Returning, Index: a.index(), HeldUntil: a.runningHold(old.Aside.HeldUntil)}

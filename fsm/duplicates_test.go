@@ -92,7 +92,7 @@ func TestEndOfACopyLeavesTheOriginalHeldAndNotStopping(t *testing.T) {
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.must(stepAsideCommand(copied))
 	h.must(goneCommand("a/n", copied))
-	equal(t, "held", h.node("a/n").Held(), true)
+	equal(t, "held", h.node("a/n").HasSidecar(), true)
 	equal(t, "the mark", h.node("a/n").Aside.State, Returning)
 }
 

@@ -64,7 +64,7 @@ func (t *tables) isWorkingPair(nodes []*Node) bool {
 	}
 	return !slices.ContainsFunc(nodes, func(node *Node) bool {
 		lacksRoutes := node.SiblingFaults != nil && node.SiblingFaults.Missing.Count > 0
-		return lacksRoutes || !node.Held() || !t.announcesAny(node.ID)
+		return lacksRoutes || !node.HasSidecar() || !t.announcesAny(node.ID)
 	})
 }
 

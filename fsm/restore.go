@@ -172,7 +172,7 @@ func fits(file *tables, present *View, options RestoreOptions) error {
 		return fmt.Errorf("%w: snapshot needs schema %d, the cluster uses %d", ErrInactiveSchema, file.ActiveSchema(), present.ActiveSchema())
 	}
 	for node := range present.Nodes() {
-		if node.Held() && !node.Connected() && !options.Force && !options.Own && !file.hasAllOf(present, node.ID) {
+		if node.HasSidecar() && !node.Connected() && !options.Force && !options.Own && !file.hasAllOf(present, node.ID) {
 			return fmt.Errorf("node %s %w, and has links or names that the snapshot lacks: their messages would stop until it is connected again; "+
 				"wait for that, or --force restores all the same", node.ID, ErrCutOff)
 		}
@@ -221,7 +221,7 @@ func restored(file, present *tables, now time.Time) tables {
 		node = withoutSessions(node, &t.meta)
 		node.Aside = Aside{} // Whether a hub is stopping is a matter of the present.
 		if newer, ok := present.Node(node.ID); ok {
-			node.LastSession.Held = newer.Held() // A sidecar may have come or gone since the file was saved.
+			node.LastSession.Held = newer.HasSidecar() // A sidecar may have come or gone since the file was saved.
 			node.Aside, node.StartedAt = newer.Aside, newer.StartedAt
 		}
 		t.nodes.set(node)
@@ -258,7 +258,7 @@ func withoutSessions(old *Node, now *meta) *Node {
 	}
 	if old.Connected() || old.State != NodeDeparted {
 		node.LastSession = LostSession{
-			Name: last, Reason: slimcppb.LossReason_LOSS_REASON_ENDED, At: now.Clock, Index: now.Index, Held: old.Held(),
+			Name: last, Reason: slimcppb.LossReason_LOSS_REASON_ENDED, At: now.Clock, Index: now.Index, Held: old.HasSidecar(),
 		}
 	}
 	node.Sessions = nil

@@ -18,14 +18,19 @@ func (t *tables) Hold() time.Duration {
 	return defaultHold
 }
 
-// Held reports whether a sidecar holds the node's stream, as far as the cluster knows. A present
-// node that is held and not connected is cut off: its links may well work (protocol H3).
-func (n *Node) Held() bool {
+// HasSidecar reports whether a sidecar keeps the node's stream open, as far as the cluster knows. A
+// present node that has a sidecar and is not connected is cut off: its links may still work (protocol H3).
+func (n *Node) HasSidecar() bool {
 	if session, ok := n.CommandSession(); ok {
 		return session.Held
 	}
 	return n.LastSession.Held && n.State == NodePresent
 }
+
+// Held reports whether the node has a sidecar.
+//
+// Deprecated: Use HasSidecar.
+func (n *Node) Held() bool { return n.HasSidecar() }
 
 // holdSession marks a session that a sidecar opened before schema 6.
 func (a *applier) holdSession(command *slimcppb.HoldSession) Result {
@@ -58,7 +63,7 @@ func (t *tables) SessionHeld(name SessionName) bool {
 // The session of another process with the same id keeps its hold.
 func (a *applier) nodeGone(id string, name SessionName) {
 	old, ok := a.Node(id)
-	if !ok || !old.Held() {
+	if !ok || !old.HasSidecar() {
 		return
 	}
 	node := *old

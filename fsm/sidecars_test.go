@@ -35,7 +35,15 @@ func goodbyeCommand(id string, name SessionName) *slimcppb.Command {
 
 func (h *history) held(id string) bool {
 	node, ok := h.view().Node(id)
-	return ok && node.Held()
+	return ok && node.HasSidecar()
+}
+
+func TestDeprecatedHeldEqualsHasSidecar(t *testing.T) {
+	for _, want := range []bool{false, true} {
+		node := Node{State: NodePresent, LastSession: LostSession{Held: want}}
+		equal(t, "HasSidecar", node.HasSidecar(), want)
+		equal(t, "Held", node.Held(), want)
+	}
 }
 
 func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {

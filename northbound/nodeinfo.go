@@ -35,7 +35,7 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	if session, ok := node.CommandSession(); ok {
 		info.SinceUnixNanos, info.Replica, info.Address = unixNanos(session.RegisteredAt), fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress
 	}
-	if node.Held() {
+	if node.HasSidecar() {
 		info.Held = new(true)
 	}
 	if node.IsAside() {

@@ -56,7 +56,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		if node.Drained() && sent < maxMarked {
 			drained.SetBit(&drained, sent, 1)
 		}
-		if node.Held() && sent < maxMarked {
+		if node.HasSidecar() && sent < maxMarked {
 			held.SetBit(&held, sent, 1)
 		}
 		if node.Silent && sent < maxMarked {

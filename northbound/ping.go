@@ -140,7 +140,7 @@ func pingNodes(view *fsm.View, where, farNode string) (nodes []*fsm.Node, err er
 			problem = "the node is not connected"
 		case view.ActiveSchema() < fsm.WitnessSchema:
 			problem = "the cluster needs finalize-upgrade first"
-		case !node.Held():
+		case !node.HasSidecar():
 			problem = fmt.Sprintf("node %s has no sidecar", id)
 		case len(nodes) < maxPingNodes:
 			nodes = append(nodes, node)

@@ -35,7 +35,7 @@ type lateSites struct {
 func (s *lateSites) begin(view *fsm.View) {
 	s.until, s.unread, s.keepers = time.Now().Add(lateLimit), map[string]string{}, map[string]bool{}
 	for node := range view.Nodes() {
-		if node.Held() && node.State == fsm.NodePresent && node.Acked == 0 && node.Group != "" {
+		if node.HasSidecar() && node.State == fsm.NodePresent && node.Acked == 0 && node.Group != "" {
 			s.unread[node.ID] = node.Group
 		}
 	}

@@ -41,7 +41,7 @@ func (l *leadership) passHeritage(id string, view *fsm.View, stopped *driver) *h
 	}
 	session, connected := node.CommandSession()
 	if !connected {
-		if node.Held() {
+		if node.HasSidecar() {
 			l.heritages[id] = left
 		}
 		return nil

@@ -57,7 +57,7 @@ func (c changes) isEmpty() bool { return len(c.deletes)+len(c.sets)+len(c.pins)+
 // links gets none, since the mirror can only guess which routes over those the node has forgotten (protocol C6).
 func (d *routeDriver) mayTakeBulk(view *fsm.View, count int) bool {
 	node, known := view.Node(d.id)
-	if count < minBulk || !known || !node.Held() || d.mirror.Assumed || time.Since(d.driftedAt) < afterDrift {
+	if count < minBulk || !known || !node.HasSidecar() || d.mirror.Assumed || time.Since(d.driftedAt) < afterDrift {
 		return false
 	}
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 {

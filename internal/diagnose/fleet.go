@@ -145,7 +145,7 @@ func (c *checker) surveyNodes(r *Report) {
 		if node.Connected() {
 			r.ConnectedNodes++
 		}
-		if node.Held() {
+		if node.HasSidecar() {
 			r.HeldNodes++
 		}
 	}

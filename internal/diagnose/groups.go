@@ -31,7 +31,7 @@ func (c *checker) outage(group *fsm.Group) *Finding {
 		if node.LastSession.At.After(since) {
 			since = node.LastSession.At
 		}
-		if node.Held() {
+		if node.HasSidecar() {
 			held = node
 		}
 		names += int(node.LastNames.Count)
@@ -54,7 +54,7 @@ func (c *checker) outage(group *fsm.Group) *Finding {
 
 // mayStillWork reports whether a node without a stream may have kept its links.
 func (c *checker) mayStillWork(node *fsm.Node) bool {
-	ended := !node.Held() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED
+	ended := !node.HasSidecar() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED
 	return node.State == fsm.NodePresent && !ended && !c.hasLinkDown(node)
 }
 

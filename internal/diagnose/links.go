@@ -154,7 +154,7 @@ func (c *checker) endGone(link *fsm.Link) *Finding {
 	}
 	for _, id := range []string{link.SourceNode, link.DestNode} {
 		node, ok := c.node(id)
-		if !ok || node.Connected() || node.Held() {
+		if !ok || node.Connected() || node.HasSidecar() {
 			continue
 		}
 		if id == link.SourceNode || node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED {

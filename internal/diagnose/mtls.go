@@ -97,7 +97,7 @@ func looksShut(kind dialfailure.Kind) bool {
 // An older schema does not record which sidecars accept links.
 func (c *checker) mayAwaitUpgrade(node *fsm.Node) bool {
 	detail, _ := node.ExternalDetail()
-	return c.view.ActiveSchema() < fsm.LinkKeySchema && node.Held() && detail.TLSRequired
+	return c.view.ActiveSchema() < fsm.LinkKeySchema && node.HasSidecar() && detail.TLSRequired
 }
 
 // overlappingHosts finds the nodes as which another group could pose. A link key is trusted for its

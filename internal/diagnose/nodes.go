@@ -48,7 +48,7 @@ func (c *checker) isHandingOver(node *fsm.Node) bool {
 func (c *checker) disconnected(node *fsm.Node) *Finding {
 	last := node.LastSession
 	f := aboutNode(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.at(last.At), lossReason(last.Reason))
-	if node.Held() {
+	if node.HasSidecar() {
 		f.Cause = fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, c.at(last.At), c.outlookOfHeld(node))
 		f.withRemedy(mendSidecar, node.ID)
 	}
@@ -94,7 +94,7 @@ func lossReason(reason slimcppb.LossReason) string {
 
 // IsCutOff reports whether a node stays without a stream, and so with lists that nobody can read.
 func IsCutOff(node *fsm.Node) bool {
-	return node.Held() && !node.Connected() && node.State == fsm.NodePresent
+	return node.HasSidecar() && !node.Connected() && node.State == fsm.NodePresent
 }
 
 // isUnheard reports whether a node stays although it reports nothing and takes no commands.

@@ -209,7 +209,7 @@ func (t *tracer) unheardInstance(w *serviceWalk, group string) *Finding {
 				if !ok || node.Group != server || node.Connected() {
 					continue
 				}
-				if len(w.classes) > 1 || node.Held() {
+				if len(w.classes) > 1 || node.HasSidecar() {
 					return unheard(node, "nothing shows whether its instance still runs").
 						withDetail("if it does not, the sessions that come there are lost")
 				}

@@ -176,7 +176,7 @@ func TestHubReturnsWhenItsCopyEnds(t *testing.T) {
 					began := time.Now()
 					c.end(f, copied)
 					f.expectRecovery(c.within - time.Since(began))
-					if !f.Record("a/n").Held() {
+					if !f.Record("a/n").HasSidecar() {
 						t.Error("the original does not count as a node with a sidecar")
 					}
 				})

@@ -186,7 +186,7 @@ func (m *model) unwitnessed() []*member {
 	view := m.w.View()
 	return slices.DeleteFunc(slices.Clone(m.members), func(dead *member) bool {
 		node, known := view.Node(dead.node.ID())
-		if dead.running || !known || !node.Held() || node.Connected() || node.State != fsm.NodePresent {
+		if dead.running || !known || !node.HasSidecar() || node.Connected() || node.State != fsm.NodePresent {
 			return true
 		}
 		links := slices.DeleteFunc(slices.Collect(view.LinksOf(node.ID)), func(link *fsm.Link) bool { return !link.Live() })

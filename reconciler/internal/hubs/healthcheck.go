@@ -138,7 +138,7 @@ func inService(view *fsm.View, group string) (nodes []*fsm.Node) {
 }
 
 func isInService(node *fsm.Node) bool {
-	return node.State == fsm.NodePresent && !node.GoesDown() && (node.Connected() || node.Held())
+	return node.State == fsm.NodePresent && !node.GoesDown() && (node.Connected() || node.HasSidecar())
 }
 
 // call asks a node's sidecar, unless that owes an answer. A node without a sidecar counts as well.
@@ -146,10 +146,10 @@ func (w *Watcher) call(h *hub, node *fsm.Node) {
 	session, connected := node.CommandSession()
 	w.mu.Lock()
 	question := h.question
-	isDue := question != nil && connected && node.Held() && !h.asked[session.Name]
+	isDue := question != nil && connected && node.HasSidecar() && !h.asked[session.Name]
 	if isDue {
 		h.asked[session.Name] = true
-	} else if !node.Held() {
+	} else if !node.HasSidecar() {
 		h.wellAt = time.Now()
 	}
 	w.mu.Unlock()
@@ -213,7 +213,7 @@ func (w *Watcher) inquireIfSuspect(view *fsm.View, h *hub, nodes []*fsm.Node) {
 func (w *Watcher) setUnreachable(nodes []*fsm.Node) {
 	view := w.View()
 	for _, node := range nodes {
-		if now, ok := view.Node(node.ID); ok && now.Aside == node.Aside && now.Held() {
+		if now, ok := view.Node(node.ID); ok && now.Aside == node.Aside && now.HasSidecar() {
 			w.set(node, fsm.Unreachable, "routes lead around a hub that is not well, and that its neighbours do not reach")
 		}
 	}

@@ -97,7 +97,7 @@ func runningHold(view *fsm.View, group string) time.Duration {
 // hasStartedAnew reports whether a node is its group's only one, and has restarted or has replaced a pod that was
 // killed. A pod that has stepped aside has not failed, and one that was unreachable has been counted.
 func hasStartedAnew(before, view *fsm.View, group *fsm.Group, node *fsm.Node) bool {
-	if !node.Held() || group.Dialable == 0 {
+	if !node.HasSidecar() || group.Dialable == 0 {
 		return false
 	}
 	if old, known := before.Node(node.ID); known {

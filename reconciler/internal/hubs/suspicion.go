@@ -39,7 +39,7 @@ func witnessesOf(view *fsm.View, suspect string, round int) (asked []witness) {
 	var all []witness
 	for _, link := range dialsTo(view, suspect) {
 		source, ok := view.Node(link.SourceNode)
-		canBeAsked := ok && source.Connected() && source.Held()
+		canBeAsked := ok && source.Connected() && source.HasSidecar()
 		if !canBeAsked || link.Status != fsm.LinkApplied {
 			continue
 		}

@@ -140,7 +140,7 @@ func (b *Board) add(view *fsm.View, tombstone *fsm.Tombstone, forwarders []strin
 // isHub reports whether a node has a sidecar, accepts a link, and can be expected to answer.
 func isHub(view *fsm.View, nodeID string) bool {
 	node, ok := view.Node(nodeID)
-	if !ok || !node.Held() {
+	if !ok || !node.HasSidecar() {
 		return false
 	}
 	mayAnswer := node.Connected() && !node.Silent && node.Aside.State != fsm.Unreachable

@@ -47,7 +47,7 @@ func (t *Tracker) Check(nodeID string) {
 func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, e evidence) {
 	down := e.links.down
 	// A node without a sidecar drops its links when it loses its replica, and dials them again when it returns.
-	witnessed := len(down) > 0 && (node.Held() || e.ownEnd)
+	witnessed := len(down) > 0 && (node.HasSidecar() || e.ownEnd)
 	if view.ActiveSchema() < fsm.FlowSchema || !t.awayForFailover(view, node, away, witnessed) {
 		return
 	}

@@ -90,7 +90,7 @@ func decide(node *fsm.Node, g graces, e evidence) decision {
 		return decision{grace: leavingTimeout}
 	case node.State == fsm.NodeLeaving:
 		return decision{}
-	case node.Held():
+	case node.HasSidecar():
 		return decideHeld(g, e)
 	}
 	return decidePlain(node.LastSession.Reason, g, e)

@@ -59,7 +59,7 @@ func (t *Tracker) gather(view *fsm.View, node *fsm.Node, away absence) evidence 
 	if away.inherited { // A hold outlasts leaders, so the stamp counts (protocol D6).
 		e.awayBefore = max(0, away.since.Sub(node.LastSession.At))
 	}
-	if outlives := node.Held() && e.links.someUp; outlives && t.isDue(node.ID, away.since.Add(outliveTime)) {
+	if outlives := node.HasSidecar() && e.links.someUp; outlives && t.isDue(node.ID, away.since.Add(outliveTime)) {
 		t.update(node, func(a *absence) { a.outlived = true })
 	}
 	return e
@@ -69,7 +69,7 @@ func (t *Tracker) gather(view *fsm.View, node *fsm.Node, away absence) evidence 
 // without a sidecar, which also drops them when its replica restarts. Nor do they after a restore, which
 // ends every session and takes back all that the nodes had confirmed.
 func endedByItself(node *fsm.Node, away absence) bool {
-	return away.reportedGone || node.Held() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED && node.Acked > 0
+	return away.reportedGone || node.HasSidecar() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED && node.Acked > 0
 }
 
 func (t *Tracker) reportLinks(view *fsm.View, node *fsm.Node) (report linkReport) {

@@ -171,7 +171,7 @@ func (t *Tracker) followNode(node *fsm.Node, inherited bool) {
 		t.absences[node.ID] = absence{
 			session: last.Name, leaving: leaving, inherited: inherited, since: time.Now(), lastRoutes: t.ended[last.Name].routes,
 			reportedGone: t.ended[last.Name].held && !last.Held,
-			replicaLost:  !leaving && (node.Held() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
+			replicaLost:  !leaving && (node.HasSidecar() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
 		}
 	}
 	t.mu.Unlock()

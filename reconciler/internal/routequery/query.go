@@ -104,7 +104,7 @@ func mayLearnOf(view *fsm.View, nodeID string, record *fsm.NameRecord) bool {
 
 // mayAnswer reports whether a node is worth a wait. A sidecar without a session may be moving to another replica.
 func mayAnswer(node *fsm.Node) bool {
-	isMoving := node.Held() && !node.LastSession.Away
+	isMoving := node.HasSidecar() && !node.LastSession.Away
 	seemsWell := node.State == fsm.NodePresent && !node.Silent && node.Aside.State != fsm.Unreachable
 	return seemsWell && (node.Connected() || isMoving)
 }

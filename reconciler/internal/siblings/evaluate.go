@@ -157,7 +157,7 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	case o.takesEveryRoute(name), known && node.Connected():
 		return false
 	case !announced:
-		return !known || node.State == fsm.NodeDeparted || node.Held()
+		return !known || node.State == fsm.NodeDeparted || node.HasSidecar()
 	}
 	for link := range view.LinksOf(sibling) {
 		if link.Live() && view.Forwards(link, o.group, record) || !link.Live() && !link.Gone && known && node.State == fsm.NodePresent {

@@ -252,7 +252,7 @@ func (w *Watcher) sessionChanged(name string, node *fsm.Node, wasConnected bool,
 	session, connected := node.CommandSession()
 	switch g := w.groups[name]; {
 	case g == nil || node.SiblingFaults != nil || w.isSmall(view):
-	case !connected && node.Held() && node.State == fsm.NodePresent:
+	case !connected && node.HasSidecar() && node.State == fsm.NodePresent:
 		g.cutOff[node.ID] = true
 		g.postpone()
 		return

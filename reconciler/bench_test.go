@@ -126,11 +126,11 @@ func (d *desk) settle() {
 			if err != nil {
 				d.tb.Fatal(err)
 			}
-			d.l.take(changes, view)
+			d.l.dispatchChanges(changes, view)
 			worked = true
 		}
-		worked = d.work(d.l.links, slot.Links) || worked
-		worked = d.work(d.l.routes, slot.Routes) || worked
+		worked = d.work(d.l.linkQueue, slot.Links) || worked
+		worked = d.work(d.l.routeQueue, slot.Routes) || worked
 		answers := d.answers
 		d.answers = nil
 		for _, answer := range answers {
@@ -151,7 +151,7 @@ func (d *desk) settle() {
 	}
 }
 
-func (d *desk) work(q queue, what slot.Work) (worked bool) {
+func (d *desk) work(q nodeQueue, what slot.Work) (worked bool) {
 	for q.Len() > 0 {
 		id, _ := q.Get()
 		d.l.reconcile(id, what)
@@ -291,7 +291,7 @@ func BenchmarkOneChange(b *testing.B) {
 			b.ReportAllocs()
 			changes := 0
 			for b.Loop() {
-				d.l.drivers["a/n"].routes.churn = churn{} // A lone change waits for no beat, and is confirmed at once.
+				d.l.drivers["a/n"].routes.churn = churnLimiter{} // A lone change waits for no beat, and is confirmed at once.
 				d.announce("b/n", changes%2 == 1, routes, routes+1)
 				d.settle()
 				changes++

@@ -16,83 +16,87 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// ErrSessionOver ends what was asked of a driver whose session is over.
+// ErrSessionOver is the error of requests to a driver whose node's session has ended.
 var ErrSessionOver = errors.New("the node's session is over")
 
-// viewDelay is the wait for a view that the feed is about to deliver.
-const viewDelay = 2 * time.Millisecond
+// viewRetryDelay is how long a driver waits before it tries again when its view of the state is too
+// old. The change feed is about to deliver a newer view.
+const viewRetryDelay = 2 * time.Millisecond
 
-// driver brings one node, in one session, to the state that the view wants (protocol C1). It decides whose turn
-// it is. The part that has the turn returns what follows, and the slot carries that out.
+// driver brings one node, in one session, to the desired state (protocol C1). It has three parts, for
+// the node's lists, routes and links, and decides which of them may use the slot, that is, send the
+// next request. That part returns an action, and the slot carries it out.
 //
-// The parts share the target. None of them knows the driver.
+// The parts share the driverState. None of them refers to the driver.
 type driver struct {
-	*target
+	*driverState
 	lists  listDriver
 	routes routeDriver
 	links  linkDriver
 
-	// slice is the node's slice of the sweep, and sweeps counts its turns. The target's lock guards sweeps.
-	slice, sweeps int
+	// sweepSlice is the part of the sweep period in which the node is checked, and sweepCount counts
+	// its sweeps. driverState.mu guards sweepCount.
+	sweepSlice, sweepCount int
 }
 
-// newDriver returns a driver whose first lists have yet to be planned.
+// newDriver returns a driver for a node's session. The caller must still plan the first read of the
+// node's connections and routes, with planFirstRead.
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
-	l.deletions.Unread.Add(1)
-	d := &driver{target: &target{
+	l.restoreFreeze.UnreadNodes.Add(1)
+	d := &driver{driverState: &driverState{
 		l:          l,
 		id:         node.ID,
 		group:      node.Group,
 		session:    session,
 		logger:     l.Logger.With("node", node.ID),
-		created:    time.Now(),
+		createdAt:  time.Now(),
 		minIndex:   view.Index(),
 		mirror:     mirror.New(),
 		linkStates: linkstate.Table{},
 	}}
 	d.routes = routeDriver{
-		target: d.target, batch: batch.New(), ackedAtStart: node.Acked,
-		failures: map[mirror.Key]fsm.RouteFailure{}, lingering: map[fsm.NameKey]lingeringRoute{},
+		driverState: d.driverState, batch: batch.New(), ackedIndexAtStart: node.Acked,
+		refusedRoutes: map[mirror.Key]fsm.RouteFailure{}, lingeringRoutes: map[fsm.NameKey]lingeringRoute{},
 	}
-	d.lists = listDriver{target: d.target, batch: d.routes.batch}
-	d.links = linkDriver{target: d.target, routes: &d.routes}
+	d.lists = listDriver{driverState: d.driverState, batch: d.routes.batch}
+	d.links = linkDriver{driverState: d.driverState, routes: &d.routes}
 	d.slot = d.newSlot(node.Silent)
-	d.slice, d.sweeps = sweepPlace(node.ID)
+	d.sweepSlice, d.sweepCount = sweepPosition(node.ID)
 	return d
 }
 
 func (d *driver) newSlot(silent bool) *slot.Slot {
 	return slot.New(slot.Options{
 		NodeID: d.id, Session: d.session.Name, Lock: &d.mu, Logger: d.logger,
-		Reads: &d.reads, Judge: d.l.silence, Silent: silent, Strict: d.l.Strict,
-		MaxAttempts: d.l.MaxRequeues, BaseDelay: d.l.BaseRetryDelay,
+		ReadSchedule: &d.readSchedule, Silence: d.l.silence, InitiallySilent: silent, Strict: d.l.Strict,
+		MaxAttempts: d.l.MaxRequeues, BaseRetryDelay: d.l.BaseRetryDelay,
 
 		Call: d.send,
 		Propose: func(command *slimcppb.Command, done func(fsm.Result, error)) {
-			d.l.outbox.send(outgoing{command: command, done: done})
+			d.l.outbox.send(queuedProposal{command: command, done: done})
 		},
-		Queue:             d.queue,
-		CheckSilenceAfter: func(delay time.Duration) { d.after(timerSilence, delay) },
+		Requeue:           d.requeue,
+		CheckSilenceAfter: func(delay time.Duration) { d.setTimer(timerSilence, delay) },
 
-		Probe:         d.lists.probe,
-		LeaveLimiter:  d.lists.leaveLimiter,
-		LeaveRoom:     d.yieldRoom,
-		MayStillDial:  d.links.mayStillDial,
-		SilenceReport: d.links.silenceReport,
+		ProbeRequest:      d.lists.probeRequest,
+		ReleaseListPermit: d.lists.releasePermit,
+		ReleaseQuota:      d.yieldQuota,
+		MayStillDial:      d.links.mayStillDial,
+		SilenceCommand:    d.links.silenceReport,
 
 		OnAnswer: func(err error) {
-			d.l.counters.answered(err)
-			d.l.queries.OnAnswer(d.id)
+			d.l.counters.countAnswer(err)
+			d.l.routeQueries.OnNodeAnswered(d.id)
 		},
-		OnOutcome: d.recorded,
-		OnGiveUp:  func() { d.l.counters.abandoned.Add(1) },
+		OnProposalResult: d.onProposalResult,
+		OnGiveUp:         func() { d.l.counters.abandonedNodes.Add(1) },
 	})
 }
 
 func (d *driver) start() {
 	d.l.enqueue(d.id)
-	d.after(timerDoubts, doubtInterval) // The state may have some.
-	d.after(timerReads, 0)              // The plan of the first lists may have some.
+	d.setTimer(timerUnverified, unverifiedCheckInterval) // The state may have withdrawals of this node that its route list has yet to verify.
+	d.setTimer(timerReads, 0)                            // planFirstRead may have scheduled reads of the node's lists for later.
 }
 
 // stop ends the driver. Answers that come later are ignored.
@@ -101,176 +105,184 @@ func (d *driver) stop(why error) {
 	defer d.mu.Unlock()
 	d.slot.Stop(why)
 	d.lists.stop(why)
-	d.l.lists.Leave(d.unscheduled())
-	d.l.lists.Leave(d.requested())
-	d.stopped = why
+	d.l.memoryLimiter.Release(d.fullStateQuotaKey())
+	d.l.memoryLimiter.Release(d.requestedListQuotaKey())
+	d.stopCause = why
 }
 
-// mark makes the driver compare a name, in a view of that index or a later one. It returns false if the
-// driver need not be woken for that, since it is queued for its next beat.
-func (d *driver) mark(name fsm.NameKey, index uint64) (wake bool) {
+// markDirty makes the driver compare the routes of a name with the state, as of that log index or
+// later. It returns false if the driver need not be woken, because a rate-limited pass over its routes
+// is already scheduled.
+func (d *driver) markDirty(name fsm.NameKey, index uint64) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.routes.batch.Mark(name)
+	d.routes.batch.MarkDirty(name)
 	d.minIndex = max(d.minIndex, index)
-	d.sweeping = false
-	return !d.routes.churn.awaitsBeat
+	d.idleSinceSweep = false
+	return !d.routes.churn.isPassScheduled
 }
 
-// markAll makes the driver compare every name, in a view of that index or a later one.
-func (d *driver) markAll(index uint64) {
+// markAllDirty makes the driver compare the routes of every name with the state, as of that log index or later.
+func (d *driver) markAllDirty(index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.routes.batch.MarkAllAsUnchanged() // Most changes of links and paths move no route of a given node.
+	d.routes.batch.MarkAllDirtyExpectingMatch() // Try checksums first: most changes of links and paths move no route of a given node.
 	d.minIndex = max(d.minIndex, index)
-	d.sweeping = false
+	d.idleSinceSweep = false
 }
 
-// checkSilence runs when the node has left a request unanswered for long.
+// checkSilence lets the slot decide whether the node counts as silent. It runs when a request has been
+// unanswered for long.
 func (d *driver) checkSilence() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.slot.CheckSilence()
 }
 
-// reconcile does the next thing for the node, if the slot is free. It never blocks.
-func (d *driver) reconcile(what slot.Work) {
+// reconcile makes one pass over the node's links or routes, if the slot is free. It never blocks.
+func (d *driver) reconcile(work slot.Work) {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if what == slot.Routes {
-		d.routes.churn.awaitsBeat = false
+	if work == slot.Routes {
+		d.routes.churn.isPassScheduled = false
 	}
 	switch {
-	case d.stopped != nil:
+	case d.stopCause != nil:
 		return
 	case view.Index() < d.minIndex:
-		d.queue(what, viewDelay)
+		d.requeue(work, viewRetryDelay)
 		return
-	case d.slot.Taken():
-		d.slot.Postpone(what)
-		d.lists.yieldTurn()
-		d.yieldUnusedRoom(what)
+	case d.slot.IsTaken():
+		d.slot.Postpone(work)
+		d.lists.yieldPermit()
+		d.yieldUnusedQuota(work)
 		return
 	}
-	// A driver is stopped before a view is in place in which its session is not the command session of a
-	// present node.
+	// The view should have the node: the leadership stops a driver before it publishes a view in which
+	// the node is no longer present, or gets its commands through another session.
 	node, ok := view.Node(d.id)
 	if !ok {
 		return
 	}
-	if d.stage == stageWaiting {
-		d.slot.Follow(d.begin())
+	if d.initialCommandStage == stageWaiting {
+		d.slot.Execute(d.adoptInitialCommand())
 	}
-	if d.stage == stageWaiting {
-		return // Southbound tells when the stream is ready.
+	if d.initialCommandStage == stageWaiting {
+		return // onSessionReady queues the node when its stream is ready.
 	}
-	d.lists.noteRead()
-	if d.slot.Taken() {
-		d.slot.Postpone(what)
+	d.lists.checkStateReflectsLists()
+	if d.slot.IsTaken() {
+		d.slot.Postpone(work)
 	} else {
-		d.slot.Follow(d.next(view, node, what))
+		d.slot.Execute(d.nextAction(view, node, work))
 	}
-	d.lists.yieldTurn()
-	d.yieldUnusedRoom(what)
+	d.lists.yieldPermit()
+	d.yieldUnusedQuota(work)
 }
 
-// next says what the free slot is used for in a look at some work.
-func (d *driver) next(view *fsm.View, node *fsm.Node, what slot.Work) slot.Next {
-	if first, found := d.goesFirst(view); found {
-		return first.Then(what)
+// nextAction returns what the free slot is used for in a pass over links or routes.
+func (d *driver) nextAction(view *fsm.View, node *fsm.Node, work slot.Work) slot.Next {
+	if first, found := d.priorityAction(view); found {
+		return first.ThenRequeue(work)
 	}
-	if what == slot.Links {
+	if work == slot.Links {
 		return d.reconcileLinks(view)
 	}
 	return d.reconcileRoutes(view, node)
 }
 
-// goesFirst returns what comes before links and routes, if anything does. Its cases are in the order of their
-// urgency. The work that has had to give way follows them.
-func (d *driver) goesFirst(view *fsm.View) (slot.Next, bool) {
-	switch pause := d.slot.Pause(); {
-	case d.lists.mayServe(view):
-		return d.lists.serve(), true
-	case pause > 0:
-		return slot.Later(slot.Nothing, pause), true
-	case d.lists.takeTurn(view):
-		return d.lists.askLists(), true
+// priorityAction returns what must go before any change of links and routes, if anything. In order of
+// urgency, that is a list that an operator or a sibling has requested, the back-off after a failure,
+// and the driver's own read of the node's lists. The caller requeues the displaced pass.
+func (d *driver) priorityAction(view *fsm.View) (slot.Next, bool) {
+	switch backoff := d.slot.BackoffLeft(); {
+	case d.lists.mayServeListRequest(view):
+		return d.lists.serveListRequest(), true
+	case backoff > 0:
+		return slot.Later(slot.Nothing, backoff), true
+	case d.lists.acquirePermit(view):
+		return d.lists.readLists(), true
 	}
-	return slot.Idle(), d.reads.BlocksCommands() // The turn of the lists wakes the driver.
+	return slot.Idle(), d.readSchedule.BlocksCommands() // The limiter wakes the driver when it may read the node's lists.
 }
 
-// reconcileLinks passes over the node's links, unless that has to wait.
+// reconcileLinks makes a pass over the node's links, unless passes are throttled.
 func (d *driver) reconcileLinks(view *fsm.View) slot.Next {
-	if wait := d.links.pace.wait(slot.Links); wait > 0 {
-		d.queue(slot.Links, wait)
-		return d.links.dialDuringPause(view)
+	if wait := d.links.throttle.wait(slot.Links); wait > 0 {
+		d.requeue(slot.Links, wait)
+		return d.links.dialWhileThrottled(view)
 	}
 	return d.links.reconcile(view)
 }
 
-// reconcileRoutes sends the next difference between the routes that the node holds and those that it should.
+// reconcileRoutes sends the next difference between the node's installed routes and its desired routes.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) slot.Next {
-	if wait := d.passWait(view); wait > 0 {
+	if wait := d.routePassDelay(view); wait > 0 {
 		return slot.Later(slot.Routes, wait)
 	}
-	d.releasing().ResumeLinks(view)
-	if d.routes.staleMirror(view) {
-		return d.routes.listFirst(resync.LinkRedialled)
+	d.releaseState().ResetReleaseWaits(view)
+	if d.routes.isMirrorStale(view) {
+		return d.routes.readListsFirst(resync.LinkRedialled)
 	}
-	if !d.routes.batch.IsOpen() && !d.routes.batch.Waiting() {
+	if !d.routes.batch.IsOpen() && !d.routes.batch.HasPendingWork() {
 		return slot.Idle()
 	}
 	forwarding := view.ForwardingLinks(d.id)
 	d.routes.openBatch(view, node, forwarding)
 	next := d.routes.nextStep(view, node, forwarding)
 	d.routes.applyEffects(view, next.routeEffects)
-	if len(next.sets) > 0 && d.links.hasSuperfluous(view) {
-		// The routes over those connections go only with them, and no name may have two (E15).
-		return d.links.reconcile(view).Then(slot.Routes)
+	if len(next.sets) > 0 && d.links.hasSuperfluousLink(view) {
+		// End the superfluous connections first: their routes go only with them, and no name may have
+		// two routes (E15).
+		return d.links.reconcile(view).ThenRequeue(slot.Routes)
 	}
-	return d.routes.takeStep(view, node, forwarding, next)
+	return d.routes.executeStep(view, node, forwarding, next)
 }
 
-// passWait returns the time until a new batch of routes may be opened. A hub's own pause gathers names too.
-func (d *driver) passWait(view *fsm.View) time.Duration {
-	if d.routes.batch.IsOpen() || !d.routes.batch.Waiting() {
+// routePassDelay returns how long the driver must wait before it begins to compare the next batch of
+// names. A node with very many links is limited by the throttle of its passes, and any other by the
+// rate of changed names.
+func (d *driver) routePassDelay(view *fsm.View) time.Duration {
+	if d.routes.batch.IsOpen() || !d.routes.batch.HasPendingWork() {
 		return 0
 	}
-	if names, _ := d.routes.batch.Marked(); names > 0 && d.links.pace.links < pacedLinks {
-		return d.routes.churn.passWait(time.Now(), names, view.NodeCount())
+	if names, _ := d.routes.batch.DirtyCount(); names > 0 && d.links.throttle.linkCount < minThrottledLinks {
+		return d.routes.churn.passDelay(time.Now(), names, view.NodeCount())
 	}
-	return d.links.pace.wait(slot.Routes)
+	return d.links.throttle.wait(slot.Routes)
 }
 
-// begin takes over the first command, which is in flight (protocol C3). The driver stays in stageWaiting while
-// the stream cannot be called. Only the stream tells whether its first command was answered. Whether the log
-// has the session as resumed says nothing about that.
-func (d *driver) begin() slot.Next {
+// adoptInitialCommand makes the driver wait for the answer to the first command of the node's stream,
+// which the replica sent at registration (protocol C3). The driver stays in stageWaiting until the
+// stream accepts calls. Only the stream knows whether that command was answered: the state's flag for a
+// resumed session does not show it.
+func (d *driver) adoptInitialCommand() slot.Next {
 	first, inFlight := d.l.Nodes.FirstCommand(d.session.Name)
-	d.lists.planAfter(first)
+	d.lists.planReadsForStream(first)
 	if !inFlight {
 		if first.Continued {
-			d.stage = stageContinued
+			d.initialCommandStage = stageContinued
 		}
 		return slot.Idle()
 	}
-	d.stage = stageBegun
-	d.readAfter(resync.SoonAfterRegistration, soonAfter)
-	d.readAfter(resync.LaterAfterRegistration, laterAfter)
-	return slot.Adopt(first, d.changingMirror(func(answers []southbound.Answer) slot.Next {
-		return d.firstAnswered(first, answers[0].Ack).Then(slot.Links | slot.Routes)
+	d.initialCommandStage = stageBegun
+	d.requestReadAfter(resync.SoonAfterRegistration, firstRecheckDelay)
+	d.requestReadAfter(resync.LaterAfterRegistration, secondRecheckDelay)
+	return slot.AwaitFirstCommand(first, d.notifyingMirrorChange(func(answers []southbound.Answer) slot.Next {
+		return d.onInitialCommandAnswer(first, answers[0].Ack).ThenRequeue(slot.Links | slot.Routes)
 	}))
 }
 
-// firstAnswered takes the answer to the first command. Whatever it was, the lists are read next (protocol C3).
-func (d *driver) firstAnswered(first southbound.First, ack *controllerpb.ConfigurationCommandAck) slot.Next {
+// onInitialCommandAnswer handles the node's answer to the command that its replica sent at
+// registration. Whatever the answer, the node's lists are read next (protocol C3).
+func (d *driver) onInitialCommandAnswer(first southbound.First, ack *controllerpb.ConfigurationCommandAck) slot.Next {
 	if first.Command == nil {
-		return slot.Done(slot.Nothing) // What a new driver wants is still wanted.
+		return slot.Done(slot.Nothing) // No command was sent. The reads of the node's lists that the driver has planned still follow.
 	}
-	if d.lists.inheritsDials(first.Links) {
-		return slot.Done(slot.Nothing) // An earlier leader has taken the answer.
+	if d.lists.areDialOutcomesRecorded(first.Links) {
+		return slot.Done(slot.Nothing) // An earlier leader has handled the answer.
 	}
-	d.lists.startAfresh()
-	return d.links.report(d.links.dialled(first.Links, connectionAcks(ack), dialfailure.NoAnswer), nil)
+	d.lists.dropWarmStart()
+	return d.links.proposeOutcome(d.links.handleDialAcks(first.Links, connectionAcks(ack), dialfailure.NoAnswer), nil)
 }

@@ -13,35 +13,40 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
-// Planning returns a command, and effects: what the plan asks for beside that command. It only notes them, and
-// applyEffects carries them out. So the order of timers and proposals stands in one place.
+// Planning returns a command and its effects: the timers and proposals that the plan needs beside that
+// command. Planning only records them, and applyEffects carries them out. So their order is defined in
+// one place.
 
-// nextLook is the time until the first wait of a plan ends. It is 0 if there is none.
-type nextLook struct{ lookAgain time.Duration }
+// requeueDelay is the time until the driver needs another pass, because the first of its delayed
+// changes is then due. It is 0 if no change is delayed.
+type requeueDelay struct{ requeueAfter time.Duration }
 
-// after asks for another look, unless the time is over. It reports whether it is not.
-func (n *nextLook) after(left time.Duration) bool {
-	if left > 0 && (n.lookAgain == 0 || left < n.lookAgain) {
-		n.lookAgain = left
+// requeueWithin requests another pass in left at the latest, and returns true. If left is not positive,
+// it does nothing and returns false.
+func (n *requeueDelay) requeueWithin(left time.Duration) bool {
+	if left > 0 && (n.requeueAfter == 0 || left < n.requeueAfter) {
+		n.requeueAfter = left
 	}
 	return left > 0
 }
 
-// linkEffects are those of a plan about links.
+// linkEffects are the timers, proposals and reads that a pass over a node's links needs beside its command.
 type linkEffects struct {
-	nextLook
-	// replace are links that are to be made anew, and reroute those for which another way is tried.
-	replace []replacement
-	reroute []*fsm.Link
-	// retries are the back-offs that begin, of links that have failed once more.
+	requeueDelay
+	// linksToReplace are to get a successor. For linksToReroute, another source, endpoint or direction is tried.
+	linksToReplace []linkReplacement
+	linksToReroute []*fsm.Link
+	// retries has the new back-offs of links that have failed once more.
 	retries []linkRetry
-	// ask are the ids of nodes that are to give a sign of life.
-	ask []string
-	// relist says that the mirror and the state disagree, so the node's lists come first.
-	relist bool
+	// nodesToProbe has the ids of the nodes that are asked for their connections, only to see whether
+	// they are alive.
+	nodesToProbe []string
+	// needsListRead is true if the mirror and the state disagree about a link, so the node's
+	// connections and routes must be read first.
+	needsListRead bool
 }
 
-type replacement struct {
+type linkReplacement struct {
 	link   *fsm.Link
 	reason string
 }
@@ -53,93 +58,100 @@ type linkRetry struct {
 
 func (d *linkDriver) applyEffects(view *fsm.View, a linkEffects) {
 	for _, r := range a.retries {
-		d.linkStates.Of(r.linkID).Retry = r.retry
+		d.linkStates.GetOrAdd(r.linkID).Retry = r.retry
 	}
-	for _, r := range a.replace {
-		d.l.replaceLink(r.link, r.reason, readTimer(resync.LinkInDoubt, r.link.ID))
+	for _, r := range a.linksToReplace {
+		d.l.replaceLink(r.link, r.reason, readTimer(resync.LinkStateUnclear, r.link.ID))
 	}
-	for _, link := range a.reroute {
+	for _, link := range a.linksToReroute {
 		d.l.reroute(view, link)
 	}
-	for _, id := range a.ask {
+	for _, id := range a.nodesToProbe {
 		d.l.timers.Add(readTimer(resync.SignOfLife, id))
 	}
-	if a.relist {
-		d.read(resync.ConnectionsDiffer)
+	if a.needsListRead {
+		d.requestRead(resync.ConnectionsDiffer)
 	}
-	if a.lookAgain > 0 {
-		d.queue(slot.Links, a.lookAgain)
+	if a.requeueAfter > 0 {
+		d.requeue(slot.Links, a.requeueAfter)
 	}
 }
 
-// routeEffects are those of a step.
+// routeEffects are the timers, proposals and bookkeeping that a routeStep needs beside its commands.
 type routeEffects struct {
-	nextLook
-	// cause is the longest wait of a route, which is the one that operators are told of.
-	cause release.Wait
-	// found is for the batch.
-	found   batch.Findings
-	reviews reviews
-	// surplus says that the node holds an unwanted route, whose deletion a restore may have held up.
-	surplus bool
-	// harmless are the names of unwanted routes that have to stay, and that mislead no message so far.
-	harmless []fsm.NameKey
-	// undeletable are links with a route that only the end of the connection removes (protocol N6).
+	requeueDelay
+	// longestWait is the longest delay of a route, which is the one that operators see.
+	longestWait release.Wait
+	// batchFindings are what comparing the names has shown, such as delayed or harmful routes. They are
+	// added to the open batch.
+	batchFindings batch.Findings
+	rechecks      routeRechecks
+	// hasUnwantedRoute is true if the node has a route that it should not have. After a restore, the
+	// deletion of that route may be delayed.
+	hasUnwantedRoute bool
+	// harmlessRouteNames are the names of unwanted routes that have to stay, and that mislead no message so far.
+	harmlessRouteNames []fsm.NameKey
+	// undeletable has the unwanted routes that the node cannot delete, so that only the end of their
+	// connection removes them (protocol N6).
 	undeletable []undeletableRoute
-	// lingering are the withdrawn names whose routes wait for the hubs (protocol H15).
-	lingering []lingeringName
+	// lingeringNames are the withdrawn names whose routes stay until the hubs have deleted theirs (protocol H15).
+	lingeringNames []lingeringName
 }
 
-// holdBack is after for a route.
-func (a *routeEffects) holdBack(w release.Wait) bool {
-	a.cause = a.cause.OrLonger(w)
-	return a.after(w.Left)
+// delayRoute records why a route is delayed, and requests a pass for the end of that wait. It reports
+// whether the route has to wait.
+func (a *routeEffects) delayRoute(w release.Wait) bool {
+	a.longestWait = a.longestWait.OrLonger(w)
+	return a.requeueWithin(w.Left)
 }
 
-// keep notes a route that is not wanted and has to stay. One that does harm goes into the state, and any other
-// is reviewed when its service changes.
-func (a *routeEffects) keep(route mirror.Key, harms bool) {
+// recordUnwantedRoute records an unwanted route that has to stay for now. If the route misleads
+// messages, its link is reported to the state as stale. Otherwise the route is checked again when its
+// service changes.
+func (a *routeEffects) recordUnwantedRoute(route mirror.Key, harms bool) {
 	switch {
 	case !harms:
-		a.harmless = append(a.harmless, route.Name)
-	case !slices.Contains(a.found.Stale, route.LinkID):
-		a.found.Stale = append(a.found.Stale, route.LinkID)
+		a.harmlessRouteNames = append(a.harmlessRouteNames, route.Name)
+	case !slices.Contains(a.batchFindings.StaleLinks, route.LinkID):
+		a.batchFindings.StaleLinks = append(a.batchFindings.StaleLinks, route.LinkID)
 	}
 }
 
 func (d *routeDriver) applyEffects(view *fsm.View, a routeEffects) {
-	d.batch.Note(a.found)
-	if a.surplus {
-		d.l.noteRestoreRead(view)
+	d.batch.AddFindings(a.batchFindings)
+	if a.hasUnwantedRoute {
+		d.l.recordAllNodesRead(view)
 	}
-	d.l.applyReviews(d.id, a.reviews)
-	d.watchServices(d.l.harmless, view, a.harmless)
-	d.noteLingering(a.lingering)
-	d.removeUndeletable(view, a.undeletable)
-	if a.lookAgain > 0 {
-		d.after(timerMark, d.batch.Hold(a.cause.RouteWait, a.lookAgain))
+	d.l.scheduleRechecks(d.id, a.rechecks)
+	d.watchServices(d.l.harmlessRouteWatch, view, a.harmlessRouteNames)
+	d.recordLingering(a.lingeringNames)
+	d.replaceLinksOfUndeletable(view, a.undeletable)
+	if a.requeueAfter > 0 {
+		d.setTimer(timerCompareAll, d.batch.RecordWait(a.longestWait.RouteWait, a.requeueAfter))
 	}
 }
 
-// reviews say who has to compare routes again, because a verdict on an unwanted route of one node may change.
-type reviews struct {
-	// at is the first time at which a verdict may change although the state does not. It is zero if none can.
-	at time.Time
-	// others are the ids of nodes whose unwanted routes may close a circle with the node's own.
-	others []string
-	// lateSites is how many late sites were unread when the node first kept a route for them. It is 0 if the
-	// node has kept none.
-	lateSites int
+// routeRechecks lists which nodes have to compare their routes again, and when, because an unwanted
+// route that one node keeps may turn out to be harmful or needless.
+type routeRechecks struct {
+	// dueAt is the earliest time at which a kept route may come to count as harmful although the state
+	// does not change. It is zero if there is no such time.
+	dueAt time.Time
+	// nodesToRecheck has the ids of other nodes whose unwanted routes may form a loop with this node's.
+	nodesToRecheck []string
+	// unreadNodeCount is how many nodes had not been read since a restore when this node kept a route
+	// that they may need (see lateSites). It is 0 if the node has kept no such route.
+	unreadNodeCount int
 }
 
-func (l *leadership) applyReviews(nodeID string, r reviews) {
-	if !r.at.IsZero() {
-		l.reviewRoutes(nodeID, time.Until(r.at))
+func (l *leadership) scheduleRechecks(nodeID string, r routeRechecks) {
+	if !r.dueAt.IsZero() {
+		l.scheduleRouteRecheck(nodeID, time.Until(r.dueAt))
 	}
-	for _, other := range r.others {
-		l.reviewRoutes(other, undeletableInterval)
+	for _, other := range r.nodesToRecheck {
+		l.scheduleRouteRecheck(other, undeletableInterval)
 	}
-	if r.lateSites > 0 {
-		l.late.keep(nodeID, r.lateSites)
+	if r.unreadNodeCount > 0 {
+		l.lateSites.recheckWhenRead(nodeID, r.unreadNodeCount)
 	}
 }

@@ -16,110 +16,112 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// maxFullState is the largest full state that is sent; nodes take 4 MiB in one
-// message. The routes beyond it are cut by the push and set again by the
-// increments that follow (protocol C5).
-const maxFullState = 3_500_000
+// maxFullStateBytes bounds a full state, since nodes accept at most 4 MiB in one message. The routes
+// beyond it are left out, and set again by the deltas that follow (protocol C5).
+const maxFullStateBytes = 3_500_000
 
-// keptLinkBytes bounds what a link that is only kept takes in a full state, beside its id.
+// keptLinkBytes is the most that a full state needs, beside the link's id, to name an existing link
+// that the node is to keep.
 const keptLinkBytes = 16
 
-// fullState is an encoded command. It names so many routes, and cut counts those that did not fit.
+// fullState is an encoded full state, with the number of routes that it has, and of those that did not fit.
 type fullState struct {
-	encoded     []byte
-	routes, cut int
+	encoded                       []byte
+	routeCount, omittedRouteCount int
 }
 
-// sendFullState dials a link in the only form in which the node uses its own credentials
-// (protocol C5). That dial has no bound.
-// The meaning of a failure is as in dialError.
+// sendFullState dials a link by a full state, the only form in which the node uses its own credentials
+// (protocol C5). That dial has no timeout. If it fails in TCP or TLS, meaning is the kind of failure to
+// report.
 func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) slot.Next {
-	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
-	if routes := d.routes.routesToTry(view, kept); len(routes) > 0 {
-		return d.routes.tryTexts(view, routes, func() slot.Next {
+	kept := func(id string, installed *mirror.Link) bool {
+		return id != link.ID && (!installed.Outgoing || d.shouldKeepConnection(view, id))
+	}
+	if routes := d.routes.routesToProbeForPins(view, kept); len(routes) > 0 {
+		return d.routes.probePinStates(view, routes, func() slot.Next {
 			view := d.l.view()
 			if now, ok := view.Link(link.ID); !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode) {
 				return slot.Done(slot.Links)
 			}
 			return d.sendFullState(view, link, meaning)
-		}).Then(slot.Links)
+		}).ThenRequeue(slot.Links)
 	}
-	sets := d.routes.routesOfDial(view, link)
-	if bytes := d.fullStateBytes(len(sets)); !d.takeRoom(slot.Links, bytes) {
-		d.awaitedBytes = bytes
+	sets := d.routes.routesSentWithDial(view, link)
+	if bytes := d.fullStateBytes(len(sets)); !d.acquireFullStateQuota(slot.Links, bytes) {
+		d.awaitedQuotaBytes = bytes
 		return slot.Idle()
 	}
 	enforced := push.Enforced(view, link)
-	if d.linkStates.Of(link.ID).Slow {
+	if d.linkStates.GetOrAdd(link.ID).SlowTestDial {
 		enforced = push.AfterSlowTest(enforced)
 	}
 	dial := push.Connection(link, push.ServerConfig(link, enforced))
-	ahead := d.routes.pinFoundCalls(view, kept)
-	state := d.routes.fullState(kept, nil, sets, dial)
-	if state.cut > 0 {
-		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", state.cut)
+	ahead := d.routes.pinPreexistingCalls(view, kept)
+	state := d.routes.encodeFullState(kept, nil, sets, dial)
+	if state.omittedRouteCount > 0 {
+		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", state.omittedRouteCount)
 	}
-	return d.ask(slot.Request{
-		Calls: append(ahead, southbound.Call{Encoded: state.encoded, Brief: true}), UnboundedDial: link.ID, Room: true,
+	return d.sendRequest(slot.Request{
+		Calls: append(ahead, southbound.Call{Encoded: state.encoded, Brief: true}), UnboundedDialLinkID: link.ID, KeepsMemoryQuota: true,
 		Handle: func(answers []southbound.Answer) slot.Next {
-			d.reads.Request(resync.FullState) // The lists tell which links and routes the node has kept.
-			return d.report(d.dialled([]*fsm.Link{link}, connectionAcks(answers[len(ahead)].Ack), meaning), nil)
+			d.readSchedule.Request(resync.FullState) // Only the node's lists show which links and routes it has kept after a full state.
+			return d.proposeOutcome(d.handleDialAcks([]*fsm.Link{link}, connectionAcks(answers[len(ahead)].Ack), meaning), nil)
 		},
 	})
 }
 
-// routesOfDial returns the routes that go out with the dial of a link. The others follow as
-// increments, in the order of protocol C16.
-func (d *routeDriver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mirror.Key) {
+// routesSentWithDial returns the routes that are sent with the dial of a link. The other routes follow as
+// deltas, in the order of protocol C16.
+func (d *routeDriver) routesSentWithDial(view *fsm.View, link *fsm.Link) (routes []mirror.Key) {
 	node, ok := view.Node(d.id)
 	if !ok {
 		return nil
 	}
-	with := d.compareWith(view, node, view.ForwardingLinks(d.id))
+	with := d.newCompareContext(view, node, view.ForwardingLinks(d.id))
 	for over, record := range view.NodeRoutes(d.id) {
-		if over.ID != link.ID || with.hasPeers && d.mirror.CanDelete(record.Key) {
+		if over.ID != link.ID || with.hasPeers && d.mirror.HasDeletableRoute(record.Key) {
 			continue
 		}
-		if with.waits.ForRelease(desired.Of(record)).Left <= 0 {
+		if with.waits.ForOldRoutes(desired.FromRecord(record)).Left <= 0 {
 			routes = append(routes, mirror.Key{LinkID: link.ID, Name: record.Key})
 		}
 	}
 	return routes
 }
 
-// fullState is what the node holds over the links that are kept, less some routes and with others,
-// and the links to dial. It names links that are only kept without a configuration, so that a dead
-// one is refused at once instead of dialled (protocol C6).
-func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) fullState {
+// encodeFullState encodes a full state. It has the links that kept accepts, the node's installed routes
+// over them minus deletes, the routes in sets, and the links in dials. A kept link is named without its
+// configuration, so that the node refuses a dead one at once instead of dialling it (protocol C6).
+func (d *routeDriver) encodeFullState(kept func(id string, installed *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) fullState {
 	command := &controllerpb.ConfigurationCommand{Reconcile: true}
 	deleted := make(map[mirror.Key]bool, len(deletes))
 	for _, route := range deletes {
 		deleted[route] = true
 	}
 	routes := make([]mirror.Key, 0, d.mirror.RouteCount()+len(sets))
-	for id, held := range d.mirror.Links() {
-		if !kept(id, held) {
+	for id, installed := range d.mirror.Links() {
+		if !kept(id, installed) {
 			continue
 		}
-		if held.Outgoing {
+		if installed.Outgoing {
 			command.ConnectionsToCreate = append(command.ConnectionsToCreate, &controllerpb.Connection{LinkId: id, ConfigData: push.KeepConfig})
 		}
-		for name := range held.Routes {
+		for name := range installed.Routes {
 			if route := (mirror.Key{LinkID: id, Name: name}); !deleted[route] {
 				routes = append(routes, route)
 			}
 		}
 	}
 	command.ConnectionsToCreate = append(command.ConnectionsToCreate, dials...)
-	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.Repeat(route.LinkID, route.Name) })
-	encoded, _ := proto.Marshal(command) // Only a text that is not UTF-8 fails, and these have all been decoded before.
-	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullState))
+	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.IncludeInFullState(route.LinkID, route.Name) })
+	encoded, _ := proto.Marshal(command) // Marshal fails only on a string that is not UTF-8, and all strings here have been decoded before.
+	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullStateBytes))
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, textOf(d.mirror.Route(route).Pinned || d.mirror.IsSettingPinned(route)))
-		if len(longer) > maxFullState {
-			return fullState{encoded: encoded, routes: i, cut: len(routes) - i}
+		longer := appendRoute(encoded, push.RoutesToSet, route, nameSuffix(d.mirror.Route(route).Pinned || d.mirror.IsSettingPinned(route)))
+		if len(longer) > maxFullStateBytes {
+			return fullState{encoded: encoded, routeCount: i, omittedRouteCount: len(routes) - i}
 		}
 		encoded = longer
 	}
-	return fullState{encoded: encoded, routes: len(routes)}
+	return fullState{encoded: encoded, routeCount: len(routes)}
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// holdsLinks reports whether the node is an end of a link.
-func (d *target) holdsLinks(view *fsm.View) bool {
+// hasLinks reports whether the node is an end of a link.
+func (d *driverState) hasLinks(view *fsm.View) bool {
 	for link := range view.LinksOf(d.id) {
 		if link.Live() {
 			return true
@@ -16,21 +16,22 @@ func (d *target) holdsLinks(view *fsm.View) bool {
 	return false
 }
 
-// knowledge is what a view says of the links in the node's lists.
-func (d *target) knowledge(view *fsm.View) mirror.Knowledge {
-	known := mirror.Knowledge{Forgotten: func(linkID string, name fsm.Name) bool { return d.forgotten(view, linkID, name) }}
-	known.Key = view.NameKey
-	known.Revision = func(linkID string) uint64 {
+// stateLookups returns the functions by which the mirror looks up links and names in a view while it
+// parses the node's lists of connections and routes.
+func (d *driverState) stateLookups(view *fsm.View) mirror.StateLookups {
+	known := mirror.StateLookups{RoutePredatesStream: func(linkID string, name fsm.Name) bool { return d.presumedUndeletable(view, linkID, name) }}
+	known.NameKey = view.NameKey
+	known.LinkRevision = func(linkID string) uint64 {
 		if link, ok := view.Link(linkID); ok {
 			return link.RevisionAt(d.id)
 		}
 		return 0
 	}
-	known.Keepalive = func(linkID string) bool {
+	known.HasKeepalive = func(linkID string) bool {
 		link, ok := view.Link(linkID)
 		return ok && push.Enforced(view, link).GetKeepalive() != nil
 	}
-	known.Peer = func(linkID string) string {
+	known.ExpectedPeer = func(linkID string) string {
 		if link, ok := view.Link(linkID); ok {
 			if peer, ok := view.Node(link.PeerOf(d.id)); ok {
 				return peer.LocalID
@@ -41,25 +42,25 @@ func (d *target) knowledge(view *fsm.View) mirror.Knowledge {
 	return known
 }
 
-// forgotten judges a route over an incoming connection that is there when the
-// node is first listed: set before the stream began, it can no longer be deleted
-// (protocol N6). A session that this leadership found may have set some itself:
-// those that were not wanted before it began. Where this errs the node tells when
-// it is asked to delete the route.
-func (d *target) forgotten(view *fsm.View, linkID string, name fsm.Name) bool {
-	if d.keptRoutes() {
+// presumedUndeletable reports whether a route over an incoming connection, found in the node's first
+// route list, seems older than the node's stream. The node can no longer delete such a route (protocol
+// N6). If the session is older than this leadership, a route that was not yet wanted when the session
+// began was set in it, and counts as deletable. If the guess is wrong, the node's answer to a deletion
+// shows that.
+func (d *driverState) presumedUndeletable(view *fsm.View, linkID string, name fsm.Name) bool {
+	if d.streamPredatesSession() {
 		return false
 	}
-	// Stamps of the state do not tell: they may be of a clock that runs ahead of
-	// this leader's (protocol D6).
-	if _, found := d.l.found[d.session.Name]; !found {
+	// Use sessionsAtStart to find out whether the session is older than this leadership. The state's
+	// timestamps may come from a clock that runs ahead of this leader's (protocol D6).
+	if _, found := d.l.sessionsAtStart[d.session.Name]; !found {
 		return true
 	}
 	link, linked := view.Link(linkID)
 	record, announced := view.NameRecord(name)
-	return linked && announced && d.predatesSession(link, record)
+	return linked && announced && d.routePredatesSession(link, record)
 }
 
-func (d *target) predatesSession(link *fsm.Link, record *fsm.NameRecord) bool {
+func (d *driverState) routePredatesSession(link *fsm.Link, record *fsm.NameRecord) bool {
 	return max(link.RevisionAt(d.id), record.Revision) < d.session.Epoch
 }

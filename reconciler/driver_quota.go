@@ -5,72 +5,80 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
-// This file is a driver's places in the leader's budget of memory, for the large requests that no schedule
-// plans: full states, and the lists of operators and siblings. The driver's lock is held throughout.
+// The leader has one memory budget for large requests to nodes. This file acquires a driver's share of
+// it, its quota, for full states and for the lists that operators and siblings request. The driver's
+// lock is held throughout.
 
-func (d *target) unscheduled() resync.Reader {
-	return resync.Reader{NodeID: d.id, Session: d.session.Name, Unscheduled: true}
+func (d *driverState) fullStateQuotaKey() resync.PermitKey {
+	return resync.PermitKey{NodeID: d.id, Session: d.session.Name, IsOnDemand: true}
 }
 
-// requested names the place of the lists. If they shared the place of the full states, a dial would wait
-// until there is room for a list, which is several times as large.
-func (d *target) requested() resync.Reader {
-	return resync.Reader{NodeID: d.id, Session: d.session.Name, Unscheduled: true, Requested: true}
+// requestedListQuotaKey returns the limiter's key for the memory quota of the lists that operators and
+// siblings request. Full states have another key, or a dial would wait for the quota of a list, which
+// is several times as large.
+func (d *driverState) requestedListQuotaKey() resync.PermitKey {
+	return resync.PermitKey{NodeID: d.id, Session: d.session.Name, IsOnDemand: true, IsRequestedList: true}
 }
 
-// takeRoom reports whether some work may make a request of about that size now, which it marks with
-// slot.Request.Room. If not, the driver is woken when it has its turn.
-func (d *target) takeRoom(work slot.Work, bytes int) bool {
-	d.roomFor, d.listHasRoom = work, false
-	return d.l.lists.Acquire(d.unscheduled(), resync.RankUnscheduled, bytes)
+// acquireFullStateQuota requests memory quota for a full state of about that size, and reports whether
+// it is granted. If so, the request that sends the full state must set slot.Request.KeepsMemoryQuota.
+// If not, the driver is woken when the quota is granted.
+func (d *driverState) acquireFullStateQuota(work slot.Work, bytes int) bool {
+	d.quotaRequestedFor, d.listHasQuota = work, false
+	return d.l.memoryLimiter.Acquire(d.fullStateQuotaKey(), resync.RankOnDemand, bytes)
 }
 
-// takeRoomForList is takeRoom for a list that somebody has asked for. A look at any work serves that list.
-func (d *target) takeRoomForList(bytes int) bool {
-	d.listHasRoom = d.l.lists.Acquire(d.requested(), resync.RankUnscheduled, bytes)
-	return d.listHasRoom
+// acquireListQuota requests memory quota for a list that an operator or a sibling wants from the node,
+// and reports whether it is granted. The next pass, over links or routes, can then read that list.
+func (d *driverState) acquireListQuota(bytes int) bool {
+	d.listHasQuota = d.l.memoryLimiter.Acquire(d.requestedListQuotaKey(), resync.RankOnDemand, bytes)
+	return d.listHasQuota
 }
 
-// fullStateBytes estimates a full state with so many routes beyond those of the mirror. One message bounds it, so
-// it never counts as larger than the budget, and never waits for a huge list to end.
-func (d *target) fullStateBytes(more int) int {
-	return min((d.mirror.RouteCount()+more)*resync.EncodedRouteBytes, resync.Budget(d.l.view()))
+// fullStateBytes estimates the memory of a full state with the mirror's routes and with more additional
+// routes. A full state must fit into one message, so the estimate is capped at the leader's memory
+// budget. A larger request would have to wait for a huge list to end.
+func (d *driverState) fullStateBytes(more int) int {
+	return min((d.mirror.RouteCount()+more)*resync.EncodedRouteBytes, resync.MemoryBudget(d.l.view()))
 }
 
-// yieldRoom passes the room on that a request no longer needs. A driver that waits keeps its place.
-func (d *target) yieldRoom() {
-	if d.listHasRoom {
-		d.l.lists.Yield(d.requested())
+// yieldQuota gives the memory quota of a finished request back to the limiter. A driver that still
+// waits for quota keeps its position in the limiter's queue.
+func (d *driverState) yieldQuota() {
+	if d.listHasQuota {
+		d.l.memoryLimiter.Yield(d.requestedListQuotaKey())
 	} else {
-		d.l.lists.Yield(d.unscheduled())
+		d.l.memoryLimiter.Yield(d.fullStateQuotaKey())
 	}
 }
 
-// forgoRoomForList is for a list that nobody wants any more. Its place would hold up those behind it.
-func (d *target) forgoRoomForList() {
+// cancelListQuota leaves the limiter's queue when nobody wants the list any more, so that it blocks no
+// other driver.
+func (d *driverState) cancelListQuota() {
 	if !d.isReadingList() {
-		d.l.lists.Leave(d.requested())
+		d.l.memoryLimiter.Release(d.requestedListQuotaKey())
 	}
 }
 
-// isReadingList reports whether the request in flight uses the place of the lists.
-func (d *target) isReadingList() bool { return d.slot.HasRoom() && d.listHasRoom }
+// isReadingList reports whether the request in flight reads a list for an operator or a sibling, and so
+// uses memory quota.
+func (d *driverState) isReadingList() bool { return d.slot.HasQuota() && d.listHasQuota }
 
-// yieldUnusedRoom follows a look at some work. If that had waited for room, it may have found the slot taken,
-// or nothing left to do.
-func (d *target) yieldUnusedRoom(work slot.Work) {
+// yieldUnusedQuota gives memory quota that a pass has not used back to the limiter. A pass that had
+// waited for quota may have found the slot taken, or nothing left to do.
+func (d *driverState) yieldUnusedQuota(work slot.Work) {
 	if !d.isReadingList() {
-		d.l.lists.Yield(d.requested())
+		d.l.memoryLimiter.Yield(d.requestedListQuotaKey())
 	}
-	if work == d.roomFor && (!d.slot.HasRoom() || d.listHasRoom) {
-		d.l.lists.Yield(d.unscheduled())
+	if work == d.quotaRequestedFor && (!d.slot.HasQuota() || d.listHasQuota) {
+		d.l.memoryLimiter.Yield(d.fullStateQuotaKey())
 	}
 }
 
 func (l *leadership) newLimiter() *resync.Limiter {
-	return resync.NewLimiter(func() int { return resync.Budget(l.view()) }, func(reader resync.Reader) {
-		if l.links.Add(reader.NodeID); reader.Unscheduled {
-			l.routes.Add(reader.NodeID)
+	return resync.NewLimiter(func() int { return resync.MemoryBudget(l.view()) }, func(reader resync.PermitKey) {
+		if l.linkQueue.Add(reader.NodeID); reader.IsOnDemand {
+			l.routeQueue.Add(reader.NodeID)
 		}
 	})
 }

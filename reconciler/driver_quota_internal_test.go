@@ -18,11 +18,11 @@ func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {
 		ownsNames, excepts, hasDiffered bool
 		names                           int
 	}{
-		"connections alone":             {reason: resync.ShortStart, ownsNames: true},
-		"a digest of all routes":        {reason: resync.Burst},
-		"a digest beside own names":     {reason: resync.Burst, ownsNames: true, names: 2},
-		"a digest that excepts a name":  {reason: resync.Burst, excepts: true, names: 1},
-		"a list after a digest differs": {reason: resync.Burst, hasDiffered: true, names: 2},
+		"connections alone":             {reason: resync.ConnectionsOnlyStart, ownsNames: true},
+		"a digest of all routes":        {reason: resync.AnnouncementBurst},
+		"a digest beside own names":     {reason: resync.AnnouncementBurst, ownsNames: true, names: 2},
+		"a digest that excepts a name":  {reason: resync.AnnouncementBurst, excepts: true, names: 1},
+		"a list after a digest differs": {reason: resync.AnnouncementBurst, hasDiffered: true, names: 2},
 	} {
 		lag(t, func(l *lagging) {
 			id := l.routed().id
@@ -31,13 +31,13 @@ func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {
 			if test.ownsNames {
 				id = link.DestGroup + "/n1"
 			}
-			d := listDriver{target: &target{id: id, mirror: mirror.New()}}
-			d.mirror.Add(link.ID).Routes[timerName.Key()] = mirror.Route{}
-			d.mirror.Mismatched = test.hasDiffered
+			d := listDriver{driverState: &driverState{id: id, mirror: mirror.New()}}
+			d.mirror.GetOrAddLink(link.ID).Routes[timerName.Key()] = mirror.Route{}
+			d.mirror.DigestMismatched = test.hasDiffered
 			if test.excepts {
-				d.mirror.Unconfirmed = map[fsm.NameKey]struct{}{timerName.Key(): {}}
+				d.mirror.UncertainNames = map[fsm.NameKey]struct{}{timerName.Key(): {}}
 			}
-			d.reads.Request(test.reason)
+			d.readSchedule.Request(test.reason)
 			if got, want := d.listBytes(l.store.View()), resync.ConnectionListBytes+test.names*resync.BriefRouteBytes; got != want {
 				t.Errorf("%s: the weight is %d bytes, want %d", what, got, want)
 			}
@@ -53,7 +53,7 @@ func TestAFullStateWeighsItsRoutesUpToTheBudget(t *testing.T) {
 		if got, want := d.fullStateBytes(2), 3*resync.EncodedRouteBytes; got != want {
 			t.Errorf("one held route and two new ones weigh %d bytes, want %d", got, want)
 		}
-		if got, want := d.fullStateBytes(1_000_000), resync.Budget(l.view()); got != want {
+		if got, want := d.fullStateBytes(1_000_000), resync.MemoryBudget(l.view()); got != want {
 			t.Errorf("a million routes weigh %d bytes, want %d", got, want)
 		}
 	})
@@ -63,20 +63,20 @@ func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d, view := l.routed(), l.view()
 		link, _ := l.pair()
-		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
-		l.lists.Acquire(large, resync.RankUnscheduled, resync.Budget(view)/4*3)
-		l.lists.Acquire(small, resync.RankUnscheduled, resync.Budget(view)/4)
+		large, small := resync.PermitKey{NodeID: "large"}, resync.PermitKey{NodeID: "small"}
+		l.memoryLimiter.Acquire(large, resync.RankOnDemand, resync.MemoryBudget(view)/4*3)
+		l.memoryLimiter.Acquire(small, resync.RankOnDemand, resync.MemoryBudget(view)/4)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.slot.Follow(d.links.sendFullState(view, link, dialfailure.Refused))
-		d.slot.Follow(d.links.dialUnbounded(view, link))
+		d.slot.Execute(d.links.sendFullState(view, link, dialfailure.Refused))
+		d.slot.Execute(d.links.dialByFullState(view, link))
 		l.expect(0, d.id, dials, "the dial is tested while it waits for room")
 
-		l.lists.Leave(large)
-		l.lists.Leave(small)
-		d.slot.Follow(d.links.dialUnbounded(view, link))
+		l.memoryLimiter.Release(large)
+		l.memoryLimiter.Release(small)
+		d.slot.Execute(d.links.dialByFullState(view, link))
 		l.expect(1, d.id, dials, "the dial is tested in its turn")
-		if d.links.awaitedBytes != 0 {
+		if d.links.awaitedQuotaBytes != 0 {
 			t.Error("the next dial would take room before its test has passed")
 		}
 	})
@@ -84,52 +84,52 @@ func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
 
 func TestADialGetsItsTurnWhileALargerListOfItsNodeWaits(t *testing.T) {
 	lag(t, func(l *lagging) {
-		d, budget := l.routed(), resync.Budget(l.view())
-		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
-		l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3)
-		l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+		d, budget := l.routed(), resync.MemoryBudget(l.view())
+		large, small := resync.PermitKey{NodeID: "large"}, resync.PermitKey{NodeID: "small"}
+		l.memoryLimiter.Acquire(large, resync.RankOnDemand, budget/4*3)
+		l.memoryLimiter.Acquire(small, resync.RankOnDemand, budget/4)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.takeRoom(slot.Links, budget/4) || d.takeRoomForList(budget/2) {
+		if d.acquireFullStateQuota(slot.Links, budget/4) || d.acquireListQuota(budget/2) {
 			t.Fatal("a request has found room in a full budget")
 		}
-		l.lists.Leave(small)
-		if l.lists.Acquire(small, resync.RankUnscheduled, budget/4) {
+		l.memoryLimiter.Release(small)
+		if l.memoryLimiter.Acquire(small, resync.RankOnDemand, budget/4) {
 			t.Error("the free room has not gone to the dial")
 		}
-		if d.takeRoomForList(budget/2) || !d.takeRoom(slot.Links, budget/4) {
+		if d.acquireListQuota(budget/2) || !d.acquireFullStateQuota(slot.Links, budget/4) {
 			t.Error("the list has taken the room of the dial")
 		}
-		l.lists.Leave(small)
+		l.memoryLimiter.Release(small)
 
 		// The list's turn comes when nobody wants the list any more.
-		l.lists.Leave(large)
-		d.yieldUnusedRoom(slot.Routes)
-		if !l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3) {
+		l.memoryLimiter.Release(large)
+		d.yieldUnusedQuota(slot.Routes)
+		if !l.memoryLimiter.Acquire(large, resync.RankOnDemand, budget/4*3) {
 			t.Error("the list keeps room that it does not use")
 		}
-		l.lists.Leave(large)
+		l.memoryLimiter.Release(large)
 	})
 }
 
 func TestAListThatNobodyWantsHoldsUpNoFullState(t *testing.T) {
 	for why, end := range map[string]func(*driver){
-		"its caller gives up": func(d *driver) { _ = d.lists.withdraw(&listRequest{}) },
+		"its caller gives up": func(d *driver) { _ = d.lists.cancelRequest(&listRequest{}) },
 		"its session ends":    func(d *driver) { d.stop(ErrSessionOver) },
 	} {
 		lag(t, func(l *lagging) {
-			d, budget := l.routed(), resync.Budget(l.view())
-			first, last := resync.Reader{NodeID: "first"}, resync.Reader{NodeID: "last"}
-			defer l.lists.Leave(first)
-			defer l.lists.Leave(last)
-			l.lists.Acquire(first, resync.RankUnscheduled, budget/2)
+			d, budget := l.routed(), resync.MemoryBudget(l.view())
+			first, last := resync.PermitKey{NodeID: "first"}, resync.PermitKey{NodeID: "last"}
+			defer l.memoryLimiter.Release(first)
+			defer l.memoryLimiter.Release(last)
+			l.memoryLimiter.Acquire(first, resync.RankOnDemand, budget/2)
 			d.mu.Lock()
-			granted := d.takeRoomForList(budget)
+			granted := d.acquireListQuota(budget)
 			d.mu.Unlock()
-			if granted || l.lists.Acquire(last, resync.RankUnscheduled, budget/3) {
+			if granted || l.memoryLimiter.Acquire(last, resync.RankOnDemand, budget/3) {
 				t.Fatal("the list and the request behind it do not wait")
 			}
-			if end(d); !l.lists.Acquire(last, resync.RankUnscheduled, budget/3) {
+			if end(d); !l.memoryLimiter.Acquire(last, resync.RankOnDemand, budget/3) {
 				t.Errorf("the list keeps its place after %s", why)
 			}
 		})
@@ -139,33 +139,33 @@ func TestAListThatNobodyWantsHoldsUpNoFullState(t *testing.T) {
 func TestOnlyTheRequestInFlightKeepsItsRoom(t *testing.T) {
 	for _, isList := range []bool{true, false} {
 		lag(t, func(l *lagging) {
-			d, budget := l.routed(), resync.Budget(l.view())
+			d, budget := l.routed(), resync.MemoryBudget(l.view())
 			fits := func(bytes int) bool {
-				other := resync.Reader{NodeID: "other"}
-				defer l.lists.Leave(other)
-				return l.lists.Acquire(other, resync.RankUnscheduled, bytes)
+				other := resync.PermitKey{NodeID: "other"}
+				defer l.memoryLimiter.Release(other)
+				return l.memoryLimiter.Acquire(other, resync.RankOnDemand, bytes)
 			}
 			d.mu.Lock()
 			defer d.mu.Unlock()
 			// Both places are granted, and the request uses the second, which has half of the budget.
 			if isList {
-				d.takeRoom(slot.Links, budget/8)
-				d.takeRoomForList(budget / 2)
+				d.acquireFullStateQuota(slot.Links, budget/8)
+				d.acquireListQuota(budget / 2)
 			} else {
-				d.takeRoomForList(budget / 8)
-				d.takeRoom(slot.Links, budget/2)
+				d.acquireListQuota(budget / 8)
+				d.acquireFullStateQuota(slot.Links, budget/2)
 			}
-			d.slot.Follow(d.ask(slot.Request{
-				Calls: []southbound.Call{{ListRoutes: true}}, Room: true,
+			d.slot.Execute(d.sendRequest(slot.Request{
+				Calls: []southbound.Call{{ListRoutes: true}}, KeepsMemoryQuota: true,
 				Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) },
 			}))
-			if d.yieldUnusedRoom(slot.Links); !fits(budget / 2) {
+			if d.yieldUnusedQuota(slot.Links); !fits(budget / 2) {
 				t.Errorf("a list is in flight: %v; the other place keeps its room", isList)
 			}
-			if d.forgoRoomForList(); fits(budget/2 + 1) {
+			if d.cancelListQuota(); fits(budget/2 + 1) {
 				t.Errorf("a list is in flight: %v; the request has lost its room", isList)
 			}
-			if d.yieldRoom(); !fits(budget / 4 * 3) {
+			if d.yieldQuota(); !fits(budget / 4 * 3) {
 				t.Errorf("a list is in flight: %v; the request does not give its room back", isList)
 			}
 		})
@@ -174,13 +174,13 @@ func TestOnlyTheRequestInFlightKeepsItsRoom(t *testing.T) {
 
 // fillBudget takes all room. The function frees it, and reports whether the drivers then leave it unused.
 func (l *lagging) fillBudget() (release func() (isUnused bool)) {
-	large, small, budget := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}, resync.Budget(l.view())
+	large, small, budget := resync.PermitKey{NodeID: "large"}, resync.PermitKey{NodeID: "small"}, resync.MemoryBudget(l.view())
 	fill := func() bool {
-		return l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3) && l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+		return l.memoryLimiter.Acquire(large, resync.RankOnDemand, budget/4*3) && l.memoryLimiter.Acquire(small, resync.RankOnDemand, budget/4)
 	}
 	leave := func() {
-		l.lists.Leave(small)
-		l.lists.Leave(large)
+		l.memoryLimiter.Release(small)
+		l.memoryLimiter.Release(large)
 	}
 	fill()
 	return func() bool {
@@ -199,7 +199,7 @@ func TestARequestedListHasRoomFromItsTurnUntilItsAnswer(t *testing.T) {
 		_ = d.lists.enqueue(withdrawn)
 		_ = d.lists.enqueue(&listRequest{why: resync.Operator, deliver: withdrawn.deliver})
 		synctest.Wait()
-		_ = d.lists.withdraw(withdrawn)
+		_ = d.lists.cancelRequest(withdrawn)
 		l.expect(0, d.id, listsNames, "the list is read without room")
 		if release() {
 			t.Error("the list takes no room")
@@ -219,7 +219,7 @@ func TestAFullStateThatIsNoLongerNeededPassesItsTurnOn(t *testing.T) {
 		d := l.routed()
 		release := l.fillBudget()
 		d.mu.Lock()
-		d.takeRoom(slot.Links, resync.EncodedRouteBytes)
+		d.acquireFullStateQuota(slot.Links, resync.EncodedRouteBytes)
 		d.mu.Unlock()
 		if !release() {
 			t.Error("the driver keeps room that it does not use")
@@ -229,17 +229,17 @@ func TestAFullStateThatIsNoLongerNeededPassesItsTurnOn(t *testing.T) {
 
 func TestAListAndALookAtTheRoutesLeaveADialItsRoom(t *testing.T) {
 	lag(t, func(l *lagging) {
-		d, budget, other := l.routed(), resync.Budget(l.view()), resync.Reader{NodeID: "other"}
-		defer l.lists.Leave(other)
-		_ = d.lists.enqueue(&listRequest{why: resync.Operator, connections: true, deliver: func(southbound.Answer) {}})
+		d, budget, other := l.routed(), resync.MemoryBudget(l.view()), resync.PermitKey{NodeID: "other"}
+		defer l.memoryLimiter.Release(other)
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, wantsConnections: true, deliver: func(southbound.Answer) {}})
 		synctest.Wait() // The node does not answer, so the next request waits.
 		_ = d.lists.enqueue(&listRequest{why: resync.Operator, deliver: func(southbound.Answer) {}})
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.takeRoom(slot.Links, budget/2)
-		d.lists.mayServe(l.view())
-		d.yieldUnusedRoom(slot.Routes)
-		if l.lists.Acquire(other, resync.RankUnscheduled, budget/4*3) {
+		d.acquireFullStateQuota(slot.Links, budget/2)
+		d.lists.mayServeListRequest(l.view())
+		d.yieldUnusedQuota(slot.Routes)
+		if l.memoryLimiter.Acquire(other, resync.RankOnDemand, budget/4*3) {
 			t.Error("the dial has lost its room in a look at the routes")
 		}
 	})
@@ -247,23 +247,23 @@ func TestAListAndALookAtTheRoutesLeaveADialItsRoom(t *testing.T) {
 
 func TestAWithdrawnRouteListHoldsUpNothingBehindIt(t *testing.T) {
 	lag(t, func(l *lagging) {
-		d, budget := l.routed(), resync.Budget(l.view())
-		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
-		defer l.lists.Leave(large)
-		defer l.lists.Leave(small)
-		l.lists.Acquire(large, resync.RankUnscheduled, budget/4*3)
-		l.lists.Acquire(small, resync.RankUnscheduled, budget/4)
+		d, budget := l.routed(), resync.MemoryBudget(l.view())
+		large, small := resync.PermitKey{NodeID: "large"}, resync.PermitKey{NodeID: "small"}
+		defer l.memoryLimiter.Release(large)
+		defer l.memoryLimiter.Release(small)
+		l.memoryLimiter.Acquire(large, resync.RankOnDemand, budget/4*3)
+		l.memoryLimiter.Acquire(small, resync.RankOnDemand, budget/4)
 		routes := &listRequest{why: resync.Operator, deliver: func(southbound.Answer) {}}
 		_ = d.lists.enqueue(routes)
-		_ = d.lists.enqueue(&listRequest{why: resync.Operator, connections: true, deliver: routes.deliver})
+		_ = d.lists.enqueue(&listRequest{why: resync.Operator, wantsConnections: true, deliver: routes.deliver})
 		synctest.Wait()
-		_ = d.lists.withdraw(routes)
+		_ = d.lists.cancelRequest(routes)
 		synctest.Wait()
 		l.expect(1, d.id, lists, "the connections are asked for")
 
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if l.lists.Leave(small); !l.lists.Acquire(small, resync.RankUnscheduled, budget/4) {
+		if l.memoryLimiter.Release(small); !l.memoryLimiter.Acquire(small, resync.RankOnDemand, budget/4) {
 			t.Error("the withdrawn list has kept its place")
 		}
 	})

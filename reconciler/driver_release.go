@@ -15,28 +15,34 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// This file is the driver's part of protocol C16: what its mirror says to the plan of its group.
+// Within a group, a name moves to another node only after the first node has released it, that is,
+// deleted its route (protocol C16). This file gives package release the facts that it needs for that
+// from the driver's mirror.
 
-// releasing returns what package release needs to know of the node. d.mu is held.
-func (d *target) releasing() release.Node {
-	return release.Node{ID: d.id, Group: d.group, Mirror: d.mirror, Links: d.linkStates, Channels: d.l.channels}
+// releaseState returns the node's mirror and link states, from which package release decides when a
+// name may move between the nodes of the group. d.mu is held.
+func (d *driverState) releaseState() release.Node {
+	return release.Node{ID: d.id, Group: d.group, Mirror: d.mirror, LinkStates: d.linkStates, Channels: d.l.channels}
 }
 
-// Pending implements release.Member.
-func (d *driver) Pending(view *fsm.View) (found []release.Pending, read bool) {
+// Pending returns the node's old routes, which must go before another route of their names is set in
+// the group. It implements release.Member.
+func (d *driver) Pending(view *fsm.View) (found []release.Pending, routesKnown bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.releasing().Pending(view, d.slot.Setting(), func(linkID string) bool { return d.manages(view, linkID) })
+	return d.releaseState().PendingReleases(view, d.slot.RoutesBeingSet(), func(linkID string) bool { return d.managesLink(view, linkID) })
 }
 
-// Offers implements release.Member.
+// Offers reports whether the node has a deletable route of a name, or is setting one, so that its
+// siblings may send that name's messages to it. It implements release.Member.
 func (d *driver) Offers(name fsm.NameKey) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mirror.CanDelete(name) || slices.ContainsFunc(d.slot.Setting(), func(route mirror.Key) bool { return route.Name == name })
+	return d.mirror.HasDeletableRoute(name) || slices.ContainsFunc(d.slot.RoutesBeingSet(), func(route mirror.Key) bool { return route.Name == name })
 }
 
-// PeerRoutes implements release.Member.
+// PeerRoutes reads the node's route list, and passes done the names that the node routes to a sibling.
+// It implements release.Member.
 func (d *driver) PeerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{}, error)) {
 	toSibling := func(over *controllerpb.ConnectionEntry) bool {
 		return over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && over.GetPeerNodeId() == sibling.LocalID
@@ -55,64 +61,69 @@ func (d *driver) PeerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{
 	}
 }
 
-// mirrorChanged has the plan of the group made anew, if the mirror can matter to it. d.mu is held.
-func (d *target) mirrorChanged(oldRoutes bool) {
-	if oldRoutes || d.l.releases.Plan(d.group).Waits() {
+// onMirrorChanged makes the leadership work out again which old routes the nodes of this group must
+// delete before their names may move. It does so if this node may have old routes, or the group is
+// waiting for such a deletion. d.mu is held.
+func (d *driverState) onMirrorChanged(oldRoutes bool) {
+	if oldRoutes || d.l.releases.Plan(d.group).HasPendingReleases() {
 		d.l.timers.Add(timerKey(timerRelease, d.group))
 	}
 }
 
-// noteEnded notes that routes have gone with their connection, unless the node has reported that.
-func (d *target) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
-	d.endedAt = time.Now()
-	if d.releasing().OnLinkEnded(d.l.view(), linkID, names) {
-		d.mirrorChanged(true)
+// recordLostRoutes records that the routes of some names have gone with their connection. Unless the
+// node has reported that loss, new routes of these names wait for its report.
+func (d *driverState) recordLostRoutes(linkID string, names iter.Seq[fsm.NameKey]) {
+	d.linkEndedAt = time.Now()
+	if d.releaseState().OnLinkEnded(d.l.view(), linkID, names) {
+		d.onMirrorChanged(true)
 	}
 }
 
-// noteEndedLinks takes the connections of the mirror that a list no longer shows. A loss that was
-// reported while the list was on its way is not reported again, so it is kept.
-func (d *listDriver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
-	asked, listing := d.slot.Since()
+// recordEndedLinks records the connections of the mirror that a fresh list no longer shows. It carries
+// over a loss that was reported while the list was in flight, since the node does not report it again.
+func (d *listDriver) recordEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
+	requestedAt, listing := d.slot.TakenSince()
 	for id, before := range d.mirror.Links() {
-		switch after, held := fresh[id]; {
-		case !held:
-			d.noteEnded(id, maps.Keys(before.Routes))
+		switch after, installed := fresh[id]; {
+		case !installed:
+			d.recordLostRoutes(id, maps.Keys(before.Routes))
 			if len(before.Routes) > 0 {
-				d.l.siblings.RoutesEnded(d.group)
+				d.l.siblings.OnRoutesLost(d.group)
 			}
 		case before.Number != 0 && before.Number != after.Number:
-			// The report was about the connection before this one. The number is 0 until a list has shown it.
-		case listing && !before.Reported.Before(asked):
-			after.Reported = before.Reported
+			// This is a new connection, so do not carry over the loss that was reported for the
+			// previous one. A connection's number is 0 until a list has shown it.
+		case listing && !before.LossReportedAt.Before(requestedAt):
+			after.LossReportedAt = before.LossReportedAt
 		}
 	}
 	unused := false
-	for id, held := range fresh {
+	for id, installed := range fresh {
 		link, known := view.Link(id)
-		unused = unused || len(held.Routes) > 0 && (!known || !link.UsedBy(d.id))
+		unused = unused || len(installed.Routes) > 0 && (!known || !link.UsedBy(d.id))
 	}
-	d.mirrorChanged(unused)
+	d.onMirrorChanged(unused)
 }
 
-// routesToWithdraw returns routes over connections that the node is about to end. A sibling may
-// offer their names already, so a node with siblings deletes them first.
-func (d *linkDriver) routesToWithdraw(view *fsm.View, linkIDs []string) (c changes) {
+// routesToDeleteFirst returns the routes to delete before the node ends the connections of linkIDs.
+// Only a node with siblings has any: if a sibling offers their names already, the end of a connection
+// would not withdraw them from the other peers.
+func (d *linkDriver) routesToDeleteFirst(view *fsm.View, linkIDs []string) (c routeChanges) {
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 {
-		return changes{}
+		return routeChanges{}
 	}
 	for _, id := range linkIDs {
-		for name := range d.mirror.Add(id).Names(false) {
+		for name := range d.mirror.GetOrAddLink(id).RoutedNames(false) {
 			c.deletes = append(c.deletes, mirror.Key{LinkID: id, Name: name})
 		}
 	}
-	if c.bulk = d.routes.isBulk(view, c); c.bulk {
+	if c.asFullState = d.routes.shouldSendAsFullState(view, c); c.asFullState {
 		return c
 	}
 	size := 0
 	for i, route := range c.deletes {
 		if size += push.RouteSize(route.Name, route.LinkID); size > push.MaxBytes || i == push.MaxRoutes {
-			return changes{deletes: slices.Clone(c.deletes[:i])}
+			return routeChanges{deletes: slices.Clone(c.deletes[:i])}
 		}
 	}
 	return c

@@ -43,15 +43,15 @@ func withSource(t *testing.T, play func(t *testing.T, d *driver, view *fsm.View,
 func TestDialWithCredentialsSetsNoNameThatTheNodeHasYetToRelease(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		want := func(count int, when string) {
-			if routes := d.routes.routesOfDial(view, link); len(routes) != count {
+			if routes := d.routes.routesSentWithDial(view, link); len(routes) != count {
 				t.Errorf("%s the dial has the routes %v", when, routes)
 			}
 		}
 		want(1, "at first")
-		d.mirror.Add("other").Routes[timerName.Key()] = mirror.Route{}
+		d.mirror.GetOrAddLink("other").Routes[timerName.Key()] = mirror.Route{}
 		want(0, "with the name over another link")
-		d.noteEnded("other", maps.Keys(d.mirror.Add("other").Routes))
-		d.mirror.Drop("other")
+		d.recordLostRoutes("other", maps.Keys(d.mirror.GetOrAddLink("other").Routes))
+		d.mirror.RemoveLink("other")
 		want(0, "before the loss of that link is reported")
 		d.routes.onWithdrawal(timerName.Key())
 		want(1, "after the report")
@@ -60,12 +60,12 @@ func TestDialWithCredentialsSetsNoNameThatTheNodeHasYetToRelease(t *testing.T) {
 
 func TestReportOfALossDoesNotCountForTheNextConnection(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
-		d.slot.Follow(slot.Ask(slot.Request{})) // No call goes out, so the slot stays taken.
-		d.mirror.Add(link.ID).Number = 1
-		d.mirror.NoteReported(link.ID)
+		d.slot.Execute(slot.Send(slot.Request{})) // No call goes out, so the slot stays taken.
+		d.mirror.GetOrAddLink(link.ID).Number = 1
+		d.mirror.RecordLossReport(link.ID)
 		for number, want := range map[uint64]bool{1: true, 2: false} {
 			listed := &mirror.Link{Connection: mirror.Connection{Number: number}}
-			if d.lists.noteEndedLinks(view, map[string]*mirror.Link{link.ID: listed}); listed.Reported.IsZero() == want {
+			if d.lists.recordEndedLinks(view, map[string]*mirror.Link{link.ID: listed}); listed.LossReportedAt.IsZero() == want {
 				t.Errorf("the loss of connection %d counts as reported: %v", number, !want)
 			}
 		}
@@ -85,14 +85,14 @@ func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHoldsThemAll(t *testing.T) {
 			long := strings.Repeat("x", 250)
 			routes = append(routes, mirror.Key{LinkID: link.ID, Name: fsm.Name{C0: long, C1: long, C2: fmt.Sprint(long, i)}.Key()})
 		}
-		held := d.mirror.Add(link.ID)
+		held := d.mirror.GetOrAddLink(link.ID)
 		held.Routes[routes[0].Name] = mirror.Route{}
 		for name, c := range map[string]struct {
 			deletes, sets []mirror.Key
 			want          bool
 		}{"a few": {nil, routes[1:3], true}, "too many": {nil, routes[1:], false}, "one set again": {routes[:1], routes[:2], false}} {
-			cut := d.routes.fullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets).cut
-			if got := d.routes.mayMeetDeadPeer(changes{deletes: c.deletes, sets: c.sets}) && cut == 0; got != c.want {
+			cut := d.routes.encodeFullState(func(string, *mirror.Link) bool { return true }, c.deletes, c.sets).omittedRouteCount
+			if got := d.routes.needsFullStateForDeadPeer(routeChanges{deletes: c.deletes, sets: c.sets}) && cut == 0; got != c.want {
 				t.Errorf("%s: a full state is sent: %t", name, got)
 			}
 		}
@@ -102,9 +102,9 @@ func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHoldsThemAll(t *testing.T) {
 func TestRoutesAreWithdrawnInCommandsOfBoundedSize(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		for i := range push.MaxRoutes + 1 {
-			d.mirror.Add(link.ID).Routes[fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i)}.Key()] = mirror.Route{}
+			d.mirror.GetOrAddLink(link.ID).Routes[fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i)}.Key()] = mirror.Route{}
 		}
-		if count := len(d.links.routesToWithdraw(view, []string{link.ID}).deletes); count != push.MaxRoutes {
+		if count := len(d.links.routesToDeleteFirst(view, []string{link.ID}).deletes); count != push.MaxRoutes {
 			t.Errorf("%d routes in one command", count)
 		}
 	})

@@ -29,15 +29,17 @@ func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *sl
 	}
 }
 
-// manages reports whether the driver removes a connection, and the routes over it, if the state does
-// not know them. A held node keeps what another cluster made it dial (protocol H2).
-func (d *target) manages(view *fsm.View, linkID string) bool {
+// managesLink reports whether a connection with that link id is the control plane's, so that the driver
+// removes it and its routes if the state does not know them. That is so for the ids of this cluster. At
+// a node with a sidecar it is also so for the ids of another cluster, since that node keeps what the
+// other cluster made it dial (protocol H2).
+func (d *driverState) managesLink(view *fsm.View, linkID string) bool {
 	return view.OwnLinkID(linkID) || d.session.Held && fsm.IsLinkID(linkID)
 }
 
-// keptRoutes reports whether the node's own stream is older than the session, so that the node can
-// still delete the routes that it had before (protocol N6). So can a duplicate, whose stream has only been
-// without the commands for a while.
-func (d *target) keptRoutes() bool {
-	return d.stage == stageContinued || d.session.Continued || d.session.Duplicate
+// streamPredatesSession reports whether the node's own stream is older than this session, so that the
+// node can still delete the routes that it had before (protocol N6). That includes a second process
+// with the node's id, whose stream has stayed open while the other process got the commands.
+func (d *driverState) streamPredatesSession() bool {
+	return d.initialCommandStage == stageContinued || d.session.Continued || d.session.Duplicate
 }

@@ -16,88 +16,93 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// target is one node in one session, with what all parts of its driver know of it. It knows none of them.
-type target struct {
-	l       *leadership
-	id      string
-	group   string
-	session fsm.Session
-	logger  hclog.Logger
-	created time.Time
+// driverState is the state that all parts of a driver share, for one node in one session. It refers to
+// none of these parts.
+type driverState struct {
+	l         *leadership
+	id        string
+	group     string
+	session   fsm.Session
+	logger    hclog.Logger
+	createdAt time.Time
 
 	// mu guards the following fields, and those of the driver's parts. The leadership's lock is never taken
 	// while it is held.
-	mu      sync.Mutex
-	stopped error
-	// minIndex is the lowest index of a view that the driver may compare with. Such a view has the effect of the
-	// driver's own proposals, and the changes that the driver was marked for. A mark that is used up with an
-	// older view is lost.
-	minIndex uint64
-	stage    stage
-	slot     *slot.Slot
-	// roomFor is the work that has last asked for room in the budget of memory.
-	roomFor slot.Work
-	// listHasRoom says that the latest request for room was for a list, and was granted.
-	listHasRoom bool
+	mu        sync.Mutex
+	stopCause error
+	// minIndex is the lowest log index of a view that the driver may compare the mirror with. Such a
+	// view includes the driver's own proposals, and the changes that made its names dirty. A dirty name
+	// that is compared with an older view would miss its change.
+	minIndex            uint64
+	initialCommandStage commandStage
+	slot                *slot.Slot
+	// quotaRequestedFor is the kind of pass, over links or routes, that last requested memory quota for
+	// a full state.
+	quotaRequestedFor slot.Work
+	// listHasQuota is true if the driver's latest request for memory quota was granted, and was for a
+	// list rather than a full state.
+	listHasQuota bool
 
-	mirror     *mirror.Mirror
-	linkStates linkstate.Table
-	reads      resync.Schedule
-	// endedAt is when a connection of the node last ended.
-	endedAt time.Time
-	// driftedAt is when a list last lacked routes that the node had acknowledged.
-	driftedAt time.Time
-	pinCheck  pinCheck
-	// recalledPins has the sorted hashes of the routes that were pinned when the driver began. It is nil unless the
+	mirror       *mirror.Mirror
+	linkStates   linkstate.Table
+	readSchedule resync.Schedule
+	// linkEndedAt is when a connection of the node last ended.
+	linkEndedAt time.Time
+	// routesFoundMissingAt is when the node's route list last lacked routes that the node had acknowledged.
+	routesFoundMissingAt time.Time
+	pinCheck             pinCheck
+	// pinsFromSidecar has the sorted hashes of the routes that were pinned when the driver began. It is nil unless the
 	// node's sidecar has reported them.
-	recalledPins *slimcppb.RecalledPins
+	pinsFromSidecar *slimcppb.RecalledPins
 
-	// sweeping says that the node was at rest at the last sweep, and that no event has concerned it since. So
-	// the sweep has found whatever is repaired now.
-	sweeping bool
-	// comparedAt is the index of the view in which all routes were found right. It is 0 if they were not, or if
-	// the node has been sent a command since.
-	comparedAt uint64
-	// heldSums has the sums of the mirror's routes that were needed since the last request, by link id. Only
-	// the answer to a request adds a route to the mirror or removes one, and no routes are compared meanwhile.
-	heldSums map[string]uint64
+	// idleSinceSweep is true if the node was idle at the last sweep, and no event has concerned it since. Any
+	// repair now counts as found by the sweep.
+	idleSinceSweep bool
+	// routesVerifiedIndex is the log index of the view in which all of the node's routes were found to
+	// be as desired. It is 0 if they were not, or if the node has been sent a command since.
+	routesVerifiedIndex uint64
+	// routeChecksumByLink caches, by link id, the sum of the hashes of the mirror's routes. Sending a
+	// request clears it. That is enough, since only an answer adds routes to the mirror or removes
+	// them, and no routes are compared while a request is in flight.
+	routeChecksumByLink map[string]uint64
 }
 
-// stage says what became of the first command of a driver's stream (protocol C3). It changes once.
-type stage uint8
+// commandStage is what became of the first command on the node's stream, which the replica sends at
+// registration (protocol C3). A driver's stage changes once.
+type commandStage uint8
 
 const (
-	stageWaiting   stage = iota // The stream cannot be called yet, and the driver has sent nothing.
-	stageBegun                  // The driver took the first command over.
-	stageContinued              // The stream answered it in an earlier session.
+	stageWaiting   commandStage = iota // The node's stream accepts no calls yet, and the driver has sent nothing.
+	stageBegun                         // The driver handles the answer to the stream's first command.
+	stageContinued                     // The node answered the stream's first command in an earlier session.
 )
 
-// after sets one of the driver's timers.
-func (d *target) after(kind timerKind, delay time.Duration) {
+// setTimer sets one of the driver's timers.
+func (d *driverState) setTimer(kind timerKind, delay time.Duration) {
 	d.l.timers.AddAfter(timerKey(kind, d.id), delay)
 }
 
-// queue has the driver look at some work after a delay.
-func (d *target) queue(work slot.Work, delay time.Duration) {
+// requeue schedules a pass over links or routes after a delay.
+func (d *driverState) requeue(work slot.Work, delay time.Duration) {
 	if work&slot.Links != 0 {
-		d.l.links.AddAfter(d.id, delay)
+		d.l.linkQueue.AddAfter(d.id, delay)
 	}
 	if work&slot.Routes != 0 {
-		d.l.routes.AddAfter(d.id, delay)
+		d.l.routeQueue.AddAfter(d.id, delay)
 	}
 }
 
-// ask returns the outcome that sends a request which may change what the node holds. Its handler may change the
-// mirror, on which the plan of the node's group rests.
-func (d *target) ask(request slot.Request) slot.Next {
-	d.comparedAt = 0
-	request.Handle = d.changingMirror(request.Handle)
-	return slot.Ask(request)
+// sendRequest returns the action that sends a request which may change the node's links or routes. The
+// request's handler may change the mirror, so onMirrorChanged is called after it.
+func (d *driverState) sendRequest(request slot.Request) slot.Next {
+	d.routesVerifiedIndex = 0
+	request.Handle = d.notifyingMirrorChange(request.Handle)
+	return slot.Send(request)
 }
 
-func (d *target) changingMirror(handle slot.Handler) slot.Handler {
+func (d *driverState) notifyingMirrorChange(handle slot.Handler) slot.Handler {
 	return func(answers []southbound.Answer) slot.Next {
-		defer d.mirrorChanged(false)
+		defer d.onMirrorChanged(false)
 		return handle(answers)
 	}
 }
@@ -111,31 +116,33 @@ func commandRequest(command *controllerpb.ConfigurationCommand, handle func(*con
 }
 
 // send hands one call to the node's stream. Only the slot calls it.
-func (d *target) send(call southbound.Call, done func(southbound.Answer)) {
-	d.heldSums = nil
+func (d *driverState) send(call southbound.Call, done func(southbound.Answer)) {
+	d.routeChecksumByLink = nil
 	call.NodeID = d.id
 	call.Session = d.session.Name
 	call.Term = d.l.term
 	if call.PeerSeed != 0 {
-		done = d.passingPeerSums(done)
+		done = d.notifyingSiblingWatcher(done)
 	}
-	d.l.Nodes.Call(call, d.traced(call, done))
+	d.l.Nodes.Call(call, d.withTracing(call, done))
 }
 
-// passingPeerSums also gives a list to the watcher of siblings, which must not be called with a driver's lock held.
-func (d *target) passingPeerSums(done func(southbound.Answer)) func(southbound.Answer) {
+// notifyingSiblingWatcher wraps done so that the checksums of the routes between peers, which come with
+// a route list, also go to siblings.Watcher. That watcher must not be called with a driver's lock held.
+func (d *driverState) notifyingSiblingWatcher(done func(southbound.Answer)) func(southbound.Answer) {
 	return func(answer southbound.Answer) {
 		done(answer)
-		d.l.siblings.Listed(d.id, answer.PeerSums)
+		d.l.siblings.OnRoutesListed(d.id, answer.PeerSums)
 	}
 }
 
-// recorded takes the outcome of a proposal that has had the slot.
-func (d *target) recorded(result fsm.Result, err error) {
+// onProposalResult counts the result of one of the driver's proposals in the metrics. After a success
+// it raises minIndex, so that later passes see the proposal's effect.
+func (d *driverState) onProposalResult(result fsm.Result, err error) {
 	if err != nil {
-		d.l.counters.records.WithLabelValues(resultError).Inc()
+		d.l.counters.proposals.WithLabelValues(resultError).Inc()
 		return
 	}
-	d.l.counters.records.WithLabelValues(resultDone).Inc()
+	d.l.counters.proposals.WithLabelValues(resultDone).Inc()
 	d.minIndex = max(d.minIndex, result.Index)
 }

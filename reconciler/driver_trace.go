@@ -11,42 +11,45 @@ import (
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
-// maxTraced bounds the routes of one command whose causes are looked up.
-const maxTraced = 64
+// maxTracedRoutes is how many routes of one command are traced back to the announcement or withdrawal
+// that caused them.
+const maxTracedRoutes = 64
 
-// span is the part of a command that one change caused.
-type span struct{ what, subject string }
+// commandSpan describes, for a trace, the part of a command that one change caused.
+type commandSpan struct{ action, subject string }
 
-// traced returns a callback that adds a command to the traces of its causes, and calls done.
-func (d *target) traced(call southbound.Call, done func(southbound.Answer)) func(southbound.Answer) {
+// withTracing wraps done so that the answered command is added as a span to the trace of each state
+// change that caused it.
+func (d *driverState) withTracing(call southbound.Call, done func(southbound.Answer)) func(southbound.Answer) {
 	if d.l.Tracer == nil || call.ListConnections || call.ListRoutes {
 		return done
 	}
 	command := call.Command
 	if command == nil {
-		command = push.FirstRoutes(call.Encoded, maxTraced)
+		command = push.FirstRoutes(call.Encoded, maxTracedRoutes)
 	}
-	spans, sent := causes(d.l.view(), d.id, command), time.Now()
+	spans, sent := causesOfCommand(d.l.view(), d.id, command), time.Now()
 	return func(answer southbound.Answer) {
-		problem := firstProblem(answer)
+		problem := firstErrorText(answer)
 		for cause, s := range spans {
-			d.l.Tracer.Answered(cause, s.what, d.id, s.subject, sent, problem)
+			d.l.Tracer.Answered(cause, s.action, d.id, s.subject, sent, problem)
 		}
 		done(answer)
 	}
 }
 
-// causes returns the changes of nodes that a command carries out. What a new link or a sweep
-// sets again is not added to the trace of an old announcement.
-func causes(view *fsm.View, nodeID string, command *controllerpb.ConfigurationCommand) map[tracing.Change]span {
+// causesOfCommand returns the registrations, announcements and withdrawals that a command carries out.
+// A route that is set again for a new link or by a sweep is not added to the trace of its old
+// announcement.
+func causesOfCommand(view *fsm.View, nodeID string, command *controllerpb.ConfigurationCommand) map[tracing.Change]commandSpan {
 	node, ok := view.Node(nodeID)
 	if !ok {
 		return nil
 	}
-	spans := map[tracing.Change]span{}
+	spans := map[tracing.Change]commandSpan{}
 	add := func(index uint64, by, what, subject string) {
 		cause := tracing.Change{ClusterID: view.ClusterID(), Index: index, Node: by}
-		spans[cause] = cmp.Or(spans[cause], span{what, subject})
+		spans[cause] = cmp.Or(spans[cause], commandSpan{what, subject})
 	}
 	for _, connection := range command.GetConnectionsToCreate() {
 		if link, ok := view.Link(connection.GetLinkId()); ok && link.Status == fsm.LinkPending {
@@ -58,23 +61,24 @@ func causes(view *fsm.View, nodeID string, command *controllerpb.ConfigurationCo
 		}
 	}
 	for what, routes := range map[string][]*controllerpb.Route{"set routes": command.GetRoutesToSet(), "delete routes": command.GetRoutesToDelete()} {
-		for _, route := range routes[:min(len(routes), maxTraced)] {
+		for _, route := range routes[:min(len(routes), maxTracedRoutes)] {
 			name, err := fsm.ParseName(route.GetName())
 			link, ok := view.Link(route.GetLinkId())
 			if err != nil || !ok {
 				continue
 			}
-			if revision, said, by := lastChange(view, name); revision > max(node.Acked, link.RevisionAt(nodeID)) {
-				add(said, by, what, name.String())
+			if revision, requestedAt, by := lastChangeOfName(view, name); revision > max(node.Acked, link.RevisionAt(nodeID)) {
+				add(requestedAt, by, what, name.String())
 			}
 		}
 	}
 	return spans
 }
 
-// lastChange returns the revision of a name, and at which index which node asked for it. The
-// two differ for a withdrawal that waited for an audit.
-func lastChange(view *fsm.View, name fsm.Name) (revision, said uint64, by string) {
+// lastChangeOfName returns the revision of a name's last change, the log index at which a node requested it,
+// and that node's id. The two indexes differ for a withdrawal that first had to be verified against the
+// node's route list.
+func lastChangeOfName(view *fsm.View, name fsm.Name) (revision, requestedAt uint64, by string) {
 	if record, ok := view.NameRecord(name); ok {
 		if newest := record.Announcers[len(record.Announcers)-1]; newest.First.Index == record.Revision {
 			return record.Revision, record.Revision, newest.NodeID
@@ -86,7 +90,7 @@ func lastChange(view *fsm.View, name fsm.Name) (revision, said uint64, by string
 	return 0, 0, ""
 }
 
-func firstProblem(answer southbound.Answer) string {
+func firstErrorText(answer southbound.Answer) string {
 	if answer.Err != nil {
 		return answer.Err.Error()
 	}

@@ -20,7 +20,7 @@ func TestANewLinkAddsNothingToTheTraceOfAnOldName(t *testing.T) {
 			test.happen(l)
 			link, _ := l.pair()
 			command := &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{{Name: timerName.Wire(), LinkId: &link.ID}}}
-			if got := causes(l.store.View(), link.SourceNode, command); len(got) != test.traces {
+			if got := causesOfCommand(l.store.View(), link.SourceNode, command); len(got) != test.traces {
 				l.t.Errorf("%s: the command is traced to %v", name, got)
 			}
 		})

@@ -70,15 +70,15 @@ func lag(t *testing.T, play func(l *lagging)) {
 			Proposer: l, Nodes: l.nodes, Store: l.store, Logger: hclog.NewNullLogger(),
 			MaxRequeues: DefaultMaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold, LongList: defaultLongList,
 		}, rerouteTerm)
-		l.generations = &generations{}
+		l.restoreProgress = &restoreProgress{}
 		l.feed = l.store.Subscribe()
 		defer l.feed.Close()
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { l.outbox.run(ctx) })
-		running.Go(func() { work(l.links, func(id string) { l.reconcile(id, slot.Links) }) })
-		running.Go(func() { work(l.routes, func(id string) { l.reconcile(id, slot.Routes) }) })
-		running.Go(func() { work(l.timers, l.tick) })
+		running.Go(func() { runWorker(l.linkQueue, func(id string) { l.reconcile(id, slot.Links) }) })
+		running.Go(func() { runWorker(l.routeQueue, func(id string) { l.reconcile(id, slot.Routes) }) })
+		running.Go(func() { runWorker(l.timers, l.onTimer) })
 		defer func() {
 			cancel()
 			l.shutDownQueues()
@@ -102,7 +102,7 @@ func (l *lagging) changes() (fsm.Changes, *fsm.View) {
 // catchUp tells the leadership what has changed.
 func (l *lagging) catchUp() {
 	l.t.Helper()
-	l.take(l.changes())
+	l.dispatchChanges(l.changes())
 	rest()
 }
 
@@ -111,16 +111,16 @@ func (l *lagging) catchUp() {
 func (l *lagging) catchUpSlowly() {
 	l.t.Helper()
 	changes, view := l.changes()
-	marked := l.followSome(changes, view, l.forwarders)
+	marked := l.markChangesDirty(changes, view, l.forwarders)
 	for id := range marked {
 		l.enqueue(id)
 	}
 	synctest.Wait()
-	l.current.Store(view)
+	l.currentView.Store(view)
 	for id := range marked {
 		l.enqueue(id)
 	}
-	l.wake(changes, view)
+	l.notifyComponents(changes, view)
 	rest()
 }
 
@@ -315,7 +315,7 @@ func TestTheLeaderFollowsAFeedThatFellBehind(t *testing.T) {
 			t.Fatal("the state has the node that left")
 		}
 		_, view := l.changes()
-		l.take(fsm.Changes{All: true}, view)
+		l.dispatchChanges(fsm.Changes{All: true}, view)
 		rest()
 		l.expect(1, link.SourceNode, setsRoutes, "the route to a new name is set")
 		if got := l.driverCount(); got != 2 {
@@ -330,14 +330,14 @@ func TestDeletionsWaitForTheWholeOfALongList(t *testing.T) {
 	lag(t, func(l *lagging) {
 		taken := make(chan struct{})
 		l.hold = func(command *slimcppb.Command) {
-			if present := command.GetObserved().GetAudit().GetPresent(); len(present) > 0 && len(present) < auditNames {
+			if present := command.GetObserved().GetAudit().GetPresent(); len(present) > 0 && len(present) < maxAuditNames {
 				<-taken
 			}
 		}
-		l.deletions.Begin(time.Millisecond)
+		l.restoreFreeze.Begin(time.Millisecond)
 		l.catchUp()
 		var names []fsm.Name
-		for i := range auditNames + 10 {
+		for i := range maxAuditNames + 10 {
 			names = append(names, fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance})
 		}
 		link, _ := l.pair()
@@ -370,7 +370,7 @@ func TestADoubtIsSettledOnceWhileTheLeaderLags(t *testing.T) {
 		l.change(1, &slimcppb.NameChange{Replay: true})
 		l.change(2, &slimcppb.NameChange{Withdraw: true})
 		l.catchUp()
-		wait(doubtTimeout + 2*doubtInterval)
+		wait(unverifiedTimeout + 2*unverifiedCheckInterval)
 		synctest.Wait()
 		if settled != 1 {
 			t.Errorf("%d proposals of one withdrawal", settled)

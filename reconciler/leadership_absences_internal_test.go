@@ -28,8 +28,8 @@ func TestAbsencesOfDepartedNodesAreDropped(t *testing.T) {
 			wait(time.Minute)
 		}
 		group, _ := log.store.View().Group("a")
-		if l.liveness.Absences() > 0 {
-			t.Errorf("%d node is present, and %d absences are kept", group.Present, l.liveness.Absences())
+		if l.liveness.AbsenceCount() > 0 {
+			t.Errorf("%d node is present, and %d absences are kept", group.Present, l.liveness.AbsenceCount())
 		}
 	})
 }

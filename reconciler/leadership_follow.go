@@ -10,22 +10,24 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
-// absentPause is how long changes of names gather before an absent gateway is checked.
-const absentPause = time.Second
+// absentCheckDelay is the delay between the change of a name and the check of a gateway that should
+// route it but has no session. One check serves all changes in that time.
+const absentCheckDelay = time.Second
 
-// follow hands the changes of the state to the drivers that they concern.
-func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
+// followStateChanges hands the changes of the state to the drivers that they concern.
+func (l *leadership) followStateChanges(ctx context.Context, feed *fsm.Feed) {
 	for {
 		changes, view, err := feed.Next(ctx)
 		if err != nil {
 			return
 		}
-		l.take(changes, view)
+		l.dispatchChanges(changes, view)
 	}
 }
 
-// take hands one batch of changes over.
-func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
+// dispatchChanges passes one batch of state changes to the drivers and the leadership's other
+// components, and makes view the one that the drivers compare with.
+func (l *leadership) dispatchChanges(changes fsm.Changes, view *fsm.View) {
 	for _, forgotten := range changes.Forgotten {
 		if d, ok := l.driver(forgotten.NodeID); ok {
 			d.routes.onWithdrawal(view.NameKey(forgotten.Name))
@@ -33,91 +35,92 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	}
 	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0
 	former := l.forwarders
-	if pathsChanged || len(changes.Nodes) > 0 { // a group comes with its first node
+	if pathsChanged || len(changes.Nodes) > 0 { // a new group changes paths, and comes with its first node
 		l.forwarders = &forwarderCache{}
 	}
-	l.moves.Follow(changes, view)
+	l.moveClock.Follow(changes, view)
 	l.channels.Follow(changes, view)
-	l.siblings.Changed(changes, view) // It must know a session before its driver reads a list.
-	var marked map[string]struct{}
+	l.siblings.Follow(changes, view) // siblings.Watcher must know of a session before that session's driver reads a route list.
+	var toWake map[string]struct{}
 	if changes.All {
-		marked = l.followAll(view)
+		toWake = l.markEverythingDirty(view)
 	} else {
-		marked = l.followSome(changes, view, former)
+		toWake = l.markChangesDirty(changes, view, former)
 	}
 	l.followWithdrawals(changes, view, former)
 	l.releases.Follow(changes, view)
-	l.inherited = nil
+	l.inheritedView = nil
 	if pathsChanged || len(changes.Names)+len(changes.Services) > 0 {
-		l.changedAt.Store(view.Index()) // before the view is published: classSums relies on it
+		l.routingChangeIndex.Store(view.Index()) // before the view is published, or classChecksums could serve outdated checksums for it
 	}
-	// Only now may a driver take the view for complete.
-	l.current.Store(view)
-	for id := range marked {
+	// Publish the view only now that all drivers have their dirty names.
+	l.currentView.Store(view)
+	for id := range toWake {
 		if pathsChanged {
-			l.links.Add(id)
+			l.linkQueue.Add(id)
 		}
-		l.routes.Add(id)
+		l.routeQueue.Add(id)
 	}
-	l.wake(changes, view)
+	l.notifyComponents(changes, view)
 	l.housekeeping.Follow(view)
 	l.logLinks(changes, view)
 }
 
-// followAll makes every driver compare everything. It returns the ids of the
-// nodes to be looked at.
-func (l *leadership) followAll(view *fsm.View) map[string]struct{} {
+// markEverythingDirty gives each connected node a driver, and makes every driver compare all its links
+// and routes with the state. It returns the ids of the nodes that need a pass.
+func (l *leadership) markEverythingDirty(view *fsm.View) map[string]struct{} {
 	for node := range view.Nodes() {
-		l.followNode(node.ID, view)
+		l.syncDriver(node.ID, view)
 	}
 	for _, d := range l.driversWhere(func(d *driver) bool { _, known := view.Node(d.id); return !known }) {
-		l.followNode(d.id, view)
+		l.syncDriver(d.id, view)
 	}
-	maps.DeleteFunc(l.heritages, func(id string, _ *heritage) bool { _, known := view.Node(id); return !known })
+	maps.DeleteFunc(l.warmStarts, func(id string, _ *warmStart) bool { _, known := view.Node(id); return !known })
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	marked := make(map[string]struct{}, len(l.drivers))
+	toWake := make(map[string]struct{}, len(l.drivers))
 	for id, d := range l.drivers {
-		d.markAll(view.Index())
-		marked[id] = struct{}{}
+		d.markAllDirty(view.Index())
+		toWake[id] = struct{}{}
 	}
-	return marked
+	return toWake
 }
 
-// followSome makes the drivers that changes concern compare what changed. It
-// costs the change, not the fleet, and returns the ids of the nodes to be looked
-// at. former is the cache for the view before.
-func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *forwarderCache) map[string]struct{} {
+// markChangesDirty marks the changed names dirty in the drivers that they concern, and returns the ids of the
+// nodes that need a pass. Its cost grows with the change, not with the fleet. former has the nodes that
+// forwarded each name in the previous view.
+func (l *leadership) markChangesDirty(changes fsm.Changes, view *fsm.View, former *forwarderCache) map[string]struct{} {
 	for _, id := range changes.Nodes {
-		l.followNode(id, view)
+		l.syncDriver(id, view)
 	}
-	marked := map[string]struct{}{}
+	toWake := map[string]struct{}{}
 	if changes.Trees {
-		for link := range view.Links() { // other nodes have no routes
-			marked[link.SourceNode], marked[link.DestNode] = struct{}{}, struct{}{}
+		for link := range view.Links() { // nodes without a link have no routes
+			toWake[link.SourceNode], toWake[link.DestNode] = struct{}{}, struct{}{}
 		}
 	}
 	for _, change := range changes.Links {
-		l.followAcceptingEnd(change, view)
-		for _, id := range ends(change, view) {
-			marked[id] = struct{}{}
+		l.recheckAcceptingNode(change, view)
+		for _, id := range linkEndNodes(change, view) {
+			toWake[id] = struct{}{}
 		}
 	}
-	for _, id := range owingConfirmation(changes.Links, view) {
-		marked[id] = struct{}{}
+	for _, id := range gatewaysWithUnconfirmedPaths(changes.Links, view) {
+		toWake[id] = struct{}{}
 	}
-	for id := range marked {
+	for id := range toWake {
 		if d, ok := l.driver(id); ok {
-			d.markAll(view.Index())
+			d.markAllDirty(view.Index())
 		}
 	}
-	l.followNames(changes, view, former, marked)
-	return marked
+	l.markNamesDirty(changes, view, former, toWake)
+	return toWake
 }
 
-// owingConfirmation returns the gateways that have to confirm their routes since a link has come up at a sibling
-// (protocol B6). Neither their own links nor the paths need have changed with it.
-func owingConfirmation(changes []fsm.LinkChange, view *fsm.View) (ids []string) {
+// gatewaysWithUnconfirmedPaths returns the gateways that have yet to confirm their routes, in the
+// groups where a link has just come up (protocol B6). If that link is a sibling's, neither their own
+// links nor the paths need have changed, so nothing else would wake them.
+func gatewaysWithUnconfirmedPaths(changes []fsm.LinkChange, view *fsm.View) (ids []string) {
 	groups := map[string]struct{}{}
 	for _, change := range changes {
 		if link, ok := view.Link(change.LinkID); ok && link.Status == fsm.LinkApplied {
@@ -134,9 +137,9 @@ func owingConfirmation(changes []fsm.LinkChange, view *fsm.View) (ids []string) 
 	return ids
 }
 
-// followAcceptingEnd has the connections of a link's accepting end read when the source has let go
-// of the link, since that end may not have.
-func (l *leadership) followAcceptingEnd(change fsm.LinkChange, view *fsm.View) {
+// recheckAcceptingNode requests the connection list of a link's accepting end when the source no longer
+// has the link, since that end may still have it.
+func (l *leadership) recheckAcceptingNode(change fsm.LinkChange, view *fsm.View) {
 	before := change.Before
 	if before == nil || before.Status != fsm.LinkApplied {
 		return
@@ -147,37 +150,37 @@ func (l *leadership) followAcceptingEnd(change fsm.LinkChange, view *fsm.View) {
 	if d, ok := l.driver(before.DestNode); ok {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.reads.Request(resync.LinkLeft)
+		d.readSchedule.Request(resync.LinkEndedAtSource)
 	}
 }
 
-// followNames marks each changed name in the drivers that forwarded it or are to forward it, and
-// adds the nodes that have to be woken to marked.
-func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *forwarderCache, marked map[string]struct{}) {
-	// Only the view before knows who forwarded a name to a group that has left since.
+// markNamesDirty marks each changed name dirty in the drivers that forwarded it or are to forward it, and
+// adds the nodes that need a pass to toWake.
+func (l *leadership) markNamesDirty(changes fsm.Changes, view *fsm.View, former *forwarderCache, toWake map[string]struct{}) {
+	// Only the previous view shows which nodes forwarded a name to a group that has stopped announcing it.
 	before := l.view()
-	mark := func(key fsm.NameKey, ids []string) {
+	markDirty := func(key fsm.NameKey, ids []string) {
 		for _, id := range ids {
 			if d, ok := l.driver(id); !ok {
-				l.timers.AddAfter(timerKey(timerNode, id), absentPause) // Its link may have to move now.
-			} else if d.mark(key, view.Index()) {
-				marked[id] = struct{}{}
+				l.timers.AddAfter(timerKey(timerNode, id), absentCheckDelay) // The node has no session and cannot be given the route, so its link may have to move to a sibling.
+			} else if d.markDirty(key, view.Index()) {
+				toWake[id] = struct{}{}
 			}
 		}
 	}
 	follow := func(name fsm.Name, except fsm.Class) {
 		if record, ok := before.NameRecord(name); ok && before.ClassOf(record) != except {
-			mark(record.Key, former.of(before, before.ClassOf(record)))
+			markDirty(record.Key, former.forwarders(before, before.ClassOf(record)))
 		}
 		if record, ok := view.NameRecord(name); ok {
-			mark(record.Key, l.forwarders.of(view, view.ClassOf(record)))
+			markDirty(record.Key, l.forwarders.forwarders(view, view.ClassOf(record)))
 		}
 	}
 	for _, change := range changes.Names {
 		var alone fsm.Class
 		if len(change.GroupsBefore) > 0 {
 			alone = before.ClassAlone(change.Name, change.GroupsBefore)
-			mark(view.NameKey(change.Name), former.of(before, alone))
+			markDirty(view.NameKey(change.Name), former.forwarders(before, alone))
 		}
 		follow(change.Name, alone)
 	}
@@ -193,39 +196,39 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 	}
 }
 
-// wake starts what the changes ask for beside a comparison, once the view is in
-// place.
-func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
+// notifyComponents passes state changes to the leadership's components other than the drivers, and
+// starts the list reads and timers that the changes call for. It runs after the view is published.
+func (l *leadership) notifyComponents(changes fsm.Changes, view *fsm.View) {
 	l.liveness.Follow(changes, view)
 	l.hubs.Follow(changes, view)
-	l.queries.Follow(changes, view)
+	l.routeQueries.Follow(changes, view)
 	l.followDrains(changes, view)
-	l.keptOut.follow(changes, view)
-	l.late.follow(changes, view)
+	l.overLimit.follow(changes, view)
+	l.lateSites.follow(changes, view)
 	if len(changes.Names)+len(changes.Services) > 0 {
 		l.followServices(view, changes)
 	}
-	if changes.Fleet { // it says how links are dialled and tested
+	if changes.Fleet { // the fleet configuration sets how links are dialled and tested
 		for link := range view.Links() {
-			l.links.Add(link.SourceNode)
+			l.linkQueue.Add(link.SourceNode)
 		}
 	}
 	for _, id := range changes.Resync {
-		l.read(id, resync.LostRoute)
+		l.requestRead(id, resync.LostRoute)
 	}
 	for _, id := range changes.Doubts {
-		if l.read(id, resync.UnconfirmedWithdrawal) {
-			l.timers.AddAfter(timerKey(timerDoubts, id), doubtInterval)
+		if l.requestRead(id, resync.UnverifiedWithdrawal) {
+			l.timers.AddAfter(timerKey(timerUnverified, id), unverifiedCheckInterval)
 		}
 	}
 	for _, id := range changes.Disputes {
-		l.readSubject(resync.LinkInDoubt, id)
+		l.onReadTimer(resync.LinkStateUnclear, id)
 	}
-	l.scheduleLinks(changes, view)
+	l.startClaimTimers(changes, view)
 }
 
-// ends returns the nodes that hold or held an end of a changed link.
-func ends(change fsm.LinkChange, view *fsm.View) (ids []string) {
+// linkEndNodes returns the ids of the nodes at the ends of a changed link, before and after the change.
+func linkEndNodes(change fsm.LinkChange, view *fsm.View) (ids []string) {
 	after, _ := view.Link(change.LinkID)
 	for _, link := range []*fsm.Link{change.Before, after} {
 		if link != nil {
@@ -235,35 +238,35 @@ func ends(change fsm.LinkChange, view *fsm.View) (ids []string) {
 	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
-// maxCachedForwarders bounds a forwarderCache, in node ids and group names.
+// maxCachedForwarders is how many node ids and group names a forwarderCache may store before it is emptied.
 const maxCachedForwarders = 100_000
 
-// forwarderCache remembers who forwards the names of a class. take resets it when a link, a tree
-// or a node changes.
+// forwarderCache has the ids of the nodes that forward a name, for each class of names that share their
+// paths. dispatchChanges resets it when a link, a tree or a node changes.
 type forwarderCache struct {
-	known map[fsm.Class][]string
-	size  int
+	byClass map[fsm.Class][]string
+	size    int
 }
 
-func (c *forwarderCache) of(view *fsm.View, class fsm.Class) []string {
-	ids, ok := c.known[class]
+func (c *forwarderCache) forwarders(view *fsm.View, class fsm.Class) []string {
+	ids, ok := c.byClass[class]
 	if ok {
 		return ids
 	}
 	for id := range view.Forwarders(view.Paths(class)) {
 		ids = append(ids, id)
 	}
-	if c.known == nil || c.size >= maxCachedForwarders {
-		*c = forwarderCache{known: map[fsm.Class][]string{}}
+	if c.byClass == nil || c.size >= maxCachedForwarders {
+		*c = forwarderCache{byClass: map[fsm.Class][]string{}}
 	}
-	c.known[class] = ids
+	c.byClass[class] = ids
 	c.size += 1 + len(class.Groups()) + len(ids)
 	return ids
 }
 
-// followNode makes, renews or ends the driver of a node, and looks after a node
-// that lost its session.
-func (l *leadership) followNode(id string, view *fsm.View) {
+// syncDriver creates, replaces or stops the driver of a node, so that it belongs to the session through
+// which the node gets its commands.
+func (l *leadership) syncDriver(id string, view *fsm.View) {
 	node, known := view.Node(id)
 	session, wanted := fsm.Session{}, false
 	if known && node.State == fsm.NodePresent {
@@ -274,39 +277,39 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 		return
 	}
 	var created *driver
-	if wanted { // The node must count as unread all the time, or a restore's hold could end between the two drivers.
+	if wanted { // Create the new driver before the old one stops. Otherwise the node would not count as unread for a moment, and the pause of route deletions after a restore could end early.
 		created = newDriver(l, node, session, view)
 		if session.Continued {
-			created.routes.ackedAtStart = max(node.Acked, l.ackedBeforeMove(id, old))
+			created.routes.ackedIndexAtStart = max(node.Acked, l.ackedIndexBeforeReplicaChange(id, old))
 		}
 	}
 	var replaced fsm.SessionName
 	if had {
 		replaced = old.session.Name
 		old.stop(ErrSessionOver)
-		l.liveness.OnSessionEnded(old.session, old.lastRoutes)
+		l.liveness.OnSessionEnded(old.session, old.knownRoutes)
 	}
-	left := l.passHeritage(id, view, old)
+	warm := l.transferWarmStart(id, view, old)
 	l.mu.Lock()
 	delete(l.drivers, id)
 	if wanted {
-		created.lists.planFirst(view, node, left)
+		created.lists.planFirstRead(view, node, warm)
 		l.drivers[id] = created
 	}
 	l.mu.Unlock()
 	if created != nil {
 		l.liveness.OnRegistered(id, session.Name, replaced)
 		created.start()
-		l.wakePeers(node, view)
+		l.wakeDiallers(node, view)
 	}
 }
 
-// wakePeers looks again at links that wait for a connected node of the group
-// (protocol C7).
-func (l *leadership) wakePeers(node *fsm.Node, view *fsm.View) {
+// wakeDiallers queues the sources of the links to a node's group, which may wait for a connected node
+// there (protocol C7).
+func (l *leadership) wakeDiallers(node *fsm.Node, view *fsm.View) {
 	for peer := range view.LinkedGroups(node.Group) {
 		if link, ok := view.LinkBetween(node.Group, peer); ok && link.DestGroup == node.Group {
-			l.links.Add(link.SourceNode)
+			l.linkQueue.Add(link.SourceNode)
 		}
 	}
 }

@@ -31,8 +31,8 @@ func TestTheForwarderCacheIsBounded(t *testing.T) {
 	groups := make([]string, 1000)
 	for i := range 3 * maxCachedForwarders / len(groups) {
 		groups[0] = strconv.Itoa(i)
-		cache.of(view, view.ClassAlone(fsm.Name{}, groups))
-		if held := len(cache.known) * len(groups); held == 0 || held > maxCachedForwarders+len(groups) {
+		cache.forwarders(view, view.ClassAlone(fsm.Name{}, groups))
+		if held := len(cache.byClass) * len(groups); held == 0 || held > maxCachedForwarders+len(groups) {
 			t.Fatalf("the cache holds %d group names", held)
 		}
 	}
@@ -44,9 +44,9 @@ func TestTheForwarderCacheIsResetWhenNodesOrTreesChange(t *testing.T) {
 	} {
 		lag(t, func(l *lagging) {
 			l.routed()
-			l.forwarders.of(l.view(), l.view().ClassAlone(fsm.Name{}, []string{"b"}))
-			l.take(changes, l.view())
-			if len(l.forwarders.known) > 0 {
+			l.forwarders.forwarders(l.view(), l.view().ClassAlone(fsm.Name{}, []string{"b"}))
+			l.dispatchChanges(changes, l.view())
+			if len(l.forwarders.byClass) > 0 {
 				t.Errorf("%s: the forwarders are remembered", what)
 			}
 		})

@@ -12,80 +12,86 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )
 
-// lateLimit bounds the wait for a site whose hold has no limit.
-const lateLimit = 24 * time.Hour
+// lateSiteTimeout bounds how long, after a restore, routes are kept for a cut-off site that has not
+// returned. It matters if sessions.hold has no limit.
+const lateSiteTimeout = 24 * time.Hour
 
-// lateSites are the held nodes whose lists have not been read since a restore (protocol X3).
+// sitesAwaitedAfterRestore tracks the nodes with a sidecar whose connections and routes have not been read since a
+// restore (protocol X3).
 //
-// Say that x started in group b after the backup, and that b returns an hour after a. Messages from a
-// to x flow all that time, since the sidecars keep the link. The state does not know x, so a's route
-// looks superfluous. It stays until b has been read, and a's routes to other groups do not wait.
-type lateSites struct {
-	// review has a node compare its routes after a delay. It must not block.
-	review func(nodeID string, delay time.Duration)
+// Say that the application x started in group b after the backup, and that b reconnects an hour later
+// than group a. Messages from a to x flow all that time, since the sidecars keep the link. The state
+// does not know x, so a's route looks superfluous. It stays until b has been read, and a's routes to
+// other groups do not wait.
+type sitesAwaitedAfterRestore struct {
+	// scheduleRecheck makes a node compare its routes after a delay. It must not block.
+	scheduleRecheck func(nodeID string, delay time.Duration)
 
-	mu      sync.Mutex
-	until   time.Time
-	unread  map[string]string // the nodes' groups, by node id
-	keepers map[string]bool   // the nodes that keep a route for them
+	mu                 sync.Mutex
+	waitUntil          time.Time
+	groupByUnreadNode  map[string]string // the group of each node that has not been read since the restore, by node id
+	nodesKeepingRoutes map[string]bool   // the ids of the nodes that keep a route which an unread node may need
 }
 
-// begin takes the state of a leadership that may follow a restore. A restore clears what nodes have
-// confirmed, so one that has confirmed anything has been read.
-func (s *lateSites) begin(view *fsm.View) {
-	s.until, s.unread, s.keepers = time.Now().Add(lateLimit), map[string]string{}, map[string]bool{}
+// begin collects the nodes with a sidecar whose routes have not been read since a restore. It runs at
+// the start of a leadership. A restore clears the index that each node has confirmed, so a node with a
+// confirmed index has been read since.
+func (s *sitesAwaitedAfterRestore) begin(view *fsm.View) {
+	s.waitUntil, s.groupByUnreadNode, s.nodesKeepingRoutes = time.Now().Add(lateSiteTimeout), map[string]string{}, map[string]bool{}
 	for node := range view.Nodes() {
 		if node.HasSidecar() && node.State == fsm.NodePresent && node.Acked == 0 && node.Group != "" {
-			s.unread[node.ID] = node.Group
+			s.groupByUnreadNode[node.ID] = node.Group
 		}
 	}
 }
 
-// follow gives up the nodes that have departed.
-func (s *lateSites) follow(changes fsm.Changes, view *fsm.View) {
+// follow stops waiting for the nodes that have departed.
+func (s *sitesAwaitedAfterRestore) follow(changes fsm.Changes, view *fsm.View) {
 	ids := changes.Nodes
 	if changes.All {
 		s.mu.Lock()
-		ids = slices.Collect(maps.Keys(s.unread))
+		ids = slices.Collect(maps.Keys(s.groupByUnreadNode))
 		s.mu.Unlock()
 	}
 	for _, id := range ids {
 		if node, ok := view.Node(id); !ok || node.State != fsm.NodePresent {
-			s.done(id)
+			s.stopWaitingFor(id)
 		}
 	}
 }
 
-// done ends the wait for a node.
-func (s *lateSites) done(nodeID string) {
+// stopWaitingFor ends the wait for a node that was unread since the restore. The nodes that have kept
+// routes for unread nodes then compare their routes again.
+func (s *sitesAwaitedAfterRestore) stopWaitingFor(nodeID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if _, waited := s.unread[nodeID]; !waited {
+	if _, waited := s.groupByUnreadNode[nodeID]; !waited {
 		return
 	}
-	delete(s.unread, nodeID)
-	for id := range s.keepers {
-		s.review(id, release.ReadInterval)
+	delete(s.groupByUnreadNode, nodeID)
+	for id := range s.nodesKeepingRoutes {
+		s.scheduleRecheck(id, release.ReadInterval)
 	}
-	clear(s.keepers)
+	clear(s.nodesKeepingRoutes)
 }
 
-func (s *lateSites) waiting() bool {
+func (s *sitesAwaitedAfterRestore) isWaiting() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.unread) > 0 && time.Now().Before(s.until)
+	return len(s.groupByUnreadNode) > 0 && time.Now().Before(s.waitUntil)
 }
 
-// mayNeed reports whether a node's route over a link would be wanted if a late site announced its
-// name. If so, it adds to the reviews that the node is to be reviewed when that is known.
-func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name desired.Name, r *reviews) bool {
-	if !s.waiting() {
+// mayNeedRoute reports whether a node's route over a link would be wanted if a site that is unread
+// since the restore announced its name. If so, it records in r that the node must compare its routes
+// again once that site has been read.
+func (s *sitesAwaitedAfterRestore) mayNeedRoute(view *fsm.View, node *fsm.Node, link *fsm.Link, name desired.Name, r *routeRechecks) bool {
+	if !s.isWaiting() {
 		return false
 	}
 	var groups []string
 	if name.Record != nil {
 		if !channelids.Of(view, name.Record.Name).Paired() {
-			return false // The application is known to be elsewhere. Only a channel may have members at the late site too.
+			return false // The application is known to run elsewhere. Only a channel may have members at an unread site too.
 		}
 		groups = name.Record.Groups()
 	} else if _, ended := view.LastTombstone(name.Key.Name()); ended {
@@ -94,38 +100,40 @@ func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	peer := link.PeerGroup(node.Group)
-	if len(groups) > 1 && s.isLate(peer) && onRing(view, node.Group, peer) {
-		// The late site still follows the channel's old tree, which may close a circle with the new one.
+	if len(groups) > 1 && s.hasUnreadNode(peer) && isLinkOnCycle(view, node.Group, peer) {
+		// The unread neighbour still follows the channel's old tree, which may form a loop with the new one.
 		return false
 	}
-	for _, late := range s.unread {
+	for _, late := range s.groupByUnreadNode {
 		if slices.Contains(groups, late) {
 			continue
 		}
 		paths := view.Paths(view.ClassAlone(name.Key.Name(), append(slices.Clip(groups), late)))
 		if _, leads := paths.Hop(node.Group, peer); leads {
-			r.lateSites = max(r.lateSites, len(s.unread))
+			r.unreadNodeCount = max(r.unreadNodeCount, len(s.groupByUnreadNode))
 			return true
 		}
 	}
 	return false
 }
 
-// keep has a node reviewed when a late site has been read. The node has kept a route while so many sites were
-// unread. If one has been read since then, done has not found the node among the keepers.
-func (s *lateSites) keep(nodeID string, unread int) {
+// recheckWhenRead makes a node that keeps a route for unread nodes compare its routes again when one of
+// them has been read. unread is how many were unread when it kept the route. If there are fewer by now,
+// the comparison is scheduled for soon.
+func (s *sitesAwaitedAfterRestore) recheckWhenRead(nodeID string, unread int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.keepers[nodeID] = true
-	s.review(nodeID, time.Until(s.until))
-	if len(s.unread) < unread {
-		s.review(nodeID, release.ReadInterval)
+	s.nodesKeepingRoutes[nodeID] = true
+	s.scheduleRecheck(nodeID, time.Until(s.waitUntil))
+	if len(s.groupByUnreadNode) < unread {
+		s.scheduleRecheck(nodeID, release.ReadInterval)
 	}
 }
 
-// isLate reports whether a group has a node that is unread. s.mu is held.
-func (s *lateSites) isLate(group string) bool {
-	for _, late := range s.unread {
+// hasUnreadNode reports whether a group has a node whose routes have not been read since the restore.
+// s.mu is held.
+func (s *sitesAwaitedAfterRestore) hasUnreadNode(group string) bool {
+	for _, late := range s.groupByUnreadNode {
 		if late == group {
 			return true
 		}
@@ -133,8 +141,9 @@ func (s *lateSites) isLate(group string) bool {
 	return false
 }
 
-// onRing reports whether other links than their own lead from a peer back to a group.
-func onRing(view *fsm.View, group, peer string) bool {
+// isLinkOnCycle reports whether a group and its neighbour peer are also connected by a path that does
+// not use the link between them.
+func isLinkOnCycle(view *fsm.View, group, peer string) bool {
 	seen := map[string]bool{group: true, peer: true}
 	for queue := []string{peer}; len(queue) > 0; queue = queue[1:] {
 		for next := range view.LinkedGroups(queue[0]) {

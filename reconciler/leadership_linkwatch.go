@@ -10,16 +10,15 @@ import (
 )
 
 const (
-	// unclaimedInterval and unclaimedReplace are how long a dialled link may go
-	// without a claim until its source's list is read, and until it is replaced
-	// (protocol L2).
-	unclaimedInterval = 2 * time.Second
-	unclaimedReplace  = 30 * time.Second
+	// A link that was dialled but that no node has claimed is checked after unclaimedReadDelay, by
+	// reading its source's connections. After unclaimedTimeout it is replaced (protocol L2).
+	unclaimedReadDelay = 2 * time.Second
+	unclaimedTimeout   = 30 * time.Second
 )
 
 // logLinks writes one line for each link that has come up, gone down or been removed.
 func (l *leadership) logLinks(changes fsm.Changes, view *fsm.View) {
-	seen := map[string]bool{} // the first change of a link has its state before all of them
+	seen := map[string]bool{} // Log each link once. Its first change has its status from before the whole batch.
 	for _, change := range changes.Links {
 		link, ok := view.Link(change.LinkID)
 		before := cmp.Or(change.Before, &fsm.Link{}).Status
@@ -36,69 +35,71 @@ func (l *leadership) logLinks(changes fsm.Changes, view *fsm.View) {
 	}
 }
 
-// scheduleLinks starts the timers of links that were dialled and are not
-// confirmed, and forgets those of the others.
-func (l *leadership) scheduleLinks(changes fsm.Changes, view *fsm.View) {
+// startClaimTimers starts a timer for each link that was dialled but is not claimed yet, and forgets
+// the timers of other links.
+func (l *leadership) startClaimTimers(changes fsm.Changes, view *fsm.View) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if changes.All {
-		before := l.dials
-		l.dials = map[string]dial{}
+		before := l.unclaimedDials
+		l.unclaimedDials = map[string]pendingDial{}
 		for link := range view.Links() {
-			l.scheduleLink(link, before[link.ID])
+			l.startClaimTimer(link, before[link.ID])
 		}
 		return
 	}
 	for _, change := range changes.Links {
-		before := l.dials[change.LinkID]
-		delete(l.dials, change.LinkID)
+		before := l.unclaimedDials[change.LinkID]
+		delete(l.unclaimedDials, change.LinkID)
 		if link, ok := view.Link(change.LinkID); ok {
-			l.scheduleLink(link, before)
+			l.startClaimTimer(link, before)
 		}
 	}
 }
 
-// scheduleLink starts a link's timer, or lets it run on if it is the same dial as
-// before. l.mu is held.
-func (l *leadership) scheduleLink(link *fsm.Link, before dial) {
+// startClaimTimer starts the wait for a node to claim a dialled link. If before is about the same dial,
+// that wait goes on. l.mu is held.
+func (l *leadership) startClaimTimer(link *fsm.Link, before pendingDial) {
 	if link.Status != fsm.LinkConnecting {
 		return
 	}
 	if before.since.IsZero() || before.revision != link.SourceRevision {
-		before = dial{revision: link.SourceRevision, since: time.Now()}
+		before = pendingDial{revision: link.SourceRevision, since: time.Now()}
 	}
-	l.dials[link.ID] = before
-	l.timers.AddAfter(timerKey(timerLink, link.ID), unclaimedInterval)
+	l.unclaimedDials[link.ID] = before
+	l.timers.AddAfter(timerKey(timerLink, link.ID), unclaimedReadDelay)
 }
 
-// checkLink looks at a link some time after its source acknowledged the dial.
-func (l *leadership) checkLink(id string) {
+// checkUnclaimedLink has the connections of a link's source read if the link was dialled and is still
+// unclaimed. After unclaimedTimeout it replaces the link.
+func (l *leadership) checkUnclaimedLink(id string) {
 	link, ok := l.view().Link(id)
 	if !ok || link.Status != fsm.LinkConnecting {
 		return
 	}
 	l.mu.Lock()
-	dial, known := l.dials[id]
+	dial, known := l.unclaimedDials[id]
 	l.mu.Unlock()
 	if !known || dial.revision != link.SourceRevision {
-		return // the view is newer: its changes are about to be scheduled
+		return // The view is ahead of l.unclaimedDials, and startClaimTimers is about to set a new timer.
 	}
 	waited := time.Since(dial.since)
-	if waited >= unclaimedReplace {
+	if waited >= unclaimedTimeout {
 		l.replaceLink(link, "nobody claimed the connection", timerKey(timerLink, id))
 		return
 	}
-	l.readSubject(resync.LinkInDoubt, id)
-	l.timers.AddAfter(timerKey(timerLink, id), unclaimedReplace-waited)
+	l.onReadTimer(resync.LinkStateUnclear, id)
+	l.timers.AddAfter(timerKey(timerLink, id), unclaimedTimeout-waited)
 }
 
-// replacePause is the wait before it is checked whether a link still has to be replaced.
-const replacePause = 5 * time.Second
+// replaceRetryInterval is the time from an attempt to replace a link to the check whether that is still needed.
+const replaceRetryInterval = 5 * time.Second
 
-// replaceLink proposes a new link for a pair. The state refuses while no other link can be made, as
-// when a group is cut off. The end of that need not change any link, so the key's timer looks again.
+// replaceLink proposes a new link for a pair of groups. The state refuses while no other link can be
+// made, as when a group is cut off. No change of a link need signal that this is over, so the timer key
+// is set to check again.
 func (l *leadership) replaceLink(link *fsm.Link, reason string, key timer) {
-	l.timers.AddAfter(key, replacePause)
+	l.timers.AddAfter(key, replaceRetryInterval)
 	if !l.view().CanReplace(link) {
 		return
 	}
@@ -108,10 +109,9 @@ func (l *leadership) replaceLink(link *fsm.Link, reason string, key timer) {
 	}}}, key)
 }
 
-// dial is how long a link has been connecting in one of its revisions, by this
-// leader's own clock. The stamps in the state may be those of another leader,
-// whose clock is another one (protocol D6).
-type dial struct {
+// pendingDial records since when one revision of a link has been connecting, by this leader's own
+// clock. The state's timestamps may come from the clock of another leader (protocol D6).
+type pendingDial struct {
 	revision uint64
 	since    time.Time
 }

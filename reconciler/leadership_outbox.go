@@ -18,30 +18,30 @@ const (
 	outboxParallel = 512
 )
 
-// outgoing is a proposal of the leadership's work.
-type outgoing struct {
+// queuedProposal is a command that waits in the outbox.
+type queuedProposal struct {
 	command *slimcppb.Command
 	// done, if set, is called once with the outcome, unless the leadership ends
 	// first.
 	done func(fsm.Result, error)
 }
 
-// outbox gathers proposals for a window and makes them together. What waits in
-// it is bounded by the drivers, each of which waits for its own proposal.
+// outbox collects the leadership's proposals for outboxWindow, and then proposes them together. Its
+// queue needs no limit, since each driver waits for its own proposal.
 type outbox struct {
 	view    func() *fsm.View
 	propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
 
-	ready chan struct{} // holds a token while something waits
-	slots chan struct{}
+	ready     chan struct{} // has a token while a proposal waits
+	semaphore chan struct{}
 
 	mu      sync.Mutex
-	waiting []outgoing
+	waiting []queuedProposal
 }
 
-// send hands a proposal over. It does not block.
-func (o *outbox) send(proposal outgoing) {
-	if proposal.command.Generation == 0 { // of the view by which it was decided
+// send queues a proposal. It does not block.
+func (o *outbox) send(proposal queuedProposal) {
+	if proposal.command.Generation == 0 { // Use the generation of the state on which the command was decided.
 		proposal.command.Generation = o.view().Generation()
 	}
 	o.mu.Lock()
@@ -50,7 +50,7 @@ func (o *outbox) send(proposal outgoing) {
 	sleep.Wake(o.ready)
 }
 
-// run proposes until the context ends and every proposal under way has.
+// run proposes the queued commands until the context ends, and then waits for the proposals under way.
 func (o *outbox) run(ctx context.Context) {
 	var underWay sync.WaitGroup
 	defer underWay.Wait()
@@ -71,11 +71,11 @@ func (o *outbox) run(ctx context.Context) {
 			select {
 			case <-ctx.Done():
 				return
-			case o.slots <- struct{}{}:
+			case o.semaphore <- struct{}{}:
 			}
 			// The replica puts proposals that wait at the same time into one entry.
 			underWay.Go(func() {
-				defer func() { <-o.slots }()
+				defer func() { <-o.semaphore }()
 				if result, err := o.propose(ctx, proposal.command); proposal.done != nil {
 					proposal.done(result, err)
 				}

@@ -19,24 +19,25 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// This file gives each part under internal what it needs of a leadership.
+// This file creates the leadership's components from the packages under reconciler/internal, and wires
+// their callbacks.
 
-func (l *leadership) newBoard(view *fsm.View) *release.Board {
-	return release.NewBoard(view, release.BoardOptions{
-		Member:      func(nodeID string) (release.Member, bool) { return l.driver(nodeID) },
-		Wake:        func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) },
-		ReviewAfter: func(group string, delay time.Duration) { l.timers.AddAfter(timerKey(timerRelease, group), delay) },
-		Released: func(nodeID string, index uint64) {
+func (l *leadership) newReleaseCoordinator(view *fsm.View) *release.Coordinator {
+	return release.NewCoordinator(view, release.CoordinatorOptions{
+		LookUpMember: func(nodeID string) (release.Member, bool) { return l.driver(nodeID) },
+		WakeDriver:   func(nodeID string) { l.timers.Add(timerKey(timerCompareAll, nodeID)) },
+		ReplanAfter:  func(group string, delay time.Duration) { l.timers.AddAfter(timerKey(timerRelease, group), delay) },
+		ProposeReleased: func(nodeID string, index uint64) {
 			released := &slimcppb.Command_Released{Released: &slimcppb.Released{NodeId: nodeID, Index: index}}
-			l.outbox.send(outgoing{command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: released}})
+			l.outbox.send(queuedProposal{command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: released}})
 		},
 	})
 }
 
-func (l *leadership) newTracker() *liveness.Tracker {
+func (l *leadership) newLivenessTracker() *liveness.Tracker {
 	return liveness.New(liveness.Options{
-		View: l.view, Logger: l.Logger, DepartureHold: l.DepartureHold,
-		Witnesses:  liveness.Witnesses{WithMirror: l.withMirror, Sibling: l.sibling, Harms: l.harms},
+		View: l.view, Logger: l.Logger, ElectionGrace: l.DepartureHold,
+		Evidence:   liveness.EvidenceSources{WithMirror: l.withMirror, LookUpSibling: l.connectionListerOf, IsHarmfulRoute: l.isHarmfulRoute},
 		CheckAfter: func(nodeID string, delay time.Duration) { l.timers.AddAfter(timerKey(timerNode, nodeID), delay) },
 		Propose: func(nodeID string, command *slimcppb.Command) {
 			l.proposeWithRetry(command, timerKey(timerNode, nodeID))
@@ -50,7 +51,7 @@ func (l *leadership) newTracker() *liveness.Tracker {
 
 func (l *leadership) newHubWatcher() *hubs.Watcher {
 	return hubs.New(hubs.Options{
-		View: l.view, Logger: l.Logger, Probe: l.probeLink, Ask: l.askSession,
+		View: l.view, Logger: l.Logger, Probe: l.probeLink, ProbeSession: l.probeSession,
 		CheckAfter: func(nodeID string, delay time.Duration) { l.timers.AddAfter(timerKey(timerAside, nodeID), delay) },
 		Propose: func(nodeID string, command *slimcppb.Command) {
 			l.proposeWithRetry(command, timerKey(timerAside, nodeID))
@@ -58,8 +59,9 @@ func (l *leadership) newHubWatcher() *hubs.Watcher {
 	})
 }
 
-// probeLink asks a sidecar past its node's driver. A sidecar of 0.4.0 takes every note in a command for
-// a step of a ping, so the note also has the one step that does nothing.
+// probeLink sends a link probe to a node's sidecar, bypassing the node's driver. A sidecar of version
+// 0.4.0 treats every note in a command as a step of a ping, so the note also has a ping step that does
+// nothing.
 func (l *leadership) probeLink(node *fsm.Node, probe *slimcppb.LinkProbe, done func(*slimcppb.LinkProbeResult)) {
 	session, _ := node.CommandSession()
 	question := note.Attach(&controllerpb.ConfigurationCommand{}, &slimcppb.SidecarNote{LinkProbe: probe, Ping: &slimcppb.PingStep{End: true}})
@@ -73,10 +75,10 @@ func (l *leadership) probeLink(node *fsm.Node, probe *slimcppb.LinkProbe, done f
 	})
 }
 
-// askSession asks for any answer on a session, which may have no driver. A sidecar gives it without its node,
-// which may be busy with a dial.
-func (l *leadership) askSession(nodeID string, session fsm.Session, done func(answered bool)) {
-	call := southbound.Call{NodeID: nodeID, Session: session.Name, Term: l.term, Timeout: hubs.AskTimeout}
+// probeSession checks whether a session still answers. The session need not have a driver. A sidecar
+// answers the probe itself, since its node may be busy with a dial.
+func (l *leadership) probeSession(nodeID string, session fsm.Session, done func(answered bool)) {
+	call := southbound.Call{NodeID: nodeID, Session: session.Name, Term: l.term, Timeout: hubs.SessionProbeTimeout}
 	if session.Held {
 		call.Command = note.Attach(&controllerpb.ConfigurationCommand{}, &slimcppb.SidecarNote{Ping: &slimcppb.PingStep{End: true}})
 	} else {
@@ -93,28 +95,29 @@ func (l *leadership) withMirror(nodeID string, read func(*mirror.Mirror)) {
 	}
 }
 
-// sibling asks a node past its driver, whose slot may be taken for long.
-func (l *leadership) sibling(nodeID string) (liveness.Sibling, bool) {
+// connectionListerOf returns a handle that lists a node's connections. It bypasses the node's driver, whose
+// slot may be taken for long.
+func (l *leadership) connectionListerOf(nodeID string) (liveness.Sibling, bool) {
 	d, ok := l.driver(nodeID)
 	if !ok {
 		return liveness.Sibling{}, false
 	}
 	call := southbound.Call{NodeID: nodeID, Session: d.session.Name, Term: l.term, ListConnections: true, Timeout: southbound.SilentAfter}
-	return liveness.Sibling{Since: d.created, ListConnections: func(done func([]*controllerpb.ConnectionEntry, error)) {
+	return liveness.Sibling{ConnectedSince: d.createdAt, ListConnections: func(done func([]*controllerpb.ConnectionEntry, error)) {
 		l.countRead(nodeID, resync.SiblingCutOff)
 		l.Nodes.Call(call, func(answer southbound.Answer) { done(answer.Connections, answer.Err) })
 	}}, true
 }
 
-func (l *leadership) harms(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, link *fsm.Link, name desired.Name) bool {
-	with := &comparison{view: view, node: node, forwarding: forwarding}
-	var due reviews
-	harms := !l.late.mayNeed(view, node, link, name, &due) && l.harmOf(with, mirror.Key{LinkID: link.ID, Name: name.Key}, &due) != ""
-	l.applyReviews(node.ID, due)
+func (l *leadership) isHarmfulRoute(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, link *fsm.Link, name desired.Name) bool {
+	with := &compareContext{view: view, node: node, forwarding: forwarding}
+	var due routeRechecks
+	harms := !l.lateSites.mayNeedRoute(view, node, link, name, &due) && l.harmOfRoute(with, mirror.Key{LinkID: link.ID, Name: name.Key}, &due) != ""
+	l.scheduleRechecks(node.ID, due)
 	return harms
 }
 
-func (d *driver) lastRoutes() map[mirror.Key]struct{} {
+func (d *driver) knownRoutes() map[mirror.Key]struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.mirror.KnownRoutes()
@@ -123,12 +126,12 @@ func (d *driver) lastRoutes() map[mirror.Key]struct{} {
 func (l *leadership) newSiblingWatcher() *siblings.Watcher {
 	return siblings.New(siblings.Options{
 		Store: l.Store, Propose: l.propose, Term: l.term,
-		IsChannel:           l.channels.Knows,
-		WasChannelOnOneNode: func(name fsm.Name) bool { return l.channels.KnowsOnOneNode(l.view(), name) },
-		AwaitRoom: func(ctx context.Context, group string) (leave func()) {
-			return l.lists.Await(ctx, resync.WholeListBytes(l.view(), group))
+		IsChannel:           l.channels.IsChannel,
+		WasChannelOnOneNode: func(name fsm.Name) bool { return l.channels.IsOneNodeChannel(l.view(), name) },
+		AwaitQuota: func(ctx context.Context, group string) (releaseQuota func()) {
+			return l.memoryLimiter.Await(ctx, resync.FullRouteListBytes(l.view(), group))
 		},
-		Period: routeSweeps * l.ReconcilePeriod, LongList: l.LongList, Logger: l.Logger,
+		SweepPeriod: sweepsPerRouteList * l.ReconcilePeriod, LongListNames: l.LongList, Logger: l.Logger,
 		Call: func(call southbound.Call, done func(southbound.Answer)) {
 			l.countRead(call.NodeID, resync.SiblingCheck)
 			l.Nodes.Call(call, done)

@@ -54,7 +54,7 @@ func walk(t *testing.T, store *fsm.Store) (kinds []string, attempts map[string]i
 			t.Fatal("the pair lost its link")
 		}
 		attempts[fsm.Attempt(link.SourceNode, link.EndpointNode)]++
-		source, dialled, found := nextAttempt(store.View(), link)
+		source, dialled, found := nextDialPair(store.View(), link)
 		if !found {
 			return kinds, attempts
 		}
@@ -92,8 +92,8 @@ func TestOtherWaysToMakeALinkTakeTurns(t *testing.T) {
 
 func TestTheWaysThatAreTriedAreBounded(t *testing.T) {
 	kinds, _ := walk(t, failingPair(t, "n1", "n2", "n3", "n4", "n5", "n6"))
-	if len(kinds) != maxTried {
-		t.Errorf("%d ways were tried, the bound is %d", len(kinds), maxTried)
+	if len(kinds) != maxTriedPairs {
+		t.Errorf("%d ways were tried, the bound is %d", len(kinds), maxTriedPairs)
 	}
 }
 

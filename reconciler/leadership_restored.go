@@ -7,39 +7,40 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )
 
-// firstGeneration is that of a state that was never restored.
+// firstGeneration is the generation of a state that was never restored.
 const firstGeneration = 1
 
-// generations records the last restore after which this process has read all nodes, over its leaderships.
-type generations struct {
-	mu   sync.Mutex
-	read uint64
+// restoreProgress records the last restore, by its generation, after which this process has read the
+// connections and routes of all nodes. It outlasts leaderships.
+type restoreProgress struct {
+	mu                  sync.Mutex
+	fullyReadGeneration uint64
 }
 
-// restored reports whether a state was restored and its nodes' lists have not been
-// read by this process since.
-func (g *generations) restored(view *fsm.View) bool {
+// hasUnreadNodes reports whether the state was restored, and this process has not read the connections
+// and routes of all nodes since.
+func (g *restoreProgress) hasUnreadNodes(view *fsm.View) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return view.Generation() > max(g.read, firstGeneration)
+	return view.Generation() > max(g.fullyReadGeneration, firstGeneration)
 }
 
-func (g *generations) note(generation uint64) {
+func (g *restoreProgress) recordRead(generation uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.read = max(g.read, generation)
+	g.fullyReadGeneration = max(g.fullyReadGeneration, generation)
 }
 
-// deletionsWait returns how long nodes keep routes that seem to be superfluous.
+// deletionsWait returns how long, after a restore, nodes keep routes that seem to be superfluous.
 func (l *leadership) deletionsWait(view *fsm.View) release.Wait {
-	l.noteRestoreRead(view)
-	return l.deletions.ToDelete()
+	l.recordAllNodesRead(view)
+	return l.restoreFreeze.DeletionWait()
 }
 
-// noteRestoreRead records that all nodes have been read since a restore, once that is so. A later leadership
-// of this process then holds up no deletion.
-func (l *leadership) noteRestoreRead(view *fsm.View) {
-	if l.deletions.Begun() && l.deletions.ToDelete().Left == 0 && !l.late.waiting() {
-		l.generations.note(view.Generation())
+// recordAllNodesRead checks whether the routes of all nodes have been read since a restore, and if so
+// records that. A later leadership of this process then does not delay the deletion of routes again.
+func (l *leadership) recordAllNodesRead(view *fsm.View) {
+	if l.restoreFreeze.Begun() && l.restoreFreeze.DeletionWait().Left == 0 && !l.lateSites.isWaiting() {
+		l.restoreProgress.recordRead(view.Generation())
 	}
 }

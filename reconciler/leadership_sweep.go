@@ -10,22 +10,24 @@ import (
 )
 
 const (
-	// sweepSlices divide a period. The nodes of a slice are asked together: waking the process
-	// for each of them costs more than the request.
+	// sweepSlices is the number of slices of a sweep period. The nodes of a slice are read together:
+	// waking the process for each of them costs more than the request.
 	sweepSlices = 60
-	// routeSweeps: every tenth sweep reads the routes too (protocol C15).
-	routeSweeps = 10
+	// sweepsPerRouteList is how many sweeps pass between two reads of a node's routes. The other sweeps
+	// read only its connections (protocol C15).
+	sweepsPerRouteList = 10
 )
 
-// sweepPlace returns a node's slice of the period, and how many sweeps count as done at
-// its start. Both are spread, so that a fleet that starts together is not read together.
-func sweepPlace(id string) (slice, sweeps int) {
-	place := spread(id, sweepSlices*routeSweeps)
-	return place / routeSweeps, place % routeSweeps
+// sweepPosition returns the slice of the sweep period in which a node is checked, and the initial value
+// of its count of sweeps. Both come from a hash of the id, so that nodes that start together are not
+// read together.
+func sweepPosition(id string) (slice, sweeps int) {
+	position := hashModulo(id, sweepSlices*sweepsPerRouteList)
+	return position / sweepsPerRouteList, position % sweepsPerRouteList
 }
 
-// spread returns a number below n that is the same for the same id.
-func spread(id string, n int) int {
+// hashModulo returns a number below n that is the same for the same id.
+func hashModulo(id string, n int) int {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(id)) // never fails
 	return int(hash.Sum32() % uint32(n))
@@ -37,38 +39,39 @@ func (l *leadership) sweep(ctx context.Context) {
 	if l.ReconcilePeriod <= 0 {
 		return
 	}
-	step := -sweepSlices // A negative step matches no slice.
+	step := -sweepSlices // Start one period below zero. A negative step matches no slice, so the first period checks no node.
 	sleep.Every(ctx, max(l.ReconcilePeriod/sweepSlices, time.Millisecond), func() {
 		step++
-		for _, d := range l.driversWhere(func(d *driver) bool { return d.slice == step%sweepSlices }) {
-			d.swept()
+		for _, d := range l.driversWhere(func(d *driver) bool { return d.sweepSlice == step%sweepSlices }) {
+			d.onSweep()
 		}
 	})
 }
 
-// swept has the node's connections read. It has all routes compared too, unless they were
-// found right and since then the state has not changed and the node was sent no command.
-func (d *driver) swept() {
+// onSweep reads the node's connections, and in every tenth sweep its routes too. It also has all routes
+// compared with the state, unless they were found correct before, and since then the state has not
+// changed and the node was sent no command.
+func (d *driver) onSweep() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.sweeps++
-	d.sweeping = !d.slot.Taken() && !d.reads.Wanted() && d.routes.atRest()
-	if d.sweeps%routeSweeps == 0 {
-		d.read(resync.RouteSweep)
+	d.sweepCount++
+	d.idleSinceSweep = !d.slot.IsTaken() && !d.readSchedule.IsReadWanted() && d.routes.isIdle()
+	if d.sweepCount%sweepsPerRouteList == 0 {
+		d.requestRead(resync.RouteSweep)
 	} else {
-		d.read(resync.Sweep)
+		d.requestRead(resync.Sweep)
 	}
-	if d.comparedAt < d.l.changedAt.Load() {
-		d.routes.batch.MarkAllAsUnchanged()
-		d.l.routes.Add(d.id)
+	if d.routesVerifiedIndex < d.l.routingChangeIndex.Load() {
+		d.routes.batch.MarkAllDirtyExpectingMatch()
+		d.l.routeQueue.Add(d.id)
 	}
 }
 
-// repairs notes that the driver is about to mend something. If no event has led to that, the
-// node has drifted, or an event was missed. d.mu is held.
-func (d *target) repairs() {
-	if d.sweeping {
-		d.sweeping = false
+// countSweepRepair counts and logs a change that the driver is about to send, if only a sweep has led
+// to it. The node has then drifted, or an event was missed. d.mu is held.
+func (d *driverState) countSweepRepair() {
+	if d.idleSinceSweep {
+		d.idleSinceSweep = false
 		d.l.counters.sweepRepairs.Add(1)
 		d.logger.Info("a sweep found that the node differs from the state")
 	}

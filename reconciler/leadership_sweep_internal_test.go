@@ -21,9 +21,9 @@ func (l *lagging) sweepSource() (compared bool) {
 	d, _ := l.driver(link.SourceNode)
 	d.wantConnections() // takes the slot, so that the sweep's mark stays to be seen
 	rest()
-	d.swept()
+	d.onSweep()
 	d.mu.Lock()
-	compared, d.sweeps, d.reads = d.routes.batch.Waiting(), 0, resync.Schedule{}
+	compared, d.sweepCount, d.readSchedule = d.routes.batch.HasPendingWork(), 0, resync.Schedule{}
 	var connections []*controllerpb.ConnectionEntry
 	for id := range d.mirror.Links() {
 		connections = append(connections, &controllerpb.ConnectionEntry{
@@ -42,7 +42,7 @@ func (l *lagging) sweepSource() (compared bool) {
 func (d *driver) wantConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.read(resync.Sweep)
+	d.requestRead(resync.Sweep)
 }
 
 // missMarks hands over changes as a leader with a bug would: no driver is marked.
@@ -51,7 +51,7 @@ func (l *lagging) missMarks(changes fsm.Changes, view *fsm.View) {
 	drivers := l.drivers
 	l.drivers = map[string]*driver{}
 	l.leadership.mu.Unlock()
-	l.take(changes, view)
+	l.dispatchChanges(changes, view)
 	rest()
 	l.leadership.mu.Lock()
 	l.drivers = drivers
@@ -93,7 +93,7 @@ func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
 		d, _ := l.driver(link.SourceNode)
 		l.sweepSource()
 		d.mu.Lock()
-		d.slot.Follow(d.ask(slot.Request{Calls: []southbound.Call{{}}, Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) }}))
+		d.slot.Execute(d.sendRequest(slot.Request{Calls: []southbound.Call{{}}, Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) }}))
 		d.mu.Unlock()
 		l.asked(d.id, func(southbound.Call) bool { return true })[0].answer(southbound.Answer{})
 		if !l.sweepSource() {
@@ -143,8 +143,8 @@ func (d *driver) isSettledBySums() bool {
 	node, _ := view.Node(d.id)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.l.classSums(view) // the first caller gets none
-	settled, unconfirmed := d.routes.settledBySums(view, node, view.ForwardingLinks(d.id))
+	d.l.classChecksums(view) // the first caller gets none
+	settled, unconfirmed := d.routes.routesMatchByChecksum(view, node, view.ForwardingLinks(d.id))
 	return settled && !unconfirmed
 }
 
@@ -167,9 +167,9 @@ func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
 			d := l.routed()
 			link, _ := l.pair()
 			d.mu.Lock()
-			d.mirror, d.heldSums = mirror.New(), nil
+			d.mirror, d.routeChecksumByLink = mirror.New(), nil
 			for id, names := range test.routes {
-				held := d.mirror.Add(cmp.Or(id, link.ID))
+				held := d.mirror.GetOrAddLink(cmp.Or(id, link.ID))
 				for _, name := range names {
 					held.Routes[name] = mirror.Route{}
 				}
@@ -187,7 +187,7 @@ func TestHeldRoutesAreSummedOnceUntilTheNextRequest(t *testing.T) {
 		d := l.routed()
 		link, _ := l.pair()
 		d.mu.Lock()
-		d.mirror.Add(link.ID).Remove(timerName.Key()) // Only a second look at the mirror could notice this.
+		d.mirror.GetOrAddLink(link.ID).RemoveRoute(timerName.Key()) // Only a second look at the mirror could notice this.
 		d.mu.Unlock()
 		if !d.isSettledBySums() {
 			t.Error("the routes were summed again, though the node was asked nothing")
@@ -207,7 +207,7 @@ func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
 			d := l.routed()
 			l.changeSecond(3, false)
 			l.missMarks(l.changes())
-			l.classSums(l.view()) // another gateway was swept first
+			l.classChecksums(l.view()) // another gateway was swept first
 			l.sweepSource()
 			l.expect(1, d.id, setsRoutes, "the sweep sets the route")
 		})
@@ -218,7 +218,7 @@ func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
 			l.change(3, &slimcppb.NameChange{Withdraw: true})
 			l.change(4, &slimcppb.NameChange{})
 			l.missMarks(l.changes())
-			l.classSums(l.view())
+			l.classChecksums(l.view())
 			l.sweepSource()
 			view := l.store.View()
 			node, _ := view.Node(d.id)
@@ -235,14 +235,14 @@ func TestSumsAreNotMadeWhileNamesChange(t *testing.T) {
 		old := l.view()
 		l.announce(time.Now(), l.register(time.Now(), "d", "n1"))
 		l.missMarks(l.changes())
-		if _, ok := l.classSums(l.view()); ok {
+		if _, ok := l.classChecksums(l.view()); ok {
 			t.Error("the first caller after a change gets sums")
 		}
-		classes, ok := l.classSums(l.view())
-		if !ok || len(classes) != 1 || classes[0].newest.Revision <= old.Index() {
+		classes, ok := l.classChecksums(l.view())
+		if !ok || len(classes) != 1 || classes[0].newestRecord.Revision <= old.Index() {
 			t.Errorf("the second caller gets %v, %v", classes, ok)
 		}
-		if _, ok := l.classSums(old); ok {
+		if _, ok := l.classChecksums(old); ok {
 			t.Error("a driver with an older view gets the sums of the new one")
 		}
 	})
@@ -282,7 +282,7 @@ func TestSumsDoNotSettleAnUnconfirmedRevision(t *testing.T) {
 		node.Acked = view.RouteRevision(link, d.id, record) - 1
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if _, unconfirmed := d.routes.settledBySums(view, &node, view.ForwardingLinks(d.id)); !unconfirmed {
+		if _, unconfirmed := d.routes.routesMatchByChecksum(view, &node, view.ForwardingLinks(d.id)); !unconfirmed {
 			t.Error("settled one revision early")
 		}
 	})
@@ -295,7 +295,7 @@ func TestASweepConfirmsAMissedWithdrawal(t *testing.T) {
 		l.changeSecond(4, true)
 		want := l.store.View().Index()
 		l.missMarks(l.changes())
-		l.classSums(l.view())
+		l.classChecksums(l.view())
 		l.sweepSource()
 		if node, _ := l.store.View().Node(d.id); node.Acked < want {
 			t.Errorf("confirmed %d, the tombstone is of %d", node.Acked, want)
@@ -306,8 +306,8 @@ func TestASweepConfirmsAMissedWithdrawal(t *testing.T) {
 func TestSumsCountEveryClassOfALink(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
-		classes, _ := l.classSums(l.view())
-		l.sums.classes = append([]classSum{{newest: classes[0].newest, sum: 1}}, classes...) // a class that the node lacks
+		classes, _ := l.classChecksums(l.view())
+		l.nameChecksums.classes = append([]classChecksum{{newestRecord: classes[0].newestRecord, checksum: 1}}, classes...) // a class that the node lacks
 		if d.isSettledBySums() {
 			t.Error("settled, though a class is missing")
 		}
@@ -320,9 +320,9 @@ func TestASweepUsesSums(t *testing.T) {
 		l.changeSecond(3, false)
 		l.catchUp()
 		l.setRoutes()
-		l.classSums(l.view())
+		l.classChecksums(l.view())
 		l.sweepSource()
-		if l.sums.classes == nil {
+		if l.nameChecksums.classes == nil {
 			t.Error("the sweep has compared name by name")
 		}
 	})

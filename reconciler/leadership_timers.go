@@ -8,44 +8,44 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
-// timer is a key of the timers queue. A key that waits already only moves to an earlier time. Whoever
-// also needs a later one checks the clock when it is woken, and waits for the rest.
+// timer is a key of the timers queue. A key that is already queued only moves to an earlier time. A
+// handler that also needs a later time checks the clock when it runs, and sets the timer again.
 type timer struct {
-	kind timerKind
-	id   string
-	why  resync.Reason // Only a readTimer has one.
+	kind       timerKind
+	id         string
+	readReason resync.Reason // why a node's lists are to be read; set only for timerOtherReads
 }
 
 type timerKind uint8
 
-// The id of a timer is that of a node, unless its kind says otherwise.
+// These are the kinds of timers. A timer's id is a node id, unless the comment of its kind says otherwise.
 const (
-	timerReads      timerKind = iota // It begins the reads that a driver has planned.
-	timerOtherReads                  // It reads another node's lists: see readTimer.
-	timerSilence                     // It checks whether the node still owes an answer.
-	timerFailures                    // It tries the node's refused routes again.
-	timerMark                        // It compares all of the node's routes.
-	timerConfirm                     // It proposes a confirmation that has waited.
-	timerLinger                      // It checks the routes of withdrawn names that the node still has.
-	timerUnproven                    // It checks whether a deleted route that the node may have kept would do harm.
-	timerDoubts                      // It checks the node's unconfirmed withdrawals.
-	timerNode                        // It checks a node that has no session, or is leaving.
-	timerDrain                       // It moves the next link of a drained node.
-	timerAside                       // It checks a node that has stepped aside.
-	timerLink                        // It checks a link that nobody has claimed, by the link's id.
-	timerRelease                     // It reviews what the nodes of a group have yet to release, by the group.
-	timerRoom                        // It checks whether names that were kept out fit now, and has no id.
+	timerReads      timerKind = iota // starts the reads of the node's lists that its driver has scheduled
+	timerOtherReads                  // reads another node's lists: see readTimer
+	timerSilence                     // checks whether the node's request is still unanswered
+	timerFailures                    // retries the node's refused routes
+	timerCompareAll                  // compares all of the node's routes
+	timerConfirm                     // proposes the delayed confirmation that the node has its routes
+	timerLinger                      // checks whether the node may now delete the routes that it keeps for withdrawn names
+	timerUnproven                    // checks whether a deleted route that the node may have kept would do harm
+	timerUnverified                  // lets the node's withdrawals take effect that no route list has verified in time
+	timerNode                        // checks a node that has no session, or is leaving
+	timerDrain                       // moves the next link of a drained node
+	timerAside                       // checks a node that has stepped aside, or has several sessions
+	timerLink                        // checks an unclaimed link; the id is the link's
+	timerRelease                     // works out again which old routes a group's nodes must delete before their names move; the id is the group
+	timerCapacity                    // checks whether names that were refused at a limit fit now; has no id
 )
 
-// proposeRetryDelay is the wait before what must happen is proposed again.
+// proposeRetryDelay is the wait before a proposal that was not committed is tried again.
 const proposeRetryDelay = time.Second
 
 func timerKey(kind timerKind, id string) timer { return timer{kind: kind, id: id} }
 
-func (l *leadership) tick(t timer) {
+func (l *leadership) onTimer(t timer) {
 	switch t.kind {
 	case timerLink:
-		l.checkLink(t.id)
+		l.checkUnclaimedLink(t.id)
 	case timerNode:
 		l.liveness.Check(t.id)
 	case timerDrain:
@@ -53,47 +53,47 @@ func (l *leadership) tick(t timer) {
 	case timerAside:
 		l.hubs.Check(t.id)
 	case timerRelease:
-		l.releases.Review(t.id)
-	case timerRoom:
-		for _, nodeID := range l.keptOut.admit(l.view()) {
-			l.read(nodeID, resync.RoomForNames)
+		l.releases.Replan(t.id)
+	case timerCapacity:
+		for _, nodeID := range l.overLimit.popNodesThatFit(l.view()) {
+			l.requestRead(nodeID, resync.CapacityForNames)
 		}
 	case timerOtherReads:
-		l.readSubject(t.why, t.id)
+		l.onReadTimer(t.readReason, t.id)
 	default:
 		if d, ok := l.driver(t.id); ok {
-			l.tickDriver(d, t.kind)
+			l.onDriverTimer(d, t.kind)
 		}
 	}
 }
 
-func (l *leadership) tickDriver(d *driver, kind timerKind) {
+func (l *leadership) onDriverTimer(d *driver, kind timerKind) {
 	switch kind {
 	case timerReads:
-		d.lists.readWhatIsDue()
+		d.lists.requestDueReads()
 	case timerSilence:
 		d.checkSilence()
 	case timerFailures:
-		d.routes.markFailures()
-		l.routes.Add(d.id)
+		d.routes.markRefusedRoutesDirty()
+		l.routeQueue.Add(d.id)
 	case timerConfirm:
-		d.routes.confirmNow()
+		d.routes.onConfirmTimer()
 	case timerLinger:
-		d.routes.reviewLingering()
+		d.routes.checkLingeringRoutes()
 	case timerUnproven:
-		d.routes.onUnprovenTimer()
-	case timerDoubts:
-		d.lists.settleDoubts()
-	case timerMark:
-		d.markAll(0) // The state has not changed.
-		l.routes.Add(d.id)
+		d.routes.onUnprovenDeletionTimer()
+	case timerUnverified:
+		d.lists.applyExpiredWithdrawals()
+	case timerCompareAll:
+		d.markAllDirty(0) // Index 0: the state has not changed, so any view will do.
+		l.routeQueue.Add(d.id)
 	}
 }
 
-// proposeWithRetry proposes what nothing else would ask for again: when the log does not
-// take it, the timer of the key looks at the matter anew.
+// proposeWithRetry proposes a command that no other event would repeat. If the command is not
+// committed, the timer key fires, and that timer's handler decides whether to propose it again.
 func (l *leadership) proposeWithRetry(command *slimcppb.Command, key timer) {
-	l.outbox.send(outgoing{command: command, done: func(result fsm.Result, err error) {
+	l.outbox.send(queuedProposal{command: command, done: func(result fsm.Result, err error) {
 		if err != nil && result.Err == nil {
 			l.Logger.Debug("could not propose yet", "about", key.id, "error", err)
 			l.timers.AddAfter(key, proposeRetryDelay)

@@ -178,8 +178,8 @@ func TestEveryDialHasItsOwnTime(t *testing.T) {
 		l.expectReplaced(1, "31 s after the second dial")
 		leadership.mu.Lock()
 		defer leadership.mu.Unlock()
-		if len(leadership.dials) > 0 {
-			t.Errorf("no link is connecting, and these are remembered: %v", leadership.dials)
+		if len(leadership.unclaimedDials) > 0 {
+			t.Errorf("no link is connecting, and these are remembered: %v", leadership.unclaimedDials)
 		}
 	})
 }
@@ -207,7 +207,7 @@ func TestForgottenRoutesUnderAWrongClock(t *testing.T) {
 					if !ok {
 						t.Fatalf("no driver of %s", id)
 					}
-					if got := d.forgotten(view, link.ID, timerName); got != want {
+					if got := d.presumedUndeletable(view, link.ID, timerName); got != want {
 						t.Errorf("node %s has forgotten its routes: %v, want %v", id, got, want)
 					}
 				}

@@ -16,66 +16,71 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// linkDriver is the part of a driver that has the node dial and end links.
+// linkDriver is the part of a driver that makes the node dial and end links.
 type linkDriver struct {
-	*target
-	// routes is needed because links carry routes: a full state names both, and routes go before their connection.
+	*driverState
+	// routes is needed because links carry routes: a full state names both, and routes are deleted
+	// before their connection.
 	routes *routeDriver
 
-	pace pace
-	// redialBy is the time until which a redial leaves the slot to routes. It is zero if none waits.
-	redialBy time.Time
-	// isolated says that the node had no working link at the last pass.
-	isolated bool
-	// awaitedBytes is the size of a dial's full state that has found no room in the budget of memory, or 0.
-	awaitedBytes int
+	throttle passThrottle
+	// redialDeadline is the time until which the redial of a failed link waits for the node's route
+	// changes. It is zero if no redial waits.
+	redialDeadline time.Time
+	// hasNoWorkingLink is true if the node had no working link at the last pass.
+	hasNoWorkingLink bool
+	// awaitedQuotaBytes is the memory quota that the driver waits for, to dial a link by a full state.
+	// It is 0 if no dial waits.
+	awaitedQuotaBytes int
 }
 
-// linkPlan is one command about links (protocol C4).
+// linkPlan is the result of one pass over a node's links: the next command, and its effects (protocol C4).
 type linkPlan struct {
 	deletes []string
 	creates []*fsm.Link
-	// gone are deleted links that the node does not hold.
-	gone []string
-	// untested is a link that stands and whose endpoint is to be tested; nil if there is none.
-	untested *fsm.Link
-	// keepsForFarEnd: the deletions wait for the group at their other end, and the dials with them.
-	keepsForFarEnd bool
-	// links counts all links of the node, and due are those that it has to dial, in this command or a later one.
-	links int
-	due   []*fsm.Link
-	// redialBy is the driver's next value of that field.
-	redialBy time.Time
+	// goneLinks has the ids of the deleted links whose connection the node no longer has.
+	goneLinks []string
+	// linkToTest is a link that is up and whose endpoint needs a test dial; nil if there is none.
+	linkToTest *fsm.Link
+	// waitsForRemoteEnd is true if the links in deletes must not be ended yet, because the group at
+	// their other end has to delete its routes first. The dials wait too.
+	waitsForRemoteEnd bool
+	// linkCount counts all links of the node, and dueDials has those that it must dial, in this command
+	// or a later one.
+	linkCount int
+	dueDials  []*fsm.Link
+	// redialDeadline is the next value of linkDriver.redialDeadline.
+	redialDeadline time.Time
 	linkEffects
 }
 
 // reconcile sends the next difference between the links that the node has dialled and those that it should have.
 func (d *linkDriver) reconcile(view *fsm.View) slot.Next {
-	d.isolated = push.Isolated(view, d.id)
+	d.hasNoWorkingLink = push.Isolated(view, d.id)
 	plan := d.planLinks(view)
-	d.pace.links = plan.links
-	d.pace.planned(plan, plan.due)
-	d.redialBy = plan.redialBy
+	d.throttle.linkCount = plan.linkCount
+	d.throttle.recordPlan(plan, plan.dueDials)
+	d.redialDeadline = plan.redialDeadline
 	d.applyEffects(view, plan.linkEffects)
-	if withdrawn := d.routesToWithdraw(view, plan.deletes); len(withdrawn.deletes) > 0 {
+	if withdrawn := d.routesToDeleteFirst(view, plan.deletes); len(withdrawn.deletes) > 0 {
 		return d.routes.deleteRoutes(slot.Links, withdrawn)
 	}
-	if plan.keepsForFarEnd {
+	if plan.waitsForRemoteEnd {
 		return slot.Idle()
 	}
-	// Only in an increment can a dial be bounded, so what fits into one goes first
-	// and what needs credentials follows alone.
+	// Only a delta, an incremental command, can give a dial a timeout, so the links that can be dialled
+	// that way go first. A link that needs credentials takes a full state, and follows alone.
 	dials := plan.creates
 	plan.creates = slices.DeleteFunc(slices.Clone(dials), (*fsm.Link).NeedsCredentials)
 	switch {
 	case len(plan.deletes)+len(plan.creates) > 0:
 		return d.sendLinks(view, plan)
 	case len(dials) > 0:
-		return d.dialUnbounded(view, dials[0])
-	case len(plan.gone)+len(d.newlyTested(view)) > 0:
-		return d.report(nil, plan.gone)
-	case plan.untested != nil:
-		return d.testDial(view, plan.untested, func(*controllerpb.ConnectionAck) slot.Next { return d.report(nil, nil) })
+		return d.dialByFullState(view, dials[0])
+	case len(plan.goneLinks)+len(d.newlyTestedLinks(view)) > 0:
+		return d.proposeOutcome(nil, plan.goneLinks)
+	case plan.linkToTest != nil:
+		return d.testDial(view, plan.linkToTest, func(*controllerpb.ConnectionAck) slot.Next { return d.proposeOutcome(nil, nil) })
 	}
 	return slot.Idle()
 }
@@ -84,97 +89,101 @@ func (d *linkDriver) reconcile(view *fsm.View) slot.Next {
 func (d *linkDriver) planLinks(view *fsm.View) linkPlan {
 	var plan linkPlan
 	for link := range view.LinksOf(d.id) {
-		plan.links++
+		plan.linkCount++
 		if link.SourceNode != d.id {
 			continue
 		}
 		if !link.Live() {
-			if _, held := d.mirror.Link(link.ID); !held && !link.Gone {
-				plan.gone = append(plan.gone, link.ID)
+			if _, installed := d.mirror.Link(link.ID); !installed && !link.Gone {
+				plan.goneLinks = append(plan.goneLinks, link.ID)
 			}
 			continue
 		}
-		if d.seemsToStand(link) {
-			plan.relist = true
-		} else if d.dialDue(view, link, &plan.linkEffects) {
-			plan.due = append(plan.due, link)
-		} else if d.untested(view, link) {
-			plan.untested = link
+		if d.isUpButNotInstalled(link) {
+			plan.needsListRead = true
+		} else if d.isDialDue(view, link, &plan.linkEffects) {
+			plan.dueDials = append(plan.dueDials, link)
+		} else if d.needsTestDial(view, link) {
+			plan.linkToTest = link
 		}
 	}
-	plan.creates, plan.redialBy = d.selectDials(view, plan.due, &plan.linkEffects)
-	plan.deletes = d.superfluous(view, &plan.nextLook)
-	plan.keepsForFarEnd = plan.after(min(d.releasing().FarEndWait(view, plan.deletes, d.l.releases.Plan), closePause))
+	plan.creates, plan.redialDeadline = d.selectDials(view, plan.dueDials, &plan.linkEffects)
+	plan.deletes = d.superfluousLinks(view, &plan.requeueDelay)
+	plan.waitsForRemoteEnd = plan.requeueWithin(min(d.releaseState().RemoteEndWait(view, plan.deletes, d.l.releases.Plan), closePollInterval))
 	return plan
 }
 
-// seemsToStand reports whether a link stands by the state, and the node does not hold it:
-// a claim of an older connection came late. The lists tell.
-func (d *linkDriver) seemsToStand(link *fsm.Link) bool {
-	held, ok := d.mirror.Link(link.ID)
-	return link.Status == fsm.LinkApplied && (!ok || !held.Outgoing)
+// isUpButNotInstalled reports whether the state has a link as up, while the mirror lacks its
+// connection. That happens if the claim of an older connection came late. The node's connections must
+// then be read.
+func (d *linkDriver) isUpButNotInstalled(link *fsm.Link) bool {
+	installed, ok := d.mirror.Link(link.ID)
+	return link.Status == fsm.LinkApplied && (!ok || !installed.Outgoing)
 }
 
-// dialDue reports whether a link is to be dialled now. If not, it adds to the effects what has to
+// isDialDue reports whether a link is to be dialled now. If not, it adds to the effects what has to
 // happen first.
-func (d *linkDriver) dialDue(view *fsm.View, link *fsm.Link, a *linkEffects) bool {
+func (d *linkDriver) isDialDue(view *fsm.View, link *fsm.Link, a *linkEffects) bool {
 	if !push.GroupConnected(view, link.DestGroup) {
-		return false // protocol C7; the group's next registration wakes us
+		return false // protocol C7; the group's next registration wakes the driver
 	}
-	if reason := endpointLost(view, link); reason != "" {
-		a.replace = append(a.replace, replacement{link, reason})
+	if reason := endpointLostReason(view, link); reason != "" {
+		a.linksToReplace = append(a.linksToReplace, linkReplacement{link, reason})
 		return false
 	}
 	if dialled, ok := view.Node(link.EndpointNode); ok && dialled.GoesDown() {
-		return false // The dial would hold up the routes around that hub. The next change of its mark wakes us.
+		return false // The dialled hub is going down, and the dial would delay the routes around it. The driver is woken when that hub's state changes.
 	}
 	if link.NeedsCredentials() {
-		// The dial of a full state has no bound, so an address at which nobody listens would hold the node up for ever.
+		// The dial of a full state has no timeout, so an address at which nobody listens would block
+		// the node for ever.
 		if !hasSession(view, link.EndpointNode) || view.Withheld(link) {
-			return false // its next registration wakes us
+			return false // the dialled node's next registration wakes the driver
 		}
-		if !d.l.nodeReached(view, link.EndpointNode) {
-			return !a.after(reachPause)
+		if !d.l.isNodeReplicaReachable(view, link.EndpointNode) {
+			return !a.requeueWithin(replicaPollInterval)
 		}
 	}
 	switch link.Status {
 	case fsm.LinkPending:
-		// A test dial makes no connection, so the first one need not wait for the end of another.
-		tested := d.linkStates.Of(link.ID).Tested
-		return !a.after(d.closeWait(view, link)) || !tested && link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials()
+		// A test dial makes no connection, so the first test need not wait for the old connection to end.
+		tested := d.linkStates.GetOrAdd(link.ID).TestDialMade
+		return !a.requeueWithin(d.oldConnectionWait(view, link)) || !tested && link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials()
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
-			return false // it returns or departs soon, and a dial would hold up the link to its sibling
+			return false // the dialled node returns or departs soon, and a dial would delay the link to its sibling
 		}
-		retry := d.linkStates.Of(link.ID).Retry
-		if retry.Due.IsZero() || retry.Failures != link.Failures {
-			retry = linkstate.Retry{Failures: link.Failures, Due: time.Now().Add(dialfailure.BackOff(link.Failures))}
+		retry := d.linkStates.GetOrAdd(link.ID).Retry
+		if retry.DueAt.IsZero() || retry.Failures != link.Failures {
+			retry = linkstate.Retry{Failures: link.Failures, DueAt: time.Now().Add(dialfailure.BackOff(link.Failures))}
 			a.retries = append(a.retries, linkRetry{link.ID, retry})
 			if link.Failures%rerouteAfter == 0 {
-				a.reroute = append(a.reroute, link)
+				a.linksToReroute = append(a.linksToReroute, link)
 			}
 		}
 		_, due := d.redialTimes(retry)
-		return !a.after(time.Until(due))
+		return !a.requeueWithin(time.Until(due))
 	}
 	return false
 }
 
-// replaceWithoutEndpoint makes a link anew whose endpoint's node is gone for good, and
-// reports whether it is.
-func (l *leadership) replaceWithoutEndpoint(view *fsm.View, link *fsm.Link) bool {
+// replaceIfDialledNodeGone reports whether the node that a link dials is gone for good. If so, and the
+// link waits for a dial, it replaces the link.
+func (l *leadership) replaceIfDialledNodeGone(view *fsm.View, link *fsm.Link) bool {
 	if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent {
 		return false
 	}
 	if link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed {
-		l.replaceLink(link, "the node that it dials has left", readTimer(resync.LinkInDoubt, link.ID))
+		l.replaceLink(link, "the node that it dials has left", readTimer(resync.LinkStateUnclear, link.ID))
 	}
 	return true
 }
 
-// endpointLost says why a link that waits for its dial is to be made anew; empty if it is not. A
-// node that holds the link departs for it, but any other may keep its grace for minutes (protocol D2).
-func endpointLost(view *fsm.View, link *fsm.Link) string {
+// endpointLostReason returns why a link that waits for its dial must be replaced because the dialled
+// node is absent, or "" if it need not be. The link cannot wait for that node's departure: only a node
+// that has accepted the link departs quickly, and any other may keep its grace period for minutes
+// (protocol D2).
+func endpointLostReason(view *fsm.View, link *fsm.Link) string {
 	node, known := view.Node(link.EndpointNode)
 	switch {
 	case link.Status != fsm.LinkFailed && (link.Status != fsm.LinkPending || !link.NeedsCredentials()), known && node.Connected() && node.State == fsm.NodePresent:
@@ -186,32 +195,33 @@ func endpointLost(view *fsm.View, link *fsm.Link) string {
 	return ""
 }
 
-// reachPause is the wait before it is looked again whether a replica is reached.
-const reachPause = time.Second
+// replicaPollInterval is the time between two checks whether a replica is reachable again.
+const replicaPollInterval = time.Second
 
-// nodeReached reports whether the replica that holds the newest session of a node was
-// reached a moment ago. If not, nobody would notice the node's end, and a dial of a
-// full state to it cannot be bounded (protocol C7).
-func (l *leadership) nodeReached(view *fsm.View, nodeID string) bool {
+// isNodeReplicaReachable reports whether the leader has just had contact with the replica that has a
+// node's newest session. If not, the node's death would go unnoticed, and a dial to it by a full state,
+// which has no timeout, could hang (protocol C7).
+func (l *leadership) isNodeReplicaReachable(view *fsm.View, nodeID string) bool {
 	session, ok := commandSession(view, nodeID)
 	return ok && l.Nodes.Reached(session.Name.ReplicaID)
 }
 
-// keeps reports whether the node is to keep an outgoing connection: one of its links, and
-// without orphan detection also one of others.
-func (d *linkDriver) keeps(view *fsm.View, id string) bool {
+// shouldKeepConnection reports whether the node is to keep an outgoing connection. It keeps the live
+// links of which it is the source. Unless OrphanDetection is set, it also keeps connections that the
+// control plane did not make.
+func (d *linkDriver) shouldKeepConnection(view *fsm.View, id string) bool {
 	if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id {
 		return true
 	}
-	return !push.IsOurs(view, id) && !d.manages(view, id) && !d.l.OrphanDetection
+	return !push.IsOurs(view, id) && !d.managesLink(view, id) && !d.l.OrphanDetection
 }
 
-// superfluous returns the outgoing connections that the node is not to keep.
-func (d *linkDriver) superfluous(view *fsm.View, a *nextLook) []string {
+// superfluousLinks returns the ids of the outgoing connections that the node is to end now.
+func (d *linkDriver) superfluousLinks(view *fsm.View, a *requeueDelay) []string {
 	var ids []string
-	for id, held := range d.mirror.Links() {
+	for id, installed := range d.mirror.Links() {
 		// The accepting end cannot end a connection (protocol C12).
-		if held.Outgoing && !d.keeps(view, id) && !a.after(time.Until(d.linkStates.Of(id).Retry.Due)) {
+		if installed.Outgoing && !d.shouldKeepConnection(view, id) && !a.requeueWithin(time.Until(d.linkStates.GetOrAdd(id).Retry.DueAt)) {
 			ids = append(ids, id)
 		}
 	}
@@ -219,25 +229,25 @@ func (d *linkDriver) superfluous(view *fsm.View, a *nextLook) []string {
 	return ids
 }
 
-// hasSuperfluous reports whether the node has a connection to end now.
-func (d *linkDriver) hasSuperfluous(view *fsm.View) bool {
-	return len(d.superfluous(view, &nextLook{})) > 0
+// hasSuperfluousLink reports whether the node has a connection to end now.
+func (d *linkDriver) hasSuperfluousLink(view *fsm.View) bool {
+	return len(d.superfluousLinks(view, &requeueDelay{})) > 0
 }
 
 func (d *linkDriver) sendLinks(view *fsm.View, plan linkPlan) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToDelete: plan.deletes}
 	for _, link := range plan.creates {
-		config := push.ClientConfig(link, boundedSettings(view, link))
+		config := push.ClientConfig(link, boundedDialSettings(view, link))
 		command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(link, config))
 	}
 	if len(plan.deletes) > 0 {
-		d.repairs()
+		d.countSweepRepair()
 	}
 	deletes, creates := plan.deletes, plan.creates
-	return d.ask(commandRequest(command, func(ack *controllerpb.ConfigurationCommandAck) slot.Next {
+	return d.sendRequest(commandRequest(command, func(ack *controllerpb.ConfigurationCommandAck) slot.Next {
 		acks := connectionAcks(ack)
-		d.deleted(deletes, acks)
-		return d.report(d.dialled(creates, acks, dialfailure.NoAnswer), nil)
+		d.handleDeleteAcks(deletes, acks)
+		return d.proposeOutcome(d.handleDialAcks(creates, acks, dialfailure.NoAnswer), nil)
 	}))
 }
 
@@ -249,41 +259,41 @@ func connectionAcks(ack *controllerpb.ConfigurationCommandAck) map[string]*contr
 	return acks
 }
 
-// deleted takes the answers to deletions.
-func (d *linkDriver) deleted(ids []string, acks map[string]*controllerpb.ConnectionAck) {
+// handleDeleteAcks updates the mirror and the back-offs from the node's answers to deletions of links.
+func (d *linkDriver) handleDeleteAcks(ids []string, acks map[string]*controllerpb.ConnectionAck) {
 	for _, id := range ids {
 		ack := acks[id]
-		if !ack.GetSuccess() && !connectionMissing(ack.GetErrorMsg()) {
+		if !ack.GetSuccess() && !isConnectionMissing(ack.GetErrorMsg()) {
 			d.logger.Warn("node refused to end a link", "link", id, "error", ack.GetErrorMsg())
-			retry := &d.linkStates.Of(id).Retry
+			retry := &d.linkStates.GetOrAdd(id).Retry
 			retry.Failures++
-			retry.Due = time.Now().Add(dialfailure.BackOff(retry.Failures)) // The next plan waits for it.
+			retry.DueAt = time.Now().Add(dialfailure.BackOff(retry.Failures)) // The next pass waits for this back-off.
 			continue
 		}
-		d.noteEnded(id, maps.Keys(d.mirror.Add(id).Routes))
-		d.l.lastClosed.Store(id)
-		d.releasing().OnLinkClosed(id) // The next plan finds the link gone.
+		d.recordLostRoutes(id, maps.Keys(d.mirror.GetOrAddLink(id).Routes))
+		d.l.lastClosedLinkID.Store(id)
+		d.releaseState().OnLinkClosed(id) // The next pass reports the link as gone.
 	}
 }
 
-// dialled takes the answers to dials.
-func (d *linkDriver) dialled(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck, meaning dialfailure.Kind) []*slimcppb.LinkAck {
+// handleDialAcks updates the mirror from the node's answers to dials, and returns the outcomes for the log.
+func (d *linkDriver) handleDialAcks(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck, meaning dialfailure.Kind) []*slimcppb.LinkAck {
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
 		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess()}
 		result.Error = shorten.Text(dialError(link, ack, meaning), maxRefusalBytes, "...")
-		count(d.l.counters.linksDialled, result.Success)
+		countResult(d.l.counters.linksDialled, result.Success)
 		if ack == nil {
 			result.Error = "the node's answer does not mention the link"
 		}
 		if result.Success {
-			d.linkHeld(link)
-			d.linkStates.Of(link.ID).Retry = linkstate.Retry{}
+			d.recordDialled(link)
+			d.linkStates.GetOrAdd(link.ID).Retry = linkstate.Retry{}
 		} else {
-			d.mirror.Drop(link.ID)
-			if d.repeatsFailure(link, result.Error) {
-				d.linkStates.Of(link.ID).Retry.Repeated = time.Now()
+			d.mirror.RemoveLink(link.ID)
+			if d.isRepeatedDialFailure(link, result.Error) {
+				d.linkStates.GetOrAdd(link.ID).Retry.EarlyRedialFailedAt = time.Now()
 				continue
 			}
 			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", result.Error)
@@ -293,28 +303,30 @@ func (d *linkDriver) dialled(links []*fsm.Link, acks map[string]*controllerpb.Co
 	return outcome
 }
 
-// linkHeld notes a dialled link. If routes are known over an older connection of
-// it, what the new one has must be listed (protocol L1).
-func (d *linkDriver) linkHeld(link *fsm.Link) {
-	held := d.mirror.Add(link.ID)
-	if !held.Outgoing { // A node does not dial an id that it holds.
-		held.Outgoing, held.Keepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
+// recordDialled adds a dialled link to the mirror. If the mirror still has routes over an older
+// connection of that link, the link keeps its old revision there. That mismatch makes the driver read
+// the node's routes before it sets any (protocol L1).
+func (d *linkDriver) recordDialled(link *fsm.Link) {
+	installed := d.mirror.GetOrAddLink(link.ID)
+	if !installed.Outgoing { // A node that has the link already does not dial it again, so its keepalive stays.
+		installed.Outgoing, installed.HasKeepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
 	}
-	if len(held.Routes) == 0 {
-		held.Revision = link.SourceRevision
+	if len(installed.Routes) == 0 {
+		installed.Revision = link.SourceRevision
 	}
 }
 
-// report tells the log the outcome of a command about links, and has the links compared again.
-func (d *linkDriver) report(acks []*slimcppb.LinkAck, gone []string) slot.Next {
+// proposeOutcome returns the action that proposes which links were dialled, have ended or have passed a
+// test dial, if there are any. Another pass over the node's links follows.
+func (d *linkDriver) proposeOutcome(acks []*slimcppb.LinkAck, gone []string) slot.Next {
 	view := d.l.view()
-	tested := d.newlyTested(view)
+	tested := d.newlyTestedLinks(view)
 	if len(acks)+len(gone)+len(tested) == 0 {
 		return slot.Done(slot.Links)
 	}
 	outcome := &slimcppb.NodeReconciled{Links: acks, GoneLinks: gone, TestedLinks: tested}
-	d.routes.addTroubles(view, outcome)
-	return slot.Propose(d.reconciled(outcome), slot.Links)
+	d.routes.addRouteProblems(view, outcome)
+	return slot.Propose(d.reconciledCommand(outcome), slot.Links)
 }
 
 func hasSession(view *fsm.View, nodeID string) bool {

@@ -18,7 +18,7 @@ func TestConnectionMissing(t *testing.T) {
 		"Failed to unsubscribe: ack rejected by datapath: subscription id not found: 4711": false,
 		"subscription of connection 7 not found":                                           false,
 	} {
-		if got := connectionMissing(text); got != want {
+		if got := isConnectionMissing(text); got != want {
 			t.Errorf("%q says that the connection is missing: %v", text, got)
 		}
 	}

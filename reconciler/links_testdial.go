@@ -13,27 +13,30 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// The dial of a full state has no bound, and a node that waits in it takes no other command. So
-// the node is first sent a bounded test dial, and the full state only if the endpoint has just
-// answered that (protocol C7).
+// The dial of a full state has no timeout, and a node that waits in it takes no other command. So the
+// node is first sent a test dial with a timeout, and the full state only if the endpoint has just
+// answered that test (protocol C7).
 
-// testHolds is how long a passed test counts. An endpoint that stops in that time hangs its dialler.
-const testHolds = 150 * time.Millisecond
+// testValidFor is how long a passed test dial is valid. An endpoint that stops in that time makes its
+// dialler hang.
+const testValidFor = 150 * time.Millisecond
 
-// dialUnbounded makes a link that needs the node's own settings.
-func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
-	if d.mirror.Assumed { // a full state would repeat routes that the mirror does not know
-		d.read(resync.FullState)
+// dialByFullState dials a link that needs the node's own settings: first by a test dial, and then by a full state.
+func (d *linkDriver) dialByFullState(view *fsm.View, link *fsm.Link) slot.Next {
+	if d.mirror.RoutesAreGuessed { // The mirror is only a guess, and a full state would delete the routes that it lacks.
+		d.requestRead(resync.FullState)
 		return slot.Idle()
 	}
-	// Room is asked for only after a test has passed, so that a dead endpoint takes none. A driver that had to
-	// wait for it tests again. It names its size each time, since a bulk step may wait in the same place.
-	if d.awaitedBytes > 0 && !d.takeRoom(slot.Links, d.awaitedBytes) {
+	// Memory quota for the full state is requested only after a test dial has passed, so that a dead
+	// endpoint takes none. A driver that had to wait for the quota tests again. It requests its size
+	// again each time, since a full state with route changes may wait under the same key of the
+	// limiter.
+	if d.awaitedQuotaBytes > 0 && !d.acquireFullStateQuota(slot.Links, d.awaitedQuotaBytes) {
 		return slot.Idle()
 	}
-	d.awaitedBytes = 0
-	clock := &d.linkStates.Of(link.ID).Passed
-	justPassed := d.passed(link) && clock.Running() && time.Since(clock.Start()) < testHolds
+	d.awaitedQuotaBytes = 0
+	clock := &d.linkStates.GetOrAdd(link.ID).SinceTestPassed
+	justPassed := d.hasPassedTestDial(link) && clock.Running() && time.Since(clock.Start()) < testValidFor
 	clock.Stop()
 	if justPassed {
 		return d.sendFullState(view, link, dialfailure.Refused)
@@ -41,20 +44,21 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 	if push.Enforced(view, link).GetNoTestDials() {
 		return d.sendFullState(view, link, dialfailure.Unknown)
 	}
-	// A link that has stood and never passed a test may go through the node's proxy. One in its
-	// last attempt has stood only without the node's settings.
+	// A failed test dial is ignored if the link was once up but never passed a test: the link may go
+	// through the node's proxy, which the test does not use. The exception is the last resort for a
+	// failing link, which was only ever up without the node's own settings.
 	lastAttempt := link.FullState && link.Exhausted
-	excused := !link.ReachedAt.IsZero() && !lastAttempt && !link.Tested && !d.passed(link)
+	excused := !link.ReachedAt.IsZero() && !lastAttempt && !link.Tested && !d.hasPassedTestDial(link)
 	return d.testDial(view, link, func(ack *controllerpb.ConnectionAck) slot.Next {
 		view := d.l.view()
 		switch now, ok := view.Link(link.ID); {
 		case push.TestFailed(ack) && !excused:
-			return d.report(d.dialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: ack}, dialfailure.NoAnswer), nil)
+			return d.proposeOutcome(d.handleDialAcks([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: ack}, dialfailure.NoAnswer), nil)
 		case !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode):
-			return d.report(nil, nil)
-		case d.closeWait(view, link) > 0:
-			d.linkStates.Of(link.ID).Passed.Start()
-			return d.report(nil, nil)
+			return d.proposeOutcome(nil, nil)
+		case d.oldConnectionWait(view, link) > 0:
+			d.linkStates.GetOrAdd(link.ID).SinceTestPassed.Start()
+			return d.proposeOutcome(nil, nil)
 		case push.TestFailed(ack):
 			return d.sendFullState(view, link, dialfailure.Unknown)
 		default:
@@ -63,83 +67,85 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 	})
 }
 
-// testDial has the node try a link's endpoint, with both versions of TLS if need be.
+// testDial makes the node try a link's endpoint, with both versions of TLS if need be.
 func (d *linkDriver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
-	enforced, began := boundedSettings(view, link), time.Now()
-	return d.sendTest(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) slot.Next {
+	enforced, began := boundedDialSettings(view, link), time.Now()
+	return d.sendTestDial(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) slot.Next {
 		if second := push.SecondTestDial(link, enforced, time.Since(began)); second != nil && push.TestFailed(ack) {
-			return d.sendTest(link, second, handle)
+			return d.sendTestDial(link, second, handle)
 		}
 		return handle(ack)
 	})
 }
 
-func (d *linkDriver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
+func (d *linkDriver) sendTestDial(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
 	began := time.Now()
 	request := commandRequest(command, func(answer *controllerpb.ConfigurationCommandAck) slot.Next {
 		ack := connectionAcks(answer)[test.GetLinkId()]
-		state := d.linkStates.Of(link.ID)
-		state.Tested, state.Slow = true, !push.TestFailed(ack) && push.TestWasSlow(time.Since(began))
+		state := d.linkStates.GetOrAdd(link.ID)
+		state.TestDialMade, state.SlowTestDial = true, !push.TestFailed(ack) && push.TestWasSlow(time.Since(began))
 		if !push.TestFailed(ack) {
-			state.Answered = link.Endpoint
-		} else if !d.passed(link) {
-			state.Answered = ""
+			state.EndpointThatPassedTest = link.Endpoint
+		} else if !d.hasPassedTestDial(link) {
+			state.EndpointThatPassedTest = ""
 		}
 		if ack.GetSuccess() {
-			d.mirror.Add(test.GetLinkId()).Outgoing = true // so that it is ended
+			d.mirror.GetOrAddLink(test.GetLinkId()).Outgoing = true // so that the next pass ends this connection
 		}
 		return handle(ack)
 	})
-	request.Room = true // It is for the full state that follows.
-	return d.ask(request)
+	request.KeepsMemoryQuota = true // keep the memory quota for the full state that follows the test dial
+	return d.sendRequest(request)
 }
 
-// passed reports whether a link's endpoint has answered a test dial of this session.
-func (d *linkDriver) passed(link *fsm.Link) bool {
-	return d.linkStates.Of(link.ID).Answered == link.Endpoint
+// hasPassedTestDial reports whether a link's endpoint has answered a test dial of this session.
+func (d *linkDriver) hasPassedTestDial(link *fsm.Link) bool {
+	return d.linkStates.GetOrAdd(link.ID).EndpointThatPassedTest == link.Endpoint
 }
 
-// untested reports whether a link that stands is to be tested now. One from before the upgrade
-// would otherwise be excused from the test when its endpoint has died.
-func (d *linkDriver) untested(view *fsm.View, link *fsm.Link) bool {
-	tried := d.linkStates.Of(link.ID).Tested
+// needsTestDial reports whether a link that is up, but was never tested, needs a test dial now. Such a
+// link, as from before an upgrade, would otherwise have its failed tests ignored once its endpoint has
+// died.
+func (d *linkDriver) needsTestDial(view *fsm.View, link *fsm.Link) bool {
+	tried := d.linkStates.GetOrAdd(link.ID).TestDialMade
 	return link.Status == fsm.LinkApplied && link.NeedsCredentials() && !link.Tested && !tried &&
 		view.ActiveSchema() >= fsm.FlowSchema && !push.Enforced(view, link).GetNoTestDials()
 }
 
-// newlyTested returns the links that have passed a test of which the state does not know.
-func (d *linkDriver) newlyTested(view *fsm.View) (ids []string) {
+// newlyTestedLinks returns the ids of the links that have passed a test dial, and that the state does
+// not yet record as tested.
+func (d *linkDriver) newlyTestedLinks(view *fsm.View) (ids []string) {
 	if view.ActiveSchema() < fsm.FlowSchema {
 		return nil
 	}
 	for id, state := range d.linkStates {
-		if !state.Tested {
+		if !state.TestDialMade {
 			continue
 		}
-		if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id && !link.Tested && d.passed(link) {
+		if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id && !link.Tested && d.hasPassedTestDial(link) {
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// silenceReport returns the command that tells the log whether the node is silent, and in which dials it may hang.
+// silenceReport returns the command that records whether the node is silent, and in which dials it may hang.
 func (d *linkDriver) silenceReport(silent bool, unboundedDial string) *slimcppb.Command {
 	observed := &slimcppb.Observed{Silent: &silent}
 	if silent {
-		observed.HungLinks = d.hungLinks(unboundedDial)
+		observed.HungLinks = d.possiblyHangingDials(unboundedDial)
 	}
-	return d.observed(observed)
+	return d.observedCommand(observed)
 }
 
-// hungLinks returns the links in whose dial a silent node may hang (protocol C9). If it has
-// been silent since before this leadership, that may be any that it has yet to dial.
-func (d *linkDriver) hungLinks(unboundedDial string) (ids []string) {
+// possiblyHangingDials returns the links in whose dial a silent node may hang (protocol C9). If it has been silent
+// since before this leadership, that may be any link that it has yet to dial.
+func (d *linkDriver) possiblyHangingDials(unboundedDial string) (ids []string) {
 	if unboundedDial != "" {
 		return []string{unboundedDial}
 	}
-	if _, found := d.l.found[d.session.Name]; !found || d.mirror.Listed {
+	if _, found := d.l.sessionsAtStart[d.session.Name]; !found || d.mirror.ListsWereRead {
 		return nil
 	}
 	for link := range d.l.view().LinksOf(d.id) {
@@ -150,8 +156,9 @@ func (d *linkDriver) hungLinks(unboundedDial string) (ids []string) {
 	return ids
 }
 
-// dialError is a node's answer to a dial, for people. A node has one word for every failure of TCP or
-// TLS, so the caller says what that word means for this dial.
+// dialError turns a node's answer to a dial into a message for operators. A node reports the same error
+// for every failure of TCP or TLS, so the caller passes in meaning which kind of failure that error
+// stands for.
 func dialError(link *fsm.Link, ack *controllerpb.ConnectionAck, meaning dialfailure.Kind) string {
 	switch {
 	case push.TestFailed(ack) && meaning != dialfailure.Unknown:

@@ -15,80 +15,92 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// listDriver is the part of a driver that reads the node's lists, and makes the mirror of them.
+// listDriver is the part of a driver that reads the node's lists of connections and routes, and builds
+// the mirror from them.
 type listDriver struct {
-	*target
-	// batch is marked whenever a list replaces the mirror.
+	*driverState
+	// batch has the dirty names, and is shared with the routeDriver. All names become dirty whenever a
+	// route list replaces the mirror.
 	batch *batch.Batch
 
-	// inherited is what earlier drivers knew, until the node's first answer or a list has come.
-	inherited *heritage
-	// guess is made of that, and lasts until there is a mirror or its digest has differed.
-	guess *mirror.Mirror
-	// recalled says that the mirror comes from the sidecar's ledger, and that no list has checked it.
-	recalled bool
-	// afterBurst says that the node may have dropped announcements before this driver began.
-	afterBurst bool
-	// replayed says that the node's own announcements stand in for its route list, until one is read. It is
-	// never set together with inherited.
-	replayed bool
+	// warmStart is what earlier drivers knew of the node's routes. It is kept until the node's first
+	// answer or a list has come.
+	warmStart *warmStart
+	// guessedMirror has the routes that the node probably has according to warmStart. It is dropped
+	// once the driver has a real mirror, or the checksums of the node's route list have differed from
+	// it.
+	guessedMirror *mirror.Mirror
+	// mirrorIsFromLedger is true if the mirror comes from the sidecar's ledger, and no list has checked it.
+	mirrorIsFromLedger bool
+	// mayHaveDroppedAnnouncements is true if the node may have dropped announcements before this driver began.
+	mayHaveDroppedAnnouncements bool
+	// reliesOnReannouncements is true while the driver has not read the node's route list, and instead
+	// relies on the node to announce all its names again at registration. It is never set together with
+	// warmStart.
+	reliesOnReannouncements bool
 
-	// auditing counts the parts of an audit that are on their way to the log.
-	auditing int
-	// learned says that the state has what the node's lists say. RestoreHold.Unread counts the drivers without that.
-	learned bool
+	// nameFixesInFlight counts the proposals under way that correct the node's announced names from its
+	// route list.
+	nameFixesInFlight int
+	// stateReflectsLists is true once the state has been corrected from the node's lists of connections
+	// and routes. RestoreFreeze.UnreadNodes counts the drivers for which it is false.
+	stateReflectsLists bool
 
-	// doubts are the node's doubted withdrawals, as they were when they were last looked through.
-	doubts map[fsm.Name]doubt
-	// settling counts the proposals under way that let withdrawals stand.
-	settling int
+	// unverifiedWithdrawals has the node's withdrawals that wait for its route list to verify them, as
+	// of the last run of applyExpiredWithdrawals.
+	unverifiedWithdrawals map[fsm.Name]unverifiedWithdrawal
+	// withdrawalProposalsInFlight counts the proposals under way that let withdrawals take effect which
+	// no route list has verified in time.
+	withdrawalProposalsInFlight int
 
-	// orphanSearchAt is when the sources of orphan connections were last read, or will be.
+	// orphanSearchAt is the time of the last or the scheduled search for the nodes that have dialled
+	// this node with a link id that the state no longer has.
 	orphanSearchAt time.Time
-	// requests are those of operators and siblings that wait for the slot.
+	// requests has the list requests of operators and siblings that wait for the slot.
 	requests []*listRequest
 }
 
-// probeTimeout is how long the lists that probe an overdue node may take. The node is wedged in a dial. It
-// answers when that dial ends, or its stream does.
+// probeTimeout is the timeout for reading the lists of a node whose last request is long overdue. Such
+// a node is stuck in a dial, and answers only when the dial ends, unless its stream ends first.
 const probeTimeout = 24 * time.Hour
 
-// stop gives up the lists that are wanted, and fails the requests that wait.
+// stop releases the driver's permit to read the node's lists, and fails the waiting list requests with why.
 func (d *listDriver) stop(why error) {
-	if d.stopped == nil && !d.learned {
-		d.l.deletions.Unread.Add(-1)
+	if d.stopCause == nil && !d.stateReflectsLists {
+		d.l.restoreFreeze.UnreadNodes.Add(-1)
 	}
-	d.leaveLimiter()
+	d.releasePermit()
 	for _, request := range d.requests {
-		request.finish(why)
+		request.fail(why)
 	}
 	d.requests = nil
 }
 
-// takeTurn reports whether lists are wanted and have their turn. The lists under way are bounded over the
-// whole fleet.
-func (d *listDriver) takeTurn(view *fsm.View) bool {
-	if !d.reads.Wanted() {
+// acquirePermit reports whether a read of the node's lists is wanted and may begin now. The limiter
+// bounds how many lists are read at once in the whole fleet.
+func (d *listDriver) acquirePermit(view *fsm.View) bool {
+	if !d.readSchedule.IsReadWanted() {
 		return false
 	}
-	if d.prepareGuess(); d.inherited != nil {
-		return true // The bound is not for these: they are only a gateway's connections, and each new name waits for them.
+	if d.prepareGuessedMirror(); d.warmStart != nil {
+		return true // A driver that starts from known routes needs no permit: it reads only a gateway's connections, and each new name waits for that read.
 	}
-	if wait := d.reads.Delay(time.Now()); wait > 0 {
-		d.l.links.AddAfter(d.id, wait)
+	if wait := d.readSchedule.ReadDelay(time.Now()); wait > 0 {
+		d.l.linkQueue.AddAfter(d.id, wait)
 		return false
 	}
-	return d.l.lists.Acquire(d.reader(), d.reads.Rank(d.holdsLinks(view)), d.listBytes(view))
+	return d.l.memoryLimiter.Acquire(d.limiterKey(), d.readSchedule.Rank(d.hasLinks(view)), d.listBytes(view))
 }
 
-// listBytes estimates what is decoded of the lists that are wanted. A digest stands for all routes over links,
-// which leaves the node's own names and those that the digest excepts.
+// listBytes estimates the memory for decoding the lists that the driver wants to read. If checksums (a
+// digest) can replace the routes over links, only the node's own names and those whose routes are
+// uncertain need decoding.
 func (d *listDriver) listBytes(view *fsm.View) int {
 	names := 0
-	switch expected := d.expected(); {
-	case !d.reads.WantsRoutes():
-	case expected.TakesDigest():
-		names = len(expected.Unconfirmed)
+	switch expected := d.expectedMirror(); {
+	case !d.readSchedule.WantsRoutes():
+	case expected.CanUseDigest():
+		names = len(expected.UncertainNames)
 		for range view.NamesOf(d.id) {
 			names++
 		}
@@ -98,193 +110,200 @@ func (d *listDriver) listBytes(view *fsm.View) int {
 	return resync.ConnectionListBytes + names*resync.BriefRouteBytes
 }
 
-func (d *listDriver) reader() resync.Reader {
-	return resync.Reader{NodeID: d.id, Session: d.session.Name}
+func (d *listDriver) limiterKey() resync.PermitKey {
+	return resync.PermitKey{NodeID: d.id, Session: d.session.Name}
 }
 
-func (d *listDriver) leaveLimiter() { d.l.lists.Leave(d.reader()) }
+func (d *listDriver) releasePermit() { d.l.memoryLimiter.Release(d.limiterKey()) }
 
-// yieldTurn gives a turn back that the driver cannot use now.
-func (d *listDriver) yieldTurn() {
-	if !d.slot.Listing() {
-		d.l.lists.Yield(d.reader())
+// yieldPermit gives a granted permit to read the node's lists back to the limiter, if the driver cannot
+// use it now.
+func (d *listDriver) yieldPermit() {
+	if !d.slot.HasListPermit() {
+		d.l.memoryLimiter.Yield(d.limiterKey())
 	}
 }
 
-// askLists reads what the node holds.
-func (d *listDriver) askLists() slot.Next {
-	connectionsOnly, why := d.reads.Begin(d.inherited != nil)
+// readLists returns the action that reads the node's connections, or both of its lists.
+func (d *listDriver) readLists() slot.Next {
+	connectionsOnly, why := d.readSchedule.BeginRead(d.warmStart != nil)
 	d.l.countRead(d.id, why...)
 	if connectionsOnly {
-		return slot.Ask(d.connectionsRequest())
+		return slot.Send(d.connectionsRequest())
 	}
-	return slot.Ask(d.bothListsRequest(0))
+	return slot.Send(d.bothListsRequest(0))
 }
 
-// probe returns the request for an overdue node, whose answer tells what the node holds (protocol C9).
-func (d *listDriver) probe() slot.Request {
+// probeRequest returns the request for both lists of a node whose last request is long overdue. The
+// answer shows which links and routes the node has by then (protocol C9).
+func (d *listDriver) probeRequest() slot.Request {
 	d.l.countRead(d.id, resync.Overdue)
 	return d.bothListsRequest(probeTimeout)
 }
 
 func (d *listDriver) connectionsRequest() slot.Request {
-	asked := d.l.view() // What changes after this view is not in the list.
+	viewAtRequest := d.l.view() // The list may lack any change that is newer than this view.
 	return slot.Request{
-		Lists:  true,
-		Calls:  []southbound.Call{{ListConnections: true, Brief: true, Recall: d.recallRequest()}},
-		Handle: func(answers []southbound.Answer) slot.Next { return d.connectionsListed(asked, &answers[0]) },
+		HasListPermit: true,
+		Calls:         []southbound.Call{{ListConnections: true, Brief: true, Recall: d.ledgerRequest()}},
+		Handle:        func(answers []southbound.Answer) slot.Next { return d.onConnectionsListed(viewAtRequest, &answers[0]) },
 	}
 }
 
 func (d *listDriver) bothListsRequest(timeout time.Duration) slot.Request {
-	asked := d.l.view() // What changes after this view is not in the lists.
-	digest := d.expected().DigestRequest()
+	viewAtRequest := d.l.view() // The lists may lack any change that is newer than this view.
+	digest := d.expectedMirror().DigestRequest()
 	var recall *slimcppb.RecallRequest
-	if d.session.Held && !d.mirror.Listed {
+	if d.session.Held && !d.mirror.ListsWereRead {
 		recall = &slimcppb.RecallRequest{Pins: true}
 	}
 	return slot.Request{
-		Lists: true,
+		HasListPermit: true,
 		Calls: []southbound.Call{
 			{ListConnections: true, Brief: true, Timeout: timeout, Recall: recall},
-			{ListRoutes: true, Brief: true, Timeout: timeout, Digest: digest, PeerSeed: d.l.siblings.Seed()},
+			{ListRoutes: true, Brief: true, Timeout: timeout, Digest: digest, PeerSeed: d.l.siblings.ChecksumSeed()},
 		},
 		Handle: func(answers []southbound.Answer) slot.Next {
-			d.keepRecalledPins(answers[0].Recall)
-			return d.listed(asked, answers[0].Connections, &answers[1], digest.GetSeed())
+			d.storePinsFromSidecar(answers[0].Recall)
+			return d.onBothListsRead(viewAtRequest, answers[0].Connections, &answers[1], digest.GetSeed())
 		},
 	}
 }
 
-// expected returns what the node's next list is compared with.
-func (d *listDriver) expected() *mirror.Mirror { return cmp.Or(d.guess, d.mirror) }
+// expectedMirror returns the routes that the node's next route list is expected to show: the guessed
+// mirror if there is one, and else the mirror.
+func (d *listDriver) expectedMirror() *mirror.Mirror { return cmp.Or(d.guessedMirror, d.mirror) }
 
-// connectionsListed takes the node's connections alone: enough to see which
-// links stand. If they are not those that the mirror knows, the routes are
-// listed too.
-func (d *listDriver) connectionsListed(view *fsm.View, answer *southbound.Answer) slot.Next {
-	d.keepRecalledPins(answer.Recall)
-	if d.inherited != nil {
-		return d.takeOver(view, answer)
+// onConnectionsListed handles a list of the node's connections, which is enough to see which links are
+// up. If they differ from the mirror, the routes are listed too.
+func (d *listDriver) onConnectionsListed(view *fsm.View, answer *southbound.Answer) slot.Next {
+	d.storePinsFromSidecar(answer.Recall)
+	if d.warmStart != nil {
+		return d.adoptGuessedMirror(view, answer)
 	}
 	if answer.Recall.GetResumed() {
-		d.replayed = false // The state has the node's names, although this session has not announced them.
+		d.reliesOnReannouncements = false // The sidecar reports that the state already has the node's names, so the node will not announce them again.
 	}
 	switch {
-	case d.mirror.Differs(answer.Connections, d.knowledge(view)):
-		d.reads.Request(resync.ConnectionsDiffer)
-	case !d.mirror.Assumed:
-		d.mirror.Listed = true // without links there are no routes
-		d.mirrorChanged(false)
+	case d.mirror.ConnectionsDiffer(answer.Connections, d.stateLookups(view)):
+		d.readSchedule.Request(resync.ConnectionsDiffer)
+	case !d.mirror.RoutesAreGuessed:
+		d.mirror.ListsWereRead = true // a node without links has no routes to list
+		d.onMirrorChanged(false)
 	}
 	return slot.Done(slot.Links)
 }
 
-// noteRead notes that the state has what the node's lists say of it, in the view of the
-// look and in all later ones. Until then names that are newer than a backup may look as
-// if nobody announced them.
-func (d *listDriver) noteRead() {
-	fromList := d.mirror.Listed && !d.recalled
-	settled := !d.reads.BlocksCommands() && d.auditing == 0
-	if !d.learned && fromList && settled {
-		d.learned = true
-		d.l.deletions.Unread.Add(-1)
-		d.l.late.done(d.id)
+// checkStateReflectsLists marks the node as read once the state has all corrections from the node's
+// lists, as of this pass's view. After a restore, routes are kept until then, since names that are
+// newer than the backup look as if nobody announced them.
+func (d *listDriver) checkStateReflectsLists() {
+	fromList := d.mirror.ListsWereRead && !d.mirrorIsFromLedger
+	settled := !d.readSchedule.BlocksCommands() && d.nameFixesInFlight == 0
+	if !d.stateReflectsLists && fromList && settled {
+		d.stateReflectsLists = true
+		d.l.restoreFreeze.UnreadNodes.Add(-1)
+		d.l.lateSites.stopWaitingFor(d.id)
 	}
 }
 
-// audited takes the outcome of a part of an audit that nothing else waits for.
-func (d *listDriver) audited(result fsm.Result, err error) {
+// onNameFixResult handles the result of a proposal that corrects the node's names from its route list.
+// The slot waits only for the first such proposal, and this handles the further ones.
+func (d *listDriver) onNameFixResult(result fsm.Result, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.auditing--
-	if d.stopped == nil && err == nil {
+	d.nameFixesInFlight--
+	if d.stopCause == nil && err == nil {
 		d.minIndex = max(d.minIndex, result.Index)
 	} else {
-		d.l.timers.AddAfter(readTimer(resync.AuditNotRecorded, d.id), proposeRetryDelay) // It may reach the node's next driver.
+		d.l.timers.AddAfter(readTimer(resync.NameFixNotRecorded, d.id), proposeRetryDelay) // Read the lists again. The timer reaches the node's next driver too, if this one has stopped.
 	}
-	d.l.links.Add(d.id)
+	d.l.linkQueue.Add(d.id)
 }
 
-// listed takes the node's lists: they replace the mirror, and what they say of
-// the node's own links and names goes to the log.
-func (d *listDriver) listed(view *fsm.View, connections []*controllerpb.ConnectionEntry, list *southbound.Answer, seed uint64) slot.Next {
-	expected := d.expected()
-	d.guess = nil
-	fresh := expected.Read(connections, list.Routes, d.knowledge(view))
+// onBothListsRead handles both of the node's lists. They replace the mirror, and what they show of the node's
+// own links and names is proposed to the log.
+func (d *listDriver) onBothListsRead(view *fsm.View, connections []*controllerpb.ConnectionEntry, list *southbound.Answer, seed uint64) slot.Next {
+	expected := d.expectedMirror()
+	d.guessedMirror = nil
+	fresh := expected.ParseLists(connections, list.Routes, d.stateLookups(view))
 	switch {
 	case list.Digest == nil:
 		d.l.counters.routeLists.WithLabelValues(resultDecoded).Inc()
-	case expected.Matches(fresh, list.Digest, seed):
+	case expected.MatchesDigest(fresh, list.Digest, seed):
 		d.l.counters.routeLists.WithLabelValues(resultMatched).Inc()
-		expected.Complete(fresh, list.Digest)
+		expected.MoveRoutesTo(fresh, list.Digest)
 	default:
 		d.l.counters.routeLists.WithLabelValues(resultDiffered).Inc()
-		expected.Mismatched = true
-		d.reads.Request(resync.DigestDiffers)
+		expected.DigestMismatched = true
+		d.readSchedule.Request(resync.DigestDiffers)
 		return slot.Done(slot.Nothing)
 	}
-	d.reads.Listed()
+	d.readSchedule.OnRoutesListed()
 	d.checkPins(fresh, list)
-	drifted := d.load(view, fresh, list.Digest != nil)
-	return d.report(view, drifted, d.audit(view, list.Routes))
+	drifted := d.loadMirror(view, fresh, list.Digest != nil)
+	return d.proposeObserved(view, drifted, d.nameCorrections(view, list.Routes))
 }
 
-// load replaces the mirror, and has all names compared. It returns the ids of the links that have lost routes.
-func (d *listDriver) load(view *fsm.View, fresh map[string]*mirror.Link, asExpected bool) (drifted []string) {
-	d.watchDuplicates(view, fresh)
-	d.noteEndedLinks(view, fresh)
-	first := !d.mirror.Listed
+// loadMirror replaces the mirror by freshly listed links, and marks all names dirty. It returns the ids
+// of the links that have lost routes.
+func (d *listDriver) loadMirror(view *fsm.View, fresh map[string]*mirror.Link, asExpected bool) (drifted []string) {
+	d.checkDuplicateConnections(view, fresh)
+	d.recordEndedLinks(view, fresh)
+	first := !d.mirror.ListsWereRead
 	if drifted = d.mirror.Load(fresh); len(drifted) > 0 {
-		d.driftedAt = time.Now()
+		d.routesFoundMissingAt = time.Now()
 	}
 	if first {
-		d.noteInheritedRefusals()
+		d.recordInheritedUndeletable()
 	}
-	d.inherited, d.guess = nil, nil
-	d.replayed, d.recalled = false, false
-	d.forgetLinks(view)
-	d.askSources(view)
+	d.warmStart, d.guessedMirror = nil, nil
+	d.reliesOnReannouncements, d.mirrorIsFromLedger = false, false
+	d.forgetGoneLinks(view)
+	d.readSourcesOfMissingLinks(view)
 	if asExpected {
-		d.batch.MarkAllAsUnchanged()
+		d.batch.MarkAllDirtyExpectingMatch()
 	} else {
-		d.batch.MarkAll()
+		d.batch.MarkAllDirty()
 	}
-	d.searchOrphans(view)
+	d.scheduleOrphanSearch(view)
 	return drifted
 }
 
-// noteInheritedRefusals treats the routes that the node has refused an earlier driver like those refused now.
-func (d *listDriver) noteInheritedRefusals() {
-	for id, held := range d.mirror.Links() {
-		for range held.Names(true) {
-			d.releasing().OnDeletionRefused(id)
-			d.mirrorChanged(true)
+// recordInheritedUndeletable reports to package release the links with routes that the node refused to
+// delete under an earlier driver, as if it had refused just now.
+func (d *listDriver) recordInheritedUndeletable() {
+	for id, installed := range d.mirror.Links() {
+		for range installed.RoutedNames(true) {
+			d.releaseState().OnDeletionRefused(id)
+			d.onMirrorChanged(true)
 			break
 		}
 	}
 }
 
-// report tells the log what a new mirror says of the node's links, and what its list has said of its names.
-func (d *listDriver) report(view *fsm.View, drifted []string, audits []*slimcppb.Audit) slot.Next {
-	observed := &slimcppb.Observed{Links: d.observe(view), DriftedLinks: d.standing(view, drifted)}
+// proposeObserved returns the action that proposes what the node's lists have shown: which links are up
+// or down, which have lost routes (drifted), and the corrections of the node's names (audits).
+func (d *listDriver) proposeObserved(view *fsm.View, drifted []string, audits []*slimcppb.Audit) slot.Next {
+	observed := &slimcppb.Observed{Links: d.linkDifferences(view), DriftedLinks: d.upLinksWithLostRoutes(view, drifted)}
 	if len(observed.Links)+len(observed.DriftedLinks)+len(audits) == 0 {
 		return slot.Done(slot.Links | slot.Routes)
 	}
-	d.repairs()
+	d.countSweepRepair()
 	for _, audit := range audits[min(1, len(audits)):] {
-		d.auditing++
-		d.l.outbox.send(outgoing{command: d.observed(&slimcppb.Observed{Audit: audit}), done: d.audited})
+		d.nameFixesInFlight++
+		d.l.outbox.send(queuedProposal{command: d.observedCommand(&slimcppb.Observed{Audit: audit}), done: d.onNameFixResult})
 	}
 	if len(audits) > 0 {
 		observed.Audit = audits[0]
 	}
-	return slot.Propose(d.observed(observed), slot.Links|slot.Routes)
+	return slot.Propose(d.observedCommand(observed), slot.Links|slot.Routes)
 }
 
-// searchOrphans has the lists of the nodes read that may have dialled the node's orphan connections.
-func (d *listDriver) searchOrphans(view *fsm.View) {
-	peers := d.orphanLinks(view)
+// scheduleOrphanSearch schedules list reads at the nodes that may have dialled this node's orphan
+// connections, those whose link the state no longer has.
+func (d *listDriver) scheduleOrphanSearch(view *fsm.View) {
+	peers := d.orphanSources(view)
 	if len(peers) == 0 {
 		return
 	}
@@ -296,53 +315,56 @@ func (d *listDriver) searchOrphans(view *fsm.View) {
 	}
 }
 
-// askSources has the lists of the sources read of links that end at the node by the
-// state and not by its own list: whether they stand only their sources know (protocol L2).
-func (d *listDriver) askSources(view *fsm.View) {
+// readSourcesOfMissingLinks finds the links that the node has accepted according to the state, but that
+// its connection list lacks. It has the connections of their sources read, since only a link's source
+// knows whether it is up (protocol L2).
+func (d *listDriver) readSourcesOfMissingLinks(view *fsm.View) {
 	for link := range view.LinksOf(d.id) {
-		held, ok := d.mirror.Link(link.ID)
-		if link.Status == fsm.LinkApplied && link.DestNode == d.id && (!ok || held.Outgoing) {
-			d.l.timers.Add(readTimer(resync.LinkInDoubt, link.ID))
+		installed, ok := d.mirror.Link(link.ID)
+		if link.Status == fsm.LinkApplied && link.DestNode == d.id && (!ok || installed.Outgoing) {
+			d.l.timers.Add(readTimer(resync.LinkStateUnclear, link.ID))
 		}
 	}
 }
 
-// forgetLinks drops what is remembered of links that are gone: links come and go while
-// a session lasts.
-func (d *listDriver) forgetLinks(view *fsm.View) {
+// forgetGoneLinks drops the driver's per-link state for links that neither the node nor the state has
+// any more. It would otherwise grow for as long as the session lasts.
+func (d *listDriver) forgetGoneLinks(view *fsm.View) {
 	gone := func(id string) bool {
-		_, held := d.mirror.Link(id)
+		_, installed := d.mirror.Link(id)
 		link, ok := view.Link(id)
-		return !held && (!ok || !link.Live())
+		return !installed && (!ok || !link.Live())
 	}
 	d.linkStates.Forget(gone)
 }
 
-// onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection and
-// lists none, or lists only another node's, while the link's source cannot say so (protocol L5).
-// As long as such a link counts as applied, its routes keep the node from confirming any others. d.mu is held.
-func (d *listDriver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
-	refused := !d.linkStates.Of(link.ID).RouteBackoff.Since.IsZero()
-	held, listed := d.mirror.Link(link.ID)
-	// A former source's dial may have ended late.
-	foreign := listed && held.Peer != "" && held.Peer != d.knowledge(view).Peer(link.ID)
+// mayReportAcceptedLinkDown reports whether the node may report a link that it has accepted as down,
+// because the link's source cannot (protocol L5). There must be evidence: either the node has refused a
+// route for lack of the connection and does not list it, or the listed connection is from another node.
+// Without the report the link would stay applied, and its missing routes would keep the node from
+// confirming any others. d.mu is held.
+func (d *listDriver) mayReportAcceptedLinkDown(view *fsm.View, link *fsm.Link) bool {
+	refused := !d.linkStates.GetOrAdd(link.ID).RouteBackoff.Since.IsZero()
+	installed, listed := d.mirror.Link(link.ID)
+	// The listed connection may be from a former source, whose dial has completed late.
+	foreign := listed && installed.Peer != "" && installed.Peer != d.stateLookups(view).ExpectedPeer(link.ID)
 	return (refused && !listed || foreign) && view.SpeaksForSource(link, d.id)
 }
 
-// observe compares the links that the node dialled with its connection list,
-// which is the truth about them (protocol L2).
-func (d *listDriver) observe(view *fsm.View) (observed []*slimcppb.LinkObservation) {
+// linkDifferences compares the links that the node has dialled with its connection list, which is the
+// truth about them, and returns the differences (protocol L2).
+func (d *listDriver) linkDifferences(view *fsm.View) (observed []*slimcppb.LinkObservation) {
 	for link := range view.LinksOf(d.id) {
-		if link.SourceNode != d.id && !d.onlyWitnessOfLoss(view, link) || !link.Live() {
+		if link.SourceNode != d.id && !d.mayReportAcceptedLinkDown(view, link) || !link.Live() {
 			continue
 		}
 		seen := &slimcppb.LinkObservation{LinkId: link.ID, Revision: link.SourceRevision}
-		held, listed := d.mirror.Link(link.ID)
-		switch live := listed && held.Outgoing; {
+		installed, listed := d.mirror.Link(link.ID)
+		switch live := listed && installed.Outgoing; {
 		case !live && (link.Status == fsm.LinkApplied || link.Status == fsm.LinkConnecting):
 			seen.Seen = &slimcppb.LinkObservation_Down{Down: "the source no longer holds the connection"}
-		case live && held.Peer != "" && d.differs(view, link, held):
-			seen.Seen = &slimcppb.LinkObservation_Up{Up: held.Peer}
+		case live && installed.Peer != "" && d.listCorrectsAcceptingNode(view, link, installed):
+			seen.Seen = &slimcppb.LinkObservation_Up{Up: installed.Peer}
 		default:
 			continue
 		}
@@ -351,62 +373,67 @@ func (d *listDriver) observe(view *fsm.View) (observed []*slimcppb.LinkObservati
 	return observed
 }
 
-// differs reports whether the source's list tells more about a link that stands
-// than the state knows.
-func (d *listDriver) differs(view *fsm.View, link *fsm.Link, held *mirror.Link) bool {
-	destination := fsm.NodeID(link.DestGroup, held.Peer)
+// listCorrectsAcceptingNode reports whether the source's connection list tells the state something
+// about which node has accepted a link: the state has no such node yet, has another one, or has
+// conflicting claims.
+func (d *listDriver) listCorrectsAcceptingNode(view *fsm.View, link *fsm.Link, installed *mirror.Link) bool {
+	destination := fsm.NodeID(link.DestGroup, installed.Peer)
 	_, known := view.Node(destination)
 	otherEnd := link.Status == fsm.LinkApplied && (link.DestNode != destination || link.DisputedBy != "")
-	return known && (link.Status == fsm.LinkConnecting || otherEnd) // In any other status it is dialled first.
+	return known && (link.Status == fsm.LinkConnecting || otherEnd) // A link in any other status has to be dialled before it can be up.
 }
 
-// orphanSearchInterval is the least time between two searches for the sources of orphan
-// connections: a closed one stays in its ends' lists for moments.
+// orphanSearchInterval is the least time between two searches for the nodes that have dialled
+// connections whose link the state no longer has. A closed connection stays in the lists of its ends
+// for a moment.
 const orphanSearchInterval = time.Second
 
-// orphanLinks returns the own ids of nodes that hold the other end of a connection
-// with an id of this cluster which no link has any more (protocol L4).
-func (d *listDriver) orphanLinks(view *fsm.View) (peers []string) {
-	for id, held := range d.mirror.Links() {
-		if link, ok := view.Link(id); !held.Outgoing && d.manages(view, id) && (!ok || !link.Live()) {
-			peers = append(peers, held.Peer)
+// orphanSources returns the ids, without group, of the nodes that have dialled this node with a link id
+// of this cluster which no live link has any more (protocol L4).
+func (d *listDriver) orphanSources(view *fsm.View) (peers []string) {
+	for id, installed := range d.mirror.Links() {
+		if link, ok := view.Link(id); !installed.Outgoing && d.managesLink(view, id) && (!ok || !link.Live()) {
+			peers = append(peers, installed.Peer)
 		}
 	}
 	return peers
 }
 
-// duplicateLimit is how long the older of two connections may take to end. One that was closed goes in
-// moments; one that fell silent stays for minutes.
-const duplicateLimit = 2 * time.Second
+// duplicateTimeout is how long the older of two connections with one link id may take to end. A closed
+// connection goes in moments; one that fell silent stays for minutes.
+const duplicateTimeout = 2 * time.Second
 
-// watchDuplicates gives a link a new id if the node goes on listing its old connection beside
-// the new one. Every route that it set under that id would go to the old one (protocol C12).
-func (d *listDriver) watchDuplicates(view *fsm.View, fresh map[string]*mirror.Link) {
-	for id, held := range fresh {
+// checkDuplicateConnections replaces a link by one with a new id if the node keeps listing the link's
+// old connection beside the new one. Every route that the node set under that id would go to the old
+// connection (protocol C12).
+func (d *listDriver) checkDuplicateConnections(view *fsm.View, fresh map[string]*mirror.Link) {
+	for id, installed := range fresh {
 		link, ok := view.Link(id)
-		if !held.Duplicate || !ok || !link.Live() {
+		if !installed.HasTwoConnections || !ok || !link.Live() {
 			continue
 		}
-		held.DuplicateSince = time.Now()
-		if before, ok := d.mirror.Link(id); ok && before.Duplicate {
-			held.DuplicateSince = before.DuplicateSince
+		installed.DuplicateSince = time.Now()
+		if before, ok := d.mirror.Link(id); ok && before.HasTwoConnections {
+			installed.DuplicateSince = before.DuplicateSince
 		}
-		if time.Since(held.DuplicateSince) >= duplicateLimit {
+		if time.Since(installed.DuplicateSince) >= duplicateTimeout {
 			d.l.replaceLink(link, "node "+d.id+" still holds a dead connection with its id", timerKey(timerReads, d.id))
 		}
-		// The reads keep their beat, so that their round trips do not lengthen the outage.
-		d.readAfter(resync.DuplicateConnection, release.DuplicateWait-time.Since(held.DuplicateSince)%release.DuplicateWait)
+		// Read the lists again at fixed intervals since the duplicate was first seen, so that the round
+		// trips do not lengthen the outage.
+		d.requestReadAfter(resync.DuplicateConnection, release.DuplicateWait-time.Since(installed.DuplicateSince)%release.DuplicateWait)
 	}
 }
 
-// standing returns those of the links over which routes are wanted. Routes that
-// went without a word are pending until they are set again (protocol C15).
-func (d *listDriver) standing(view *fsm.View, ids []string) (standing []string) {
+// upLinksWithLostRoutes takes the ids of links over which the node has lost routes without reporting
+// it, and logs and returns those that are up. Their routes count as pending until they are set again
+// (protocol C15).
+func (d *listDriver) upLinksWithLostRoutes(view *fsm.View, ids []string) (up []string) {
 	for _, id := range ids {
 		if link, ok := view.Link(id); ok && link.Status == fsm.LinkApplied {
 			d.logger.Warn("node lost routes without reporting it", "link", id)
-			standing = append(standing, id)
+			up = append(up, id)
 		}
 	}
-	return standing
+	return up
 }

@@ -13,53 +13,56 @@ import (
 )
 
 const (
-	// auditNames and auditBytes bound one command about an audit.
-	auditNames = 1000
-	auditBytes = 256 << 10
-	// doubtTimeout is how long a doubted withdrawal waits for the node's own answer
-	// about the name before it stands (protocol N8). A node that dials one dead
-	// endpoint answers within it.
-	doubtTimeout = 5 * time.Second
-	// doubtInterval is how often the doubted names of a node are looked through.
-	doubtInterval = time.Second
+	// maxAuditNames and maxAuditBytes bound one proposal that corrects a node's announced names from
+	// its route list.
+	maxAuditNames = 1000
+	maxAuditBytes = 256 << 10
+	// unverifiedTimeout is how long a withdrawal that may stem from a lost link waits to be verified by
+	// the node's route list, before it takes effect anyway (protocol N8). A node that is busy dialling
+	// one dead endpoint answers within that time.
+	unverifiedTimeout = 5 * time.Second
+	// unverifiedCheckInterval is the time between two checks whether a node's withdrawals have waited
+	// too long to be verified by its route list.
+	unverifiedCheckInterval = time.Second
 )
 
-// audit compares what the state says that a node announces with the names that
-// local applications serve in its own table, which is the truth (protocol N8).
-// The view is that of when the list was asked for.
-func (d *listDriver) audit(view *fsm.View, routes []*controllerpb.RouteEntry) []*slimcppb.Audit {
+// nameCorrections compares the names that a node announces according to the state with the names that its route
+// list shows for local applications, which is the truth (protocol N8). It returns the corrections. view
+// is the state at the time when the list was requested.
+func (d *listDriver) nameCorrections(view *fsm.View, routes []*controllerpb.RouteEntry) []*slimcppb.Audit {
 	local := map[fsm.Name]struct{}{}
 	for _, entry := range routes {
 		if name, err := fsm.ParseName(entry.GetName()); err == nil && servedLocally(entry) {
 			local[name] = struct{}{}
 		}
 	}
-	chunks := &auditChunks{asked: view.Index()}
+	chunks := &correctionChunks{requestIndex: view.Index()}
 	for name := range view.NamesOf(d.id) {
 		if _, served := local[name]; !served {
 			chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Absent })
 			continue
 		}
 		delete(local, name)
-		if doubted(view, d.id, name) {
+		if isWithdrawalUnverified(view, d.id, name) {
 			chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Kept })
 		}
 	}
-	room := 0
+	capacity := 0
 	if node, ok := view.Node(d.id); ok {
-		room, _ = view.NameRoom(node, len(local))
+		capacity, _ = view.NameRoom(node, len(local))
 	}
-	d.l.keptOut.listed(d.id, len(local)-room, view.Index())
+	d.l.overLimit.setFromList(d.id, len(local)-capacity, view.Index())
 	for name := range local {
-		if room--; room < 0 {
-			break // a limit keeps the others out
+		if capacity--; capacity < 0 {
+			break // the remaining names exceed a limit, and are not stored
 		}
 		chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Present })
 	}
-	return chunks.done
+	return chunks.audits
 }
 
-// servedLocally: names learned from peers or over links are not the node's own.
+// servedLocally reports whether a route leads to one of the node's own applications, and not only to
+// peers or over links.
 func servedLocally(entry *controllerpb.RouteEntry) bool {
 	for _, connection := range entry.GetConnections() {
 		switch connection.GetConnectionType() {
@@ -70,116 +73,122 @@ func servedLocally(entry *controllerpb.RouteEntry) bool {
 	return false
 }
 
-// hasDoubts reports whether a withdrawal waits for the node's answer about its name.
-func (d *listDriver) hasDoubts(view *fsm.View) bool {
+// hasUnverifiedWithdrawals reports whether the node has withdrawn a name, and that withdrawal waits to
+// be verified by the node's route list.
+func (d *listDriver) hasUnverifiedWithdrawals(view *fsm.View) bool {
 	for name := range view.NamesOf(d.id) {
-		if doubted(view, d.id, name) {
+		if isWithdrawalUnverified(view, d.id, name) {
 			return true
 		}
 	}
 	return false
 }
 
-func doubted(view *fsm.View, nodeID string, name fsm.Name) bool {
+func isWithdrawalUnverified(view *fsm.View, nodeID string, name fsm.Name) bool {
 	announcer, _ := desired.AnnouncerOf(view, nodeID, name)
 	return announcer.DoubtedAt > 0
 }
 
-// doubt is a doubted withdrawal since this leader knows of it.
-type doubt struct {
-	index uint64 // of the withdrawal
+// unverifiedWithdrawal is the withdrawal of a name that takes effect only once the node's route list
+// has verified it, or after a timeout. since is when this leader first saw it.
+type unverifiedWithdrawal struct {
+	index uint64 // the log index of the withdrawal
 	since time.Time
 }
 
-// over reports whether the withdrawal has waited long enough.
-func (d doubt) over() bool { return time.Since(d.since) >= doubtTimeout-doubtInterval }
-
-// auditChunks cuts an audit into commands of bounded size.
-type auditChunks struct {
-	asked uint64
-	done  []*slimcppb.Audit
-	names int
-	bytes int
+// hasExpired reports whether the withdrawal has waited so long for a route list that it takes effect without one.
+func (d unverifiedWithdrawal) hasExpired() bool {
+	return time.Since(d.since) >= unverifiedTimeout-unverifiedCheckInterval
 }
 
-func (c *auditChunks) add(name fsm.Name, list func(*slimcppb.Audit) *[]*slimcppb.Name) {
+// correctionChunks splits the corrections of a node's announced names into commands of bounded size.
+type correctionChunks struct {
+	requestIndex     uint64
+	audits           []*slimcppb.Audit
+	namesInLastChunk int
+	bytesInLastChunk int
+}
+
+func (c *correctionChunks) add(name fsm.Name, list func(*slimcppb.Audit) *[]*slimcppb.Name) {
 	message := name.Proto()
 	size := proto.Size(message) + 4
-	if len(c.done) == 0 || c.names == auditNames || c.bytes+size > auditBytes {
-		c.done = append(c.done, &slimcppb.Audit{Asked: c.asked})
-		c.names, c.bytes = 0, 0
+	if len(c.audits) == 0 || c.namesInLastChunk == maxAuditNames || c.bytesInLastChunk+size > maxAuditBytes {
+		c.audits = append(c.audits, &slimcppb.Audit{Asked: c.requestIndex})
+		c.namesInLastChunk, c.bytesInLastChunk = 0, 0
 	}
-	names := list(c.done[len(c.done)-1])
+	names := list(c.audits[len(c.audits)-1])
 	*names = append(*names, message)
-	c.names++
-	c.bytes += size
+	c.namesInLastChunk++
+	c.bytesInLastChunk += size
 }
 
-// settleDoubts lets those doubted withdrawals stand that no list has settled in
-// their time, which is that of each name: a node may withdraw one name after the
-// other.
-func (d *listDriver) settleDoubts() {
+// applyExpiredWithdrawals proposes that the node's withdrawals take effect which no route list has
+// verified or refuted within unverifiedTimeout. Each name has its own timeout, since a node may
+// withdraw one name after the other.
+func (d *listDriver) applyExpiredWithdrawals() {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped != nil {
+	if d.stopCause != nil {
 		return
 	}
-	if d.settling > 0 || view.Index() < d.minIndex {
-		d.after(timerDoubts, doubtInterval)
+	if d.withdrawalProposalsInFlight > 0 || view.Index() < d.minIndex {
+		d.setTimer(timerUnverified, unverifiedCheckInterval)
 		return
 	}
-	d.listWithdrawn(view)
-	chunks := &auditChunks{asked: view.Index()}
-	open := map[fsm.Name]doubt{}
+	d.relistAfterExpiry(view)
+	chunks := &correctionChunks{requestIndex: view.Index()}
+	open := map[fsm.Name]unverifiedWithdrawal{}
 	for name := range view.NamesOf(d.id) {
 		announcer, _ := desired.AnnouncerOf(view, d.id, name)
 		if announcer.DoubtedAt == 0 {
 			continue
 		}
-		known, ok := d.doubts[name]
+		known, ok := d.unverifiedWithdrawals[name]
 		if !ok || known.index != announcer.DoubtedAt {
-			known = doubt{index: announcer.DoubtedAt, since: time.Now()}
+			known = unverifiedWithdrawal{index: announcer.DoubtedAt, since: time.Now()}
 		}
 		open[name] = known
-		if known.over() {
+		if known.hasExpired() {
 			chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Absent })
 		}
 	}
-	if d.doubts = open; len(open) > 0 {
-		d.after(timerDoubts, doubtInterval)
+	if d.unverifiedWithdrawals = open; len(open) > 0 {
+		d.setTimer(timerUnverified, unverifiedCheckInterval)
 	}
-	d.settling = len(chunks.done)
-	for _, audit := range chunks.done {
-		d.l.outbox.send(outgoing{command: d.observed(&slimcppb.Observed{Audit: audit}), done: d.settled})
+	d.withdrawalProposalsInFlight = len(chunks.audits)
+	for _, audit := range chunks.audits {
+		d.l.outbox.send(queuedProposal{command: d.observedCommand(&slimcppb.Observed{Audit: audit}), done: d.onExpiredWithdrawalResult})
 	}
 }
 
-// settled: the log has taken withdrawals that no list had settled, or it may have.
-func (d *listDriver) settled(result fsm.Result, err error) {
+// onExpiredWithdrawalResult handles the result of a proposal that lets unverified withdrawals take
+// effect. After an error the proposal may still have been committed.
+func (d *listDriver) onExpiredWithdrawalResult(result fsm.Result, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.settling--
-	if d.stopped == nil && err == nil {
+	d.withdrawalProposalsInFlight--
+	if d.stopCause == nil && err == nil {
 		d.minIndex = max(d.minIndex, result.Index)
-		d.after(timerDoubts, viewDelay)
+		d.setTimer(timerUnverified, viewRetryDelay)
 	}
 }
 
-// listWithdrawn reads the lists again if a withdrawal stands that none had settled in
-// time. One that was asked for before cannot bring the name back if the node serves it
-// after all. d.mu is held.
-func (d *listDriver) listWithdrawn(view *fsm.View) {
-	for name, known := range d.doubts {
-		if _, announced := desired.AnnouncerOf(view, d.id, name); !announced && known.over() {
-			d.read(resync.UnconfirmedWithdrawal)
+// relistAfterExpiry reads the node's lists again if a withdrawal has taken effect by its timeout,
+// without being verified. If the node serves the name after all, only a list that is requested after
+// that can bring it back. d.mu is held.
+func (d *listDriver) relistAfterExpiry(view *fsm.View) {
+	for name, known := range d.unverifiedWithdrawals {
+		if _, announced := desired.AnnouncerOf(view, d.id, name); !announced && known.hasExpired() {
+			d.requestRead(resync.UnverifiedWithdrawal)
 			return
 		}
 	}
 }
 
-// observed makes a command of what was read from the node's lists.
-func (d *target) observed(observed *slimcppb.Observed) *slimcppb.Command {
+// observedCommand wraps the leader's observations about the node, such as its links and names, into a
+// command for the Raft log.
+func (d *driverState) observedCommand(observed *slimcppb.Observed) *slimcppb.Command {
 	observed.NodeId, observed.Session = d.id, d.session.Name.Proto()
 	return &slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: observed}}
 }

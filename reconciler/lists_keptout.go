@@ -8,60 +8,65 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// roomPause is the time between two looks whether there is room for names that a limit has kept out.
-const roomPause = 2 * time.Second
+// capacityPollInterval is the time between two checks whether names that were refused at a limit fit
+// into the state now.
+const capacityPollInterval = 2 * time.Second
 
-// keptOut is the queue of the nodes that have names which a limit has kept out (protocol A12). A node
-// announces a name once, so only its list can bring the name in. The room may come from anywhere:
-// another node's application ends, a node departs, or the limit rises.
-type keptOut struct {
-	// lookLater has admit called after roomPause.
-	lookLater func()
+// overLimitQueue is the queue of the nodes that have announced names which the state refused because a
+// limit was reached (protocol A12). A node announces a name only once, so its route list must be read
+// to store the name later. The capacity may come from anywhere: another node's application ends, a node
+// departs, or the limit rises.
+type overLimitQueue struct {
+	// scheduleCapacityCheck schedules a call of popNodesThatFit after capacityPollInterval.
+	scheduleCapacityCheck func()
 
-	mu    sync.Mutex
-	order []string           // of node ids, the longest wait first
-	names map[string]outside // by node id
+	mu            sync.Mutex
+	nodeIDs       []string                // the node that has waited longest comes first
+	refusedByNode map[string]refusedNames // by node id
 }
 
-// outside is how many names of a node are known to be kept out, as of an index of the log.
-type outside struct {
-	count int
-	index uint64
+// refusedNames is how many names of a node are known to have been refused at a limit, as of a log index.
+type refusedNames struct {
+	count     int
+	asOfIndex uint64
 }
 
-// add notes that one more name of a node was kept out.
-func (k *keptOut) add(nodeID string, index uint64) {
+// add records that one more name of a node was refused at a limit.
+func (k *overLimitQueue) add(nodeID string, index uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.put(nodeID, outside{k.names[nodeID].count + 1, index})
+	k.put(nodeID, refusedNames{k.refusedByNode[nodeID].count + 1, index})
 }
 
-// listed takes the count from a list that was asked for at an index. A list shows all names that are
-// outside, so it replaces the count, unless a name was kept out since.
-func (k *keptOut) listed(nodeID string, count int, asked uint64) {
+// setFromList sets how many names of a node are over a limit, from a route list that was requested at a
+// log index. A list shows all such names, so it replaces the old count. If another name was refused
+// since the request, the larger count stays.
+func (k *overLimitQueue) setFromList(nodeID string, count int, requestIndex uint64) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	known, queued := k.names[nodeID]
-	if known.index > asked {
+	known, queued := k.refusedByNode[nodeID]
+	if known.asOfIndex > requestIndex {
 		count = max(count, known.count)
 	}
 	if queued || count > 0 {
-		k.put(nodeID, outside{count, max(asked, known.index)})
+		k.put(nodeID, refusedNames{count, max(requestIndex, known.asOfIndex)})
 	}
 }
 
-// put leaves a node its place in the queue. k.mu is held.
-func (k *keptOut) put(nodeID string, names outside) {
-	if _, queued := k.names[nodeID]; !queued {
-		k.order = append(k.order, nodeID)
-		k.lookLater()
+// put stores how many names of a node were refused, and queues the node unless it is queued already.
+// k.mu is held.
+func (k *overLimitQueue) put(nodeID string, names refusedNames) {
+	if _, queued := k.refusedByNode[nodeID]; !queued {
+		k.nodeIDs = append(k.nodeIDs, nodeID)
+		k.scheduleCapacityCheck()
 	}
-	k.names[nodeID] = names
+	k.refusedByNode[nodeID] = names
 }
 
-// follow takes a batch of changes. A new leader does not know whose names were kept out before it,
-// so it suspects every node that is at a limit, or near that of the memory.
-func (k *keptOut) follow(changes fsm.Changes, view *fsm.View) {
+// follow queues the nodes whose names were refused at a limit in a batch of state changes. A new leader
+// does not know whose names were refused before, so it queues every node that is at a limit, or near
+// the memory limit.
+func (k *overLimitQueue) follow(changes fsm.Changes, view *fsm.View) {
 	for _, id := range changes.KeptOut {
 		k.add(id, view.Index())
 	}
@@ -69,50 +74,53 @@ func (k *keptOut) follow(changes fsm.Changes, view *fsm.View) {
 		return
 	}
 	for node := range view.Nodes() {
-		if room, limit := view.NameRoom(node, 1+view.NameCount()/100); room == 0 || limit == fsm.LimitMemory {
+		if capacity, limit := view.NameRoom(node, 1+view.NameCount()/100); capacity == 0 || limit == fsm.LimitMemory {
 			k.add(node.ID, view.Index())
 		}
 	}
 }
 
-// admit takes those nodes from the queue whose lists are to be read now. Room for one name goes to
-// one node, or a full fleet would read all its lists for each application that ends.
-func (k *keptOut) admit(view *fsm.View) (admitted []string) {
+// popNodesThatFit removes and returns the nodes for whose refused names there is capacity now, so that
+// their route lists are read. The capacity for a name is reserved for one node. Otherwise a fleet at
+// its limit would read all route lists whenever one application ends.
+func (k *overLimitQueue) popNodesThatFit(view *fsm.View) (admitted []string) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	promised := promises{byGroup: map[string]int{}}
-	k.order = slices.DeleteFunc(k.order, func(id string) bool {
-		// A node without a session repeats its names when it returns.
-		if node, ok := view.Node(id); ok && node.Connected() && k.names[id].count > 0 {
-			if !promised.claim(view, node, k.names[id].count) {
+	reserved := nameReservations{byGroup: map[string]int{}}
+	k.nodeIDs = slices.DeleteFunc(k.nodeIDs, func(id string) bool {
+		// A node without a session is dropped from the queue: it announces its names again when it returns.
+		if node, ok := view.Node(id); ok && node.Connected() && k.refusedByNode[id].count > 0 {
+			if !reserved.reserve(view, node, k.refusedByNode[id].count) {
 				return false
 			}
 			admitted = append(admitted, id)
 		}
-		delete(k.names, id)
+		delete(k.refusedByNode, id)
 		return true
 	})
-	if len(k.order) > 0 {
-		k.lookLater()
+	if len(k.nodeIDs) > 0 {
+		k.scheduleCapacityCheck()
 	}
 	return admitted
 }
 
-// promises are the room that admitted nodes are about to fill.
-type promises struct {
+// nameReservations counts the names for which capacity has been promised to nodes whose route lists are
+// about to be read.
+type nameReservations struct {
 	total   int
 	byGroup map[string]int
 }
 
-// claim promises a node room for some of its names, and reports whether there is any. Earlier promises
-// count only if they share the node's tightest limit. At worst, a list is then read in vain.
-func (p *promises) claim(view *fsm.View, node *fsm.Node, names int) bool {
-	room, limit := view.NameRoom(node, p.total+names)
+// reserve reserves capacity for up to names names of a node, and reports whether there was any. Earlier
+// reservations are subtracted only if they fall under the node's tightest limit. At worst, the node's
+// route list is then read in vain.
+func (p *nameReservations) reserve(view *fsm.View, node *fsm.Node, names int) bool {
+	capacity, limit := view.NameRoom(node, p.total+names)
 	shared := map[fsm.Limit]int{fsm.LimitMemory: p.total, fsm.LimitNamesPerGroup: p.byGroup[node.Group]}
-	if room = min(names, room-shared[limit]); room <= 0 {
+	if capacity = min(names, capacity-shared[limit]); capacity <= 0 {
 		return false
 	}
-	p.total += room
-	p.byGroup[node.Group] += room
+	p.total += capacity
+	p.byGroup[node.Group] += capacity
 	return true
 }

@@ -30,13 +30,13 @@ func TestNewLeaderReadsAFullNodeWhenThereIsRoom(t *testing.T) {
 	changes := []*slimcppb.NameChange{{Name: &slimcppb.Name{Component0: "org", Component1: "ns", Component2: "app"}}}
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{Session: session, Sequence: 1, Changes: changes}}})
 
-	queue := &keptOut{lookLater: func() {}, names: map[string]outside{}}
+	queue := &overLimitQueue{scheduleCapacityCheck: func() {}, refusedByNode: map[string]refusedNames{}}
 	queue.follow(fsm.Changes{All: true}, store.View())
-	if read := queue.admit(store.View()); len(read) > 0 {
+	if read := queue.popNodesThatFit(store.View()); len(read) > 0 {
 		t.Errorf("without room, %q are read", read)
 	}
 	limit(2)
-	if read := queue.admit(store.View()); !slices.Equal(read, []string{"a/n"}) {
+	if read := queue.popNodesThatFit(store.View()); !slices.Equal(read, []string{"a/n"}) {
 		t.Errorf("with room, %q are read", read)
 	}
 }

@@ -21,8 +21,7 @@ const passThroughTimeout = 10 * time.Second
 // ErrNotConnected is the error of a request to a node that has no session.
 var ErrNotConnected = fmt.Errorf("node is not connected: %w", southbound.ErrNoSession)
 
-// BusyError says that a node has not answered the command before an operator's
-// request.
+// BusyError is the error of an operator's request to a node that has not answered an earlier command.
 type BusyError struct {
 	NodeID string
 	Since  time.Duration
@@ -32,26 +31,25 @@ func (e *BusyError) Error() string {
 	return fmt.Sprintf("node %s is busy: command sent %d s ago", e.NodeID, int(e.Since.Seconds()))
 }
 
-// listRequest is a request for one of a node's own tables in full, as operators make it. It goes
-// out next after what is in flight, so that it is not starved.
+// listRequest is an operator's or a sibling's request for one of a node's lists in full. It is sent
+// right after the request in flight, so that it is not starved.
 type listRequest struct {
-	why         resync.Reason
-	connections bool
-	// deliver takes the answer, with the driver's lock held. It must not block, and may be called again.
+	why              resync.Reason
+	wantsConnections bool
+	// deliver receives the answer, with the driver's lock held. It must not block, and may be called again.
 	deliver func(southbound.Answer)
 }
 
-func (r *listRequest) finish(err error) { r.deliver(southbound.Answer{Err: err}) }
+func (r *listRequest) fail(err error) { r.deliver(southbound.Answer{Err: err}) }
 
-// ListConnections returns the connections that a node holds, asked of the node
-// itself. It blocks for up to 10 s; see BusyError, ErrNotConnected and
-// ErrNotLeading.
+// ListConnections reads the connections of a node from the node itself. It blocks for up to 10 s; see
+// BusyError, ErrNotConnected and ErrNotLeading.
 func (r *Reconciler) ListConnections(ctx context.Context, nodeID string) ([]*controllerpb.ConnectionEntry, error) {
 	answer, err := r.list(ctx, nodeID, true)
 	return answer.Connections, err
 }
 
-// ListRoutes returns the routing table of a node, as ListConnections does.
+// ListRoutes reads the routing table of a node from the node itself. It blocks and fails as ListConnections does.
 func (r *Reconciler) ListRoutes(ctx context.Context, nodeID string) ([]*controllerpb.RouteEntry, error) {
 	answer, err := r.list(ctx, nodeID, false)
 	return answer.Routes, err
@@ -65,7 +63,7 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 	ctx, cancel := context.WithTimeout(ctx, passThroughTimeout)
 	defer cancel()
 	answers := make(chan southbound.Answer, 1)
-	request := &listRequest{why: resync.Operator, connections: connections, deliver: func(answer southbound.Answer) {
+	request := &listRequest{why: resync.Operator, wantsConnections: connections, deliver: func(answer southbound.Answer) {
 		select {
 		case answers <- answer:
 		default:
@@ -81,11 +79,11 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 		}
 		return answer, answer.Err
 	case <-ctx.Done():
-		return southbound.Answer{}, d.lists.withdraw(request)
+		return southbound.Answer{}, d.lists.cancelRequest(request)
 	}
 }
 
-// maxListRequests bounds what operators can have waiting at one node.
+// maxListRequests bounds the list requests that may wait at one node.
 const maxListRequests = 64
 
 var errTooManyRequests = errors.New("too many requests wait for the node")
@@ -94,54 +92,54 @@ func (d *listDriver) enqueue(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
-	case d.stopped != nil:
+	case d.stopCause != nil:
 		return ErrNotConnected
 	case len(d.requests) >= maxListRequests:
 		return fmt.Errorf("node %s: %w", d.id, errTooManyRequests)
 	}
 	d.requests = append(d.requests, request)
-	d.l.links.Add(d.id)
+	d.l.linkQueue.Add(d.id)
 	return nil
 }
 
-// withdraw takes a request back that was not answered in time and says why.
-func (d *listDriver) withdraw(request *listRequest) error {
+// cancelRequest removes a request that was not answered in time, and returns the error for its caller.
+func (d *listDriver) cancelRequest(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests = slices.DeleteFunc(d.requests, func(waiting *listRequest) bool { return waiting == request })
-	if !slices.ContainsFunc(d.requests, func(waiting *listRequest) bool { return !waiting.connections }) {
-		d.forgoRoomForList()
+	if !slices.ContainsFunc(d.requests, func(waiting *listRequest) bool { return !waiting.wantsConnections }) {
+		d.cancelListQuota()
 	}
 	if len(d.requests) > 0 {
-		d.l.links.Add(d.id) // The next request may need no room.
+		d.l.linkQueue.Add(d.id) // Wake the driver: the next waiting request may need no memory quota.
 	}
-	if since, taken := d.slot.Since(); taken {
+	if since, taken := d.slot.TakenSince(); taken {
 		return &BusyError{NodeID: d.id, Since: time.Since(since)}
 	}
 	return &BusyError{NodeID: d.id}
 }
 
-// mayServe reports whether a request waits, and there is room for its answer.
-func (d *listDriver) mayServe(view *fsm.View) bool {
-	return len(d.requests) > 0 && (d.requests[0].connections || d.takeRoomForList(resync.WholeListBytes(view, d.group)))
+// mayServeListRequest reports whether a list request waits, and the memory quota for its answer is granted.
+func (d *listDriver) mayServeListRequest(view *fsm.View) bool {
+	return len(d.requests) > 0 && (d.requests[0].wantsConnections || d.acquireListQuota(resync.FullRouteListBytes(view, d.group)))
 }
 
-// serve sends the oldest request that waits.
-func (d *listDriver) serve() slot.Next {
+// serveListRequest sends the node the oldest waiting list request of an operator or a sibling.
+func (d *listDriver) serveListRequest() slot.Next {
 	request := d.requests[0]
 	d.requests = d.requests[1:]
 	d.l.countRead(d.id, request.why)
-	next := d.ask(slot.Request{
-		Calls:  []southbound.Call{{ListConnections: request.connections, ListRoutes: !request.connections}},
-		Failed: request.finish,
-		Room:   !request.connections,
+	next := d.sendRequest(slot.Request{
+		Calls:            []southbound.Call{{ListConnections: request.wantsConnections, ListRoutes: !request.wantsConnections}},
+		OnFailure:        request.fail,
+		KeepsMemoryQuota: !request.wantsConnections,
 		Handle: func(answers []southbound.Answer) slot.Next {
 			request.deliver(answers[0])
 			return slot.Done(slot.Nothing)
 		},
 	})
 	if len(d.requests) > 0 {
-		return next.Then(slot.Links) // Any look serves the next request.
+		return next.ThenRequeue(slot.Links) // Another list request waits. A pass of either kind serves it.
 	}
 	return next
 }

@@ -7,99 +7,104 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
-// This file connects a driver's resync.Schedule with the queues. A driver that is handling an answer calls
-// Request itself, since freeing its slot wakes it.
+// This file connects a driver's resync.Schedule, which says when the node's lists are read, with the
+// work queues. A driver that is handling an answer calls Schedule.Request directly: it is woken anyway
+// when its slot becomes free.
 
-// soonAfter and laterAfter are the delays of the reads that follow a registration.
+// firstRecheckDelay and secondRecheckDelay are the times after a node's registration at which its lists
+// are read again.
 const (
-	soonAfter  = time.Second
-	laterAfter = 5 * time.Second
+	firstRecheckDelay  = time.Second
+	secondRecheckDelay = 5 * time.Second
 )
 
-// read wakes the driver to read lists as soon as they have their turn. d.mu is held.
-func (d *target) read(why resync.Reason) {
-	d.reads.Request(why)
-	d.l.links.Add(d.id)
+// requestRead requests a read of the node's lists, and wakes the driver. d.mu is held.
+func (d *driverState) requestRead(why resync.Reason) {
+	d.readSchedule.Request(why)
+	d.l.linkQueue.Add(d.id)
 }
 
-// readAfter plans a read. d.mu is held.
-func (d *target) readAfter(why resync.Reason, delay time.Duration) {
-	d.reads.RequestAt(why, time.Now().Add(delay))
-	d.after(timerReads, delay)
+// requestReadAfter plans a read of the node's lists after a delay. d.mu is held.
+func (d *driverState) requestReadAfter(why resync.Reason, delay time.Duration) {
+	d.readSchedule.RequestAt(why, time.Now().Add(delay))
+	d.setTimer(timerReads, delay)
 }
 
-// readWhatIsDue begins the planned reads whose time has come.
-func (d *listDriver) readWhatIsDue() {
+// requestDueReads starts the scheduled reads of the node's lists whose time has come, and sets a timer
+// for the next one.
+func (d *listDriver) requestDueReads() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	due, next := d.reads.Due(time.Now())
+	due, next := d.readSchedule.PopDue(time.Now())
 	for _, why := range due {
-		d.requestIfNeeded(why)
-		d.l.links.Add(d.id)
+		d.requestReadIfNeeded(why)
+		d.l.linkQueue.Add(d.id)
 	}
 	if !next.IsZero() {
-		d.after(timerReads, time.Until(next))
+		d.setTimer(timerReads, time.Until(next))
 	}
 }
 
-// requestIfNeeded drops a request that has waited, if its reason no longer holds. d.mu is held.
-func (d *listDriver) requestIfNeeded(why resync.Reason) (needed bool) {
+// requestReadIfNeeded requests a read of the node's lists unless the reason why no longer applies, and
+// reports whether it did. d.mu is held.
+func (d *listDriver) requestReadIfNeeded(why resync.Reason) (needed bool) {
 	switch why {
 	case resync.SoonAfterRegistration, resync.LaterAfterRegistration:
-		needed = d.mirror.LinkCount() > 0 || d.holdsLinks(d.l.view())
-	case resync.AssumedRoutes:
-		needed = d.mirror.Assumed || d.recalled
-	case resync.NamesNotRepeated:
-		needed = d.replayed && d.hasUnrepeatedName(d.l.view())
+		needed = d.mirror.LinkCount() > 0 || d.hasLinks(d.l.view())
+	case resync.VerifyGuessedRoutes:
+		needed = d.mirror.RoutesAreGuessed || d.mirrorIsFromLedger
+	case resync.NamesNotReannounced:
+		needed = d.reliesOnReannouncements && d.hasNameNotReannounced(d.l.view())
 	case resync.SignOfLife:
-		needed = !d.slot.Taken() // The answer to any request will do.
+		needed = !d.slot.IsTaken() // The answer to the request in flight is a sign of life too.
 	default:
-		needed, d.sweeping = true, false // An event has asked, so a repair is not to the sweep's credit.
+		needed, d.idleSinceSweep = true, false // An event has caused this read, so a repair does not count as the sweep's.
 	}
 	if needed {
-		d.reads.Request(why)
+		d.readSchedule.Request(why)
 	}
 	return needed
 }
 
-// read has the lists of a node read, and reports whether it has a driver to do that. The caller must hold
-// no driver's lock. One that does queues a readTimer.
-func (l *leadership) read(nodeID string, why resync.Reason) bool {
+// requestRead requests a read of a node's lists, and reports whether the node has a driver. The caller
+// must hold no driver's lock; a caller that does queues a readTimer instead.
+func (l *leadership) requestRead(nodeID string, why resync.Reason) bool {
 	d, ok := l.driver(nodeID)
 	if !ok {
 		return false
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.lists.requestIfNeeded(why) {
-		l.links.Add(nodeID)
+	if d.lists.requestReadIfNeeded(why) {
+		l.linkQueue.Add(nodeID)
 	}
 	return true
 }
 
-// readTimer has another node's lists read. The subject is that node's id. For LinkInDoubt it is the link's
-// id, and for OrphanLink the own id by which a list names the source.
+// readTimer returns the key of a timer that has a node's lists read. subject is usually that node's id.
+// For LinkStateUnclear it is the id of a link, whose source is read. For OrphanLink it is the node's id
+// without its group, as a connection list shows it.
 func readTimer(why resync.Reason, subject string) timer {
-	return timer{kind: timerOtherReads, id: subject, why: why}
+	return timer{kind: timerOtherReads, id: subject, readReason: why}
 }
 
-// readSubject serves a readTimer.
-func (l *leadership) readSubject(why resync.Reason, subject string) {
+// onReadTimer requests a read of the lists of the nodes that subject stands for; see readTimer.
+func (l *leadership) onReadTimer(why resync.Reason, subject string) {
 	switch why {
-	case resync.LinkInDoubt:
-		if link, ok := l.view().Link(subject); ok && !l.read(link.SourceNode, why) {
-			l.timers.Add(timerKey(timerNode, link.SourceNode)) // The other end's word has to do.
+	case resync.LinkStateUnclear:
+		if link, ok := l.view().Link(subject); ok && !l.requestRead(link.SourceNode, why) {
+			l.timers.Add(timerKey(timerNode, link.SourceNode)) // The source has no driver to read its connections, so check it as an absent node, by what the link's other end reports.
 		}
 	case resync.OrphanLink:
 		for _, d := range l.driversWhere(func(d *driver) bool { return strings.HasSuffix(d.id, "/"+subject) }) {
-			l.read(d.id, why)
+			l.requestRead(d.id, why)
 		}
 	default:
-		l.read(subject, why)
+		l.requestRead(subject, why)
 	}
 }
 
-// countRead records a read that begins, once for each reason that it serves.
+// countRead counts a read of a node's lists in the metrics, once for each reason that it serves.
 func (l *leadership) countRead(nodeID string, reasons ...resync.Reason) {
 	for _, why := range reasons {
 		l.counters.listReads.WithLabelValues(why.String()).Inc()

@@ -15,89 +15,98 @@ import (
 )
 
 const (
-	// recentRegistration is how old a session is at most of which a predecessor may
-	// not have read the lists yet (protocol N8). The clock is the state's.
+	// recentRegistration is the age of a session below which an earlier leader may not have read its
+	// lists yet (protocol N8). It is measured by the state's clock.
 	recentRegistration = 2 * time.Minute
-	// readLaterSpread is over how many seconds such nodes are read, behind those with
-	// links: all of a fleet may have registered anew just before.
-	readLaterSpread = 30
+	// recentReadSpreadSeconds is the time over which a new leader spreads its reads of the route lists
+	// of recently registered nodes without links. They come after the nodes with links, since a whole
+	// fleet may have registered again just before.
+	recentReadSpreadSeconds = 30
 )
 
-// checkPlan spreads the lists that check the first mirrors of a fleet. What has waited for a leader goes first.
-type checkPlan struct{ after, perGroup time.Duration }
+// verifySchedule spreads out over time the reads of route lists that verify the mirrors which new
+// drivers have only guessed. The reads start after minDelay, so that work which has waited for a leader
+// goes first.
+type verifySchedule struct{ minDelay, perGroup time.Duration }
 
 var (
-	assumedCheck  = checkPlan{after: 2 * time.Second, perGroup: 80 * time.Millisecond}
-	recalledCheck = checkPlan{after: 10 * time.Second, perGroup: time.Second}
+	verifyAssumed  = verifySchedule{minDelay: 2 * time.Second, perGroup: 80 * time.Millisecond}
+	verifyRecalled = verifySchedule{minDelay: 10 * time.Second, perGroup: time.Second}
 )
 
-func (p checkPlan) delay(view *fsm.View, nodeID string) time.Duration {
+func (p verifySchedule) delay(view *fsm.View, nodeID string) time.Duration {
 	const least, most = 8 * time.Second, 10 * time.Minute
 	over := min(max(time.Duration(view.GroupCount())*p.perGroup, least), most)
-	return p.after + time.Duration(spread(nodeID, int(over.Milliseconds())))*time.Millisecond
+	return p.minDelay + time.Duration(hashModulo(nodeID, int(over.Milliseconds())))*time.Millisecond
 }
 
-// planFirst decides whether a new driver can begin with the node's connections alone
-// (protocol C15, N8). Every node lists every name of the fleet, so reading all route lists
-// costs nodes times names.
-func (d *listDriver) planFirst(view *fsm.View, node *fsm.Node, left *heritage) {
-	_, found := d.l.found[d.session.Name]
-	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
-	first := resync.ShortStart
+// planFirstRead decides whether a new driver can begin after reading only the node's connections,
+// without its route list, and requests that first read (protocol C15, N8). Route lists are avoided
+// because every node lists every name of the fleet, so reading them all costs nodes times names.
+func (d *listDriver) planFirstRead(view *fsm.View, node *fsm.Node, warm *warmStart) {
+	_, found := d.l.sessionsAtStart[d.session.Name]
+	long, linked := view.NameCount() >= d.l.LongList, d.hasLinks(view)
+	first := resync.ConnectionsOnlyStart
 	switch {
 	case d.l.deletionsWait(view).Left > 0 || node.MayHoldOldRoutes():
 		first = resync.NewSession
-	case linked && long && left != nil:
-		d.inherit(left)
-		if d.hasDoubts(view) { // Only the doubted names have to wait for the list.
-			d.reads.RequestAt(resync.UnconfirmedWithdrawal, d.created.Add(doubtInterval))
+	case linked && long && warm != nil:
+		d.useWarmStart(warm)
+		if d.hasUnverifiedWithdrawals(view) { // Only the names whose withdrawal needs verifying have to wait for the route list.
+			d.readSchedule.RequestAt(resync.UnverifiedWithdrawal, d.createdAt.Add(unverifiedCheckInterval))
 		}
-	case d.hasDoubts(view):
+	case d.hasUnverifiedWithdrawals(view):
 		first = resync.NewSession
 	case !linked && long && d.l.ReconcilePeriod > 0:
-		d.replayed = true
-		d.reads.RequestAt(resync.NamesNotRepeated, d.created.Add(laterAfter))
+		d.reliesOnReannouncements = true
+		d.readSchedule.RequestAt(resync.NamesNotReannounced, d.createdAt.Add(secondRecheckDelay))
 	case !linked && found:
 		if view.Clock().Sub(d.session.RegisteredAt) < recentRegistration {
-			d.reads.RequestAt(resync.RecentRegistration, d.created.Add(time.Duration(1+spread(d.id, readLaterSpread))*time.Second))
+			d.readSchedule.RequestAt(resync.RecentRegistration, d.createdAt.Add(time.Duration(1+hashModulo(d.id, recentReadSpreadSeconds))*time.Second))
 		}
 	default:
 		first = resync.NewSession
 	}
-	d.reads.Request(first)
+	d.readSchedule.Request(first)
 }
 
-// inherit takes a heritage with the doubts about it. It is of no use if commands must wait for a list.
-func (d *listDriver) inherit(left *heritage) {
-	for _, why := range left.doubts {
-		d.reads.Request(why)
+// useWarmStart makes the driver start from what its predecessor knew of the node's routes. It requests
+// the list reads that the predecessor still wanted. If commands must wait for one of these, the warm
+// start is not used.
+func (d *listDriver) useWarmStart(warm *warmStart) {
+	for _, why := range warm.pendingReadReasons {
+		d.readSchedule.Request(why)
 	}
-	if !d.reads.BlocksCommands() {
-		d.inherited = left
-	}
-}
-
-// planAfter asks for the lists that the beginning of the node's stream calls for.
-func (d *listDriver) planAfter(first southbound.First) {
-	if d.afterBurst = first.Burst; first.Burst && d.inherited == nil {
-		// Nobody knows whether a predecessor has read the lists since the burst. A takeover reads them anyway.
-		d.reads.Request(resync.NewSession)
-	}
-	if first.Continued && d.replayed {
-		// The node knows of no new session, and announces nothing again (protocol S5).
-		d.reads.Request(resync.NewSession)
+	if !d.readSchedule.BlocksCommands() {
+		d.warmStart = warm
 	}
 }
 
-// startAfresh drops what earlier drivers knew, and has the lists read in its place.
-func (d *listDriver) startAfresh() {
-	d.inherited, d.guess = nil, nil
-	d.reads.Request(resync.NewSession)
+// planReadsForStream requests the lists that are needed because of how the node's stream began.
+func (d *listDriver) planReadsForStream(first southbound.First) {
+	if d.mayHaveDroppedAnnouncements = first.Burst; first.Burst && d.warmStart == nil {
+		// The node may have dropped announcements in a burst, and an earlier driver may not have read
+		// its route list since. A driver with a warm start reads that list later anyway.
+		d.readSchedule.Request(resync.NewSession)
+	}
+	if first.Continued && d.reliesOnReannouncements {
+		// The stream continues from an earlier session, so the node does not announce its names again
+		// (protocol S5).
+		d.readSchedule.Request(resync.NewSession)
+	}
 }
 
-// hasUnrepeatedName reports whether the state has a name of the node that it has not announced again in
-// this session. A node tells all its names when it registers, but not those that ended while it had no stream.
-func (d *listDriver) hasUnrepeatedName(view *fsm.View) bool {
+// dropWarmStart drops what earlier drivers knew of the node's routes, and requests a read of both its
+// lists instead.
+func (d *listDriver) dropWarmStart() {
+	d.warmStart, d.guessedMirror = nil, nil
+	d.readSchedule.Request(resync.NewSession)
+}
+
+// hasNameNotReannounced reports whether the state has a name of the node that it has not announced again in
+// this session. A node announces all its names when it registers, but not those that ended while it had
+// no stream.
+func (d *listDriver) hasNameNotReannounced(view *fsm.View) bool {
 	hasNames := false
 	for name := range view.NamesOf(d.id) {
 		if announcer, _ := desired.AnnouncerOf(view, d.id, name); announcer.Epoch != d.session.Epoch {
@@ -105,83 +114,88 @@ func (d *listDriver) hasUnrepeatedName(view *fsm.View) bool {
 		}
 		hasNames = true
 	}
-	return d.session.Resumed && !hasNames // Its names may have gone with the session before.
+	return d.session.Resumed && !hasNames // The names of a resumed node may have gone with its previous session.
 }
 
-// prepareGuess makes the guess that the first request checks. Without one the lists are read.
-func (d *listDriver) prepareGuess() {
-	if d.inherited == nil || d.guess != nil {
+// prepareGuessedMirror guesses the node's routes from the warm start, for the driver's first request to
+// check. If no guess can be made, the node's lists are read in full.
+func (d *listDriver) prepareGuessedMirror() {
+	if d.warmStart == nil || d.guessedMirror != nil {
 		return
 	}
-	if d.guess = d.guessRoutes(d.inherited); d.guess == nil {
-		d.startAfresh()
+	if d.guessedMirror = d.guessRoutes(d.warmStart); d.guessedMirror == nil {
+		d.dropWarmStart()
 	}
 }
 
-// recallRequest returns what a list of connections asks of the node's sidecar, or nil (protocol H10).
-func (d *listDriver) recallRequest() *slimcppb.RecallRequest {
+// ledgerRequest returns the query to the sidecar's ledger that is sent along with a request for the
+// node's connections, or nil if none is needed (protocol H10).
+func (d *listDriver) ledgerRequest() *slimcppb.RecallRequest {
 	switch {
 	case !d.session.Held:
 		return nil
-	case d.inherited != nil:
-		return &slimcppb.RecallRequest{Names: d.guess.UnconfirmedNames(), Refused: d.inherited.mirror == nil, Pins: true}
-	case d.replayed && !d.mirror.Listed:
-		return &slimcppb.RecallRequest{} // The answer says whether the names had to be repeated.
+	case d.warmStart != nil:
+		return &slimcppb.RecallRequest{Names: d.guessedMirror.EncodedUncertainNames(), Refused: d.warmStart.mirror == nil, Pins: true}
+	case d.reliesOnReannouncements && !d.mirror.ListsWereRead:
+		return &slimcppb.RecallRequest{} // The answer shows whether the sidecar had to announce the node's names again.
 	}
 	return nil
 }
 
-// takeOver makes the first mirror of the guess, so that changes go on before the node's routes are
-// listed. The list follows in any case. d.mu is held.
-func (d *listDriver) takeOver(view *fsm.View, answer *southbound.Answer) slot.Next {
-	if fresh, ok := d.guess.Recalled(answer.Connections, answer.Recall.GetRoutes(), d.knowledge(view)); ok {
-		return d.takeRecalled(view, fresh, answer.Recall.GetResumed())
+// adoptGuessedMirror builds the driver's first mirror from the guessed routes and the node's listed
+// connections, so that route changes need not wait for the node's route list. That list is read later
+// in any case. d.mu is held.
+func (d *listDriver) adoptGuessedMirror(view *fsm.View, answer *southbound.Answer) slot.Next {
+	if fresh, ok := d.guessedMirror.MatchLedger(answer.Connections, answer.Recall.GetRoutes(), d.stateLookups(view)); ok {
+		return d.loadMirrorFromLedger(view, fresh, answer.Recall.GetResumed())
 	}
 	if answer.Recall.GetRoutes() != nil {
-		d.l.counters.recalls.WithLabelValues(resultDiffered).Inc()
+		d.l.counters.ledgerQueries.WithLabelValues(resultDiffered).Inc()
 	} else if d.session.Held {
-		d.l.counters.recalls.WithLabelValues(resultUnknown).Inc()
+		d.l.counters.ledgerQueries.WithLabelValues(resultUnknown).Inc()
 	}
-	earlier := d.inherited.view
-	d.inherited = nil
-	assumed := d.guess.Assume(answer.Connections, d.knowledge(cmp.Or(earlier, view)))
-	if !d.mayAssume(earlier, assumed) {
-		d.reads.Request(resync.NewSession) // The guess still spares the network that list, if its digest matches.
+	earlier := d.warmStart.view
+	d.warmStart = nil
+	assumed := d.guessedMirror.AssumeGuessIsRight(answer.Connections, d.stateLookups(cmp.Or(earlier, view)))
+	if !d.mayTrustGuess(earlier, assumed) {
+		d.readSchedule.Request(resync.NewSession) // The route list must be read after all. If its checksums match the guess, the routes need not cross the network.
 		return slot.Done(slot.Links)
 	}
-	d.mirror, d.guess = assumed, nil
-	d.reads.Assume()
-	if len(assumed.Unconfirmed) > 0 {
-		d.reads.Request(resync.AssumedRoutes)
+	d.mirror, d.guessedMirror = assumed, nil
+	d.readSchedule.UnblockCommands()
+	if len(assumed.UncertainNames) > 0 {
+		d.readSchedule.Request(resync.VerifyGuessedRoutes)
 	}
-	d.readAfter(resync.AssumedRoutes, assumedCheck.delay(view, d.id))
+	d.requestReadAfter(resync.VerifyGuessedRoutes, verifyAssumed.delay(view, d.id))
 	return slot.Done(slot.Links)
 }
 
-// takeRecalled takes links whose routes the sidecar has seen the node acknowledge. That is as much as any
-// driver knows between two lists, so the next one is in no hurry.
-func (d *listDriver) takeRecalled(view *fsm.View, fresh map[string]*mirror.Link, resumed bool) slot.Next {
-	d.l.counters.recalls.WithLabelValues(resultMatched).Inc()
-	d.reads.Assume()
-	unproven := d.guess.Unproven
-	d.load(view, fresh, true)
-	d.mirror.Unproven = unproven // The sidecar believes each acknowledged deletion.
-	d.recalled = true
-	check := recalledCheck
-	if d.afterBurst {
-		check = assumedCheck
+// loadMirrorFromLedger loads the mirror with the routes that the sidecar's ledger has seen the node
+// acknowledge. A driver knows no more than that between two route lists either, so the next list can
+// wait.
+func (d *listDriver) loadMirrorFromLedger(view *fsm.View, fresh map[string]*mirror.Link, resumed bool) slot.Next {
+	d.l.counters.ledgerQueries.WithLabelValues(resultMatched).Inc()
+	d.readSchedule.UnblockCommands()
+	unproven := d.guessedMirror.UnprovenDeletions
+	d.loadMirror(view, fresh, true)
+	d.mirror.UnprovenDeletions = unproven // The ledger believes each acknowledged deletion, so it cannot prove that a deleted route is really gone.
+	d.mirrorIsFromLedger = true
+	check := verifyRecalled
+	if d.mayHaveDroppedAnnouncements {
+		check = verifyAssumed
 	}
-	d.readAfter(resync.AssumedRoutes, check.delay(view, d.id))
-	if d.replayed = !resumed; d.replayed {
-		d.readAfter(resync.NamesNotRepeated, soonAfter)
+	d.requestReadAfter(resync.VerifyGuessedRoutes, check.delay(view, d.id))
+	if d.reliesOnReannouncements = !resumed; d.reliesOnReannouncements {
+		d.requestReadAfter(resync.NamesNotReannounced, firstRecheckDelay)
 	}
-	return d.report(view, nil, nil)
+	return d.proposeObserved(view, nil, nil)
 }
 
-// inheritsDials reports whether earlier leaders have recorded the outcome of each dial of a first command.
-func (d *listDriver) inheritsDials(links []*fsm.Link) bool {
-	return d.inherited != nil && d.inherited.view != nil && !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
-		link, ok := d.inherited.view.Link(pushed.ID)
+// areDialOutcomesRecorded reports whether earlier leaders have already recorded the outcome of dialling
+// each of the links, which are those in the stream's first command.
+func (d *listDriver) areDialOutcomesRecorded(links []*fsm.Link) bool {
+	return d.warmStart != nil && d.warmStart.view != nil && !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
+		link, ok := d.warmStart.view.Link(pushed.ID)
 		return ok && link.Status == fsm.LinkPending
 	})
 }

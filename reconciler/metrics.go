@@ -14,14 +14,14 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// counters are what the leaderships of this replica have done.
+// counters has the reconciler's metrics, summed over all leaderships of this replica.
 type counters struct {
-	requests, routesSet, routesDeleted, linksDialled, records *prometheus.CounterVec
-	routeLists, routeAcks, listReads, recalls                 *prometheus.CounterVec
-	abandoned, undeletable, sweepRepairs                      atomic.Uint64
+	requests, routesSet, routesDeleted, linksDialled, proposals *prometheus.CounterVec
+	routeLists, routeAcks, listReads, ledgerQueries             *prometheus.CounterVec
+	abandonedNodes, undeletableRoutes, sweepRepairs             atomic.Uint64
 }
 
-// Results for the metrics.
+// These are the values of the metrics' label "result".
 const (
 	resultAnswered    = "answered"
 	resultTimeout     = "timeout"
@@ -51,7 +51,7 @@ func newCounters() *counters {
 		routeLists: metrics.NewCounterVec(subsystem, "route_lists_total",
 			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one, as after a registration or a difference.",
 			"result", resultMatched, resultDiffered, resultDecoded),
-		recalls: metrics.NewCounterVec(subsystem, "recalls_total",
+		ledgerQueries: metrics.NewCounterVec(subsystem, "recalls_total",
 			"Gateways whose sidecar was asked for their routes after a change of leader or replica, by result. matched: no route list was needed; differed: the routes were not as expected; unknown: the sidecar could not tell, or it or its replica is older than 0.5.0.",
 			"result", resultMatched, resultDiffered, resultUnknown),
 		listReads: metrics.NewCounterVec(subsystem, "list_reads_total",
@@ -60,27 +60,28 @@ func newCounters() *counters {
 		routeAcks: metrics.NewCounterVec(subsystem, "route_acks_total",
 			"Acknowledgements of commands with routes, by result. matched: all routes were done; decoded: they were read one by one.",
 			"result", resultMatched, resultDecoded),
-		records: metrics.NewCounterVec(subsystem, "outcomes_total", "Outcomes of requests that were to be put into the log, by result.",
+		proposals: metrics.NewCounterVec(subsystem, "outcomes_total", "Outcomes of requests that were to be put into the log, by result.",
 			"result", resultDone, resultError),
 	}
 }
 
-// answered counts the answer to a request.
-func (c *counters) answered(err error) {
+// countAnswer counts a request to a node in the metrics, by its result.
+func (c *counters) countAnswer(err error) {
 	result := resultError
 	switch {
 	case err == nil:
 		result = resultAnswered
 	case errors.Is(err, southbound.ErrTimeout):
 		result = resultTimeout
-	case slot.IsUnreached(err):
+	case slot.IsTransportError(err):
 		result = resultUnreachable
 	}
 	c.requests.WithLabelValues(result).Inc()
 }
 
-// acknowledged counts the answer to a command with routes.
-func (c *counters) acknowledged(section push.Section, routes []mirror.Key, of ackOf, matched bool) {
+// countRouteAcks counts a node's answer to a command with routes in the metrics, and each of its routes
+// as done or refused. matched is true if the answer says that all routes were done.
+func (c *counters) countRouteAcks(section push.Section, routes []mirror.Key, of ackLookup, matched bool) {
 	vec := c.routesSet
 	if section == push.RoutesToDelete {
 		vec = c.routesDeleted
@@ -92,12 +93,12 @@ func (c *counters) acknowledged(section push.Section, routes []mirror.Key, of ac
 	}
 	c.routeAcks.WithLabelValues(resultDecoded).Inc()
 	for _, route := range routes {
-		count(vec, of(route).GetSuccess())
+		countResult(vec, of(route).GetSuccess())
 	}
 }
 
-// count counts something that was done, or refused.
-func count(vec *prometheus.CounterVec, done bool) {
+// countResult counts one operation as done or refused.
+func countResult(vec *prometheus.CounterVec, done bool) {
 	if done {
 		vec.WithLabelValues(resultDone).Inc()
 	} else {
@@ -118,27 +119,27 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks, c.listReads, c.recalls,
-		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
-		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete.", nil, c.undeletable.Load),
+		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.proposals, c.routeLists, c.routeAcks, c.listReads, c.ledgerQueries,
+		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandonedNodes.Load),
+		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete.", nil, c.undeletableRoutes.Load),
 		metrics.Counter(subsystem, "sweep_repairs_total", "Times that a sweep found a node to differ from the state although no event had said so.", nil, c.sweepRepairs.Load),
 		metrics.Gauge(subsystem, "drivers", "Nodes that this leader brings to the wanted state.", nil, read((*leadership).driverCount)),
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),
-		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.Unread.Load()) })),
+		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.restoreFreeze.UnreadNodes.Load()) })),
 	}
-	for _, cause := range []string{slot.HeldByTakeover, slot.HeldByMany} {
+	for _, cause := range []string{slot.SuspendedByElection, slot.SuspendedByMany} {
 		list = append(list, metrics.Gauge(subsystem, "silence_held",
 			"1 while the leader suspends marking nodes as silent, by cause. new_leader: the leadership has just begun; many_nodes: many nodes do not answer.",
 			metrics.Labels{"cause": cause}, read(func(l *leadership) int {
-				if l.silence.Held() == cause {
+				if l.silence.SuspensionCause() == cause {
 					return 1
 				}
 				return 0
 			})))
 	}
 	for name, length := range map[string]func(*leadership) int{
-		"links":  func(l *leadership) int { return l.links.Len() },
-		"routes": func(l *leadership) int { return l.routes.Len() },
+		"links":  func(l *leadership) int { return l.linkQueue.Len() },
+		"routes": func(l *leadership) int { return l.routeQueue.Len() },
 		"timers": func(l *leadership) int { return l.timers.Len() },
 	} {
 		list = append(list, metrics.Gauge(subsystem, "queue_depth", "Nodes that wait for a worker; timers: things that are due.",

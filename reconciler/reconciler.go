@@ -29,26 +29,26 @@ import (
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
-// Proposer commits what the leadership decided. cluster.Replica is one.
+// Proposer commits the leader's commands to the Raft log. cluster.Replica implements it.
 type Proposer interface {
 	// ProposeAsLeader commits a command under a term, and fails if this replica
 	// does not lead in that term.
 	ProposeAsLeader(ctx context.Context, term uint64, command *slimcppb.Command) (fsm.Result, error)
 }
 
-// Nodes reaches the streams of the fleet. relay.Router is one; that of a lone
-// replica may be its southbound.Service.
+// Nodes sends requests to the fleet's nodes over their streams. relay.Router implements it, and so does
+// southbound.Service for a single replica.
 type Nodes interface {
 	Call(call southbound.Call, done func(southbound.Answer))
 	FirstCommand(session fsm.SessionName) (southbound.First, bool)
 	End(term uint64, session fsm.SessionName, notify bool, done func(error))
 	Observe(hooks *southbound.Hooks) (stop func())
-	// Reached reports whether a replica was heard of a moment ago (protocol C7).
+	// Reached reports whether the leader has had contact with a replica a moment ago (protocol C7).
 	Reached(replicaID string) bool
 }
 
-// Options are the settings of the work queues; the zero value of a field stands
-// for its default.
+// Options are the dependencies and settings of a Reconciler. The zero value of a field stands for its
+// default, unless the field's comment says otherwise.
 type Options struct {
 	Proposer Proposer
 	Nodes    Nodes
@@ -56,31 +56,32 @@ type Options struct {
 	Logger   hclog.Logger
 	Tracer   *tracing.Tracer // may be nil
 
-	// Workers per queue; default 4.
+	// Workers is the number of workers for each queue; default 4.
 	Workers int
-	// MaxRequeues is how often a node is tried again after failures before it
-	// waits for the next event, session or sweep; default 15.
+	// MaxRequeues is how often a node is tried again after failures before it waits for the next event,
+	// session or sweep. 0 means no retries; the usual value is DefaultMaxRequeues.
 	MaxRequeues int
-	// BaseRetryDelay is the first back-off; default 200 ms.
+	// BaseRetryDelay is the back-off after a node's first failure; default 200 ms.
 	BaseRetryDelay time.Duration
-	// ReconcilePeriod is the time of a sweep of all nodes; 0 disables it.
+	// ReconcilePeriod is the time between two sweeps of the same node; 0 disables sweeps.
 	ReconcilePeriod time.Duration
 	// OrphanDetection removes connections that the control plane does not know.
 	OrphanDetection bool
-	// DepartureHold is how long nobody departs after a leader change or when a
-	// replica was reached (protocol D3); default 10 s.
+	// DepartureHold is the grace after an election, or after a replica has connected to the leader, in
+	// which no node departs (protocol D3); default 10 s.
 	DepartureHold time.Duration
-	// LongList is from how many names on a driver begins without its node's route list
-	// where it can (protocol C15); default 1,000. A shorter list costs less than the wait.
+	// LongList is the number of names from which a node's route list counts as long; default 1,000.
+	// With that many, a new driver begins without reading the list where it can (protocol C15). A
+	// shorter list is cheap enough to read first.
 	LongList int
-	// Strict makes a mistake of the reconciler's own code a panic, where a leader would log it and go on.
+	// Strict makes the reconciler panic on a bug of its own code, which it would otherwise log.
 	Strict bool
 }
 
 const (
 	// DefaultWorkers is the default of Options.Workers.
 	DefaultWorkers = 4
-	// DefaultMaxRequeues is the default of Options.MaxRequeues.
+	// DefaultMaxRequeues is the usual value of Options.MaxRequeues. New does not apply it.
 	DefaultMaxRequeues = 15
 	// DefaultBaseRetryDelay is the default of Options.BaseRetryDelay.
 	DefaultBaseRetryDelay = 200 * time.Millisecond
@@ -95,12 +96,12 @@ const (
 // ErrNotLeading is the error of a request that only a leader can serve.
 var ErrNotLeading = errors.New("this replica does not lead")
 
-// Reconciler makes the drivers of a leadership while there is one.
+// Reconciler runs a driver for each connected node while this replica leads.
 type Reconciler struct {
-	options     Options
-	counters    *counters
-	generations generations
-	leader      atomic.Pointer[leadership] // nil while this replica does not lead
+	options         Options
+	counters        *counters
+	restoreProgress restoreProgress
+	leader          atomic.Pointer[leadership] // nil while this replica does not lead
 }
 
 // New returns a reconciler that does nothing until Run.
@@ -123,14 +124,13 @@ func New(options Options) *Reconciler {
 	return &Reconciler{options: options, counters: newCounters()}
 }
 
-// Run does the work of one leadership until the context ends. It returns when
-// all of its goroutines have.
+// Run does the work of one leadership until the context ends. It returns when all of its goroutines have ended.
 func (r *Reconciler) Run(ctx context.Context, term uint64) {
 	l := newLeadership(r.options, term)
 	l.counters = r.counters
-	if l.generations = &r.generations; l.generations.restored(l.view()) {
-		l.deletions.Begin(r.options.DepartureHold)
-		l.late.begin(l.view())
+	if l.restoreProgress = &r.restoreProgress; l.restoreProgress.hasUnreadNodes(l.view()) {
+		l.restoreFreeze.Begin(r.options.DepartureHold)
+		l.lateSites.begin(l.view())
 	}
 	r.leader.Store(l)
 	defer r.leader.Store(nil)
@@ -149,107 +149,111 @@ func (r *Reconciler) driverOf(nodeID string) (*driver, error) {
 	return nil, ErrNotConnected
 }
 
-// queue is a work queue keyed by node id: each id at most once, never with two
-// workers, and added again if it changes while it is being worked on.
-type queue = workqueue.TypedDelayingInterface[string]
+// nodeQueue is a work queue of node ids. An id is queued at most once, and two workers never have the
+// same id. An id that is added while a worker has it is served again afterwards.
+type nodeQueue = workqueue.TypedDelayingInterface[string]
 
-// leadership is everything that lives as long as one term of leading.
+// leadership has the reconciler's state for one Raft term in which this replica leads.
 type leadership struct {
 	Options
 	counters *counters
 	term     uint64
-	// found are the sessions that were there when the work began. Nothing is
-	// written to it afterwards.
-	found map[fsm.SessionName]struct{}
-	// inherited has all that earlier leaders knew, until the first drivers are made.
-	inherited *fsm.View
+	// sessionsAtStart has the sessions that existed when the leadership began. It is read-only afterwards.
+	sessionsAtStart map[fsm.SessionName]struct{}
+	// inheritedView is the last state that earlier leaders can have acted on, from which the first
+	// drivers guess their nodes' routes. It is nil once these drivers are created.
+	inheritedView *fsm.View
 
-	links  queue
-	routes queue
-	timers workqueue.TypedDelayingInterface[timer]
+	linkQueue  nodeQueue
+	routeQueue nodeQueue
+	timers     workqueue.TypedDelayingInterface[timer]
 
-	outbox       *outbox
-	undeletable  *undeletableLog
-	channels     *channels.Registry
-	keptOut      *keptOut
-	lists        *resync.Limiter
-	liveness     *liveness.Tracker
-	hubs         *hubs.Watcher
-	housekeeping *housekeeping.Keeper
-	silence      *slot.Judge
-	releases     *release.Board
-	moves        release.MoveClock
-	siblings     *siblings.Watcher
-	queries      *routequery.Tracker
-	withdrawals  *linger.Board
+	outbox         *outbox
+	replaceLimiter *replaceLimiter
+	channels       *channels.Registry
+	overLimit      *overLimitQueue
+	memoryLimiter  *resync.Limiter
+	liveness       *liveness.Tracker
+	hubs           *hubs.Watcher
+	housekeeping   *housekeeping.Keeper
+	silence        *slot.SilenceDetector
+	releases       *release.Coordinator
+	moveClock      release.MoveClock
+	siblings       *siblings.Watcher
+	routeQueries   *routequery.Tracker
+	lingering      *linger.Tracker
 
-	// harmless watches the services of undeletable routes that mislead nothing so far (protocol N6), and
-	// unproven watches those of routes whose deletion no list has proven (protocol C2).
-	harmless, unproven *serviceWatch
+	// These watches wake a driver when a service changes, since an unwanted route may then begin to
+	// mislead its messages. harmlessRouteWatch covers routes that a node cannot delete (protocol N6),
+	// and unprovenDeletionWatch deleted routes that no route list has shown to be gone (protocol C2).
+	harmlessRouteWatch, unprovenDeletionWatch *serviceWatch
 
-	generations *generations
-	deletions   release.RestoreHold
-	late        lateSites
+	restoreProgress *restoreProgress
+	restoreFreeze   release.RestoreFreeze
+	lateSites       sitesAwaitedAfterRestore
 
-	// current is the view up to which every change was handed to the drivers.
-	current atomic.Pointer[fsm.View]
-	// changedAt is the index of the last view in which names, links or trees had changed.
-	changedAt atomic.Uint64
-	// lastClosed is the id of the link that a node has ended last. It tells a moved link to go
-	// on a commit earlier than the state does.
-	lastClosed atomic.Value
-	sums       nameSums
-	// forwarders is for the goroutine that follows the state.
+	// currentView is the newest view of the state whose changes have all been handed to the drivers.
+	currentView atomic.Pointer[fsm.View]
+	// routingChangeIndex is the index of the last view in which names, links or trees had changed.
+	routingChangeIndex atomic.Uint64
+	// lastClosedLinkID is the id of the link whose connection a node has ended most recently. It lets
+	// the successor of a moved link be dialled before that end is committed to the state.
+	lastClosedLinkID atomic.Value
+	nameChecksums    checksumCache
+	// forwarders caches which nodes forward each name. Only the goroutine that follows the state's
+	// changes uses it.
 	forwarders *forwarderCache
-	// heritages wait for the return of held nodes, by node id. They are for the same goroutine.
-	heritages map[string]*heritage
+	// warmStarts has what is known of the routes of cut-off nodes until they return, by node id. Only
+	// the goroutine that follows the state's changes uses it.
+	warmStarts map[string]*warmStart
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
 	mu      sync.Mutex
 	drivers map[string]*driver
-	// dials are of links that are connecting, by link id.
-	dials map[string]dial
-	// drains has the link that each drained node's next move waits for, by node id.
-	drains map[string]drainWait
+	// unclaimedDials has the links that were dialled but that no node has claimed yet, by link id.
+	unclaimedDials map[string]pendingDial
+	// drainWaits has, by the id of a drained node, the moved link whose routes must be set before the
+	// node's next link moves.
+	drainWaits map[string]drainWait
 }
 
 func newLeadership(options Options, term uint64) *leadership {
 	l := &leadership{
-		Options:    options,
-		counters:   newCounters(),
-		term:       term,
-		links:      newQueue[string]("links"),
-		routes:     newQueue[string]("routes"),
-		timers:     newQueue[timer]("timers"),
-		drivers:    map[string]*driver{},
-		drains:     map[string]drainWait{},
-		dials:      map[string]dial{},
-		forwarders: &forwarderCache{},
-		heritages:  map[string]*heritage{},
-		sums:       nameSums{seed: maphash.MakeSeed()},
+		Options:        options,
+		counters:       newCounters(),
+		term:           term,
+		linkQueue:      newQueue[string]("links"),
+		routeQueue:     newQueue[string]("routes"),
+		timers:         newQueue[timer]("timers"),
+		drivers:        map[string]*driver{},
+		drainWaits:     map[string]drainWait{},
+		unclaimedDials: map[string]pendingDial{},
+		forwarders:     &forwarderCache{},
+		warmStarts:     map[string]*warmStart{},
+		nameChecksums:  checksumCache{seed: maphash.MakeSeed()},
 	}
-	l.inherited = options.Store.TakeInherited(term)
+	l.inheritedView = options.Store.TakeInherited(term)
 	view := options.Store.View()
-	l.found = sessions(view)
-	l.current.Store(view)
-	l.outbox = &outbox{view: l.view, propose: l.propose, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
-	l.undeletable = newUndeletableLog()
-	l.harmless, l.unproven = newServiceWatch(timerMark), newServiceWatch(timerUnproven)
+	l.sessionsAtStart = sessionNames(view)
+	l.currentView.Store(view)
+	l.outbox = &outbox{view: l.view, propose: l.propose, ready: make(chan struct{}, 1), semaphore: make(chan struct{}, outboxParallel)}
+	l.replaceLimiter = newReplaceLimiter()
+	l.harmlessRouteWatch, l.unprovenDeletionWatch = newServiceWatch(timerCompareAll), newServiceWatch(timerUnproven)
 	l.channels = channels.New()
-	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timer{kind: timerRoom}, roomPause) }}
-	l.late.review = l.reviewRoutes
-	l.lists = l.newLimiter()
-	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
-	l.queries, l.withdrawals = l.newQueryTracker(), l.newLingerBoard()
+	l.overLimit = &overLimitQueue{refusedByNode: map[string]refusedNames{}, scheduleCapacityCheck: func() { l.timers.AddAfter(timer{kind: timerCapacity}, capacityPollInterval) }}
+	l.lateSites.scheduleRecheck = l.scheduleRouteRecheck
+	l.memoryLimiter = l.newLimiter()
+	l.releases, l.liveness, l.siblings = l.newReleaseCoordinator(view), l.newLivenessTracker(), l.newSiblingWatcher()
+	l.routeQueries, l.lingering = l.newQueryTracker(), l.newLingerTracker()
 	l.hubs = l.newHubWatcher()
 	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
-	l.silence = slot.NewJudge(options.Logger)
+	l.silence = slot.NewSilenceDetector(options.Logger)
 	return l
 }
 
-// sessions returns the names of all sessions.
-func sessions(view *fsm.View) map[fsm.SessionName]struct{} {
+// sessionNames returns the names of all sessions.
+func sessionNames(view *fsm.View) map[fsm.SessionName]struct{} {
 	names := map[fsm.SessionName]struct{}{}
 	for node := range view.Nodes() {
 		for _, session := range node.Sessions {
@@ -263,33 +267,35 @@ func (l *leadership) run(ctx context.Context) {
 	feed := l.Store.Subscribe()
 	defer feed.Close()
 	defer l.Nodes.Observe(&southbound.Hooks{
-		Ready: l.sessionReady,
-		// A node drops announcements when it has many at once (protocol N8).
-		Burst:        func(nodeID string, _ fsm.SessionName) { l.read(nodeID, resync.Burst) },
-		Attached:     func(string) { l.liveness.Postpone() },
-		RouteQueries: l.queries.Ask,
+		Ready: l.onSessionReady,
+		// A node may drop announcements when it has many at once, so its route list is read after such
+		// a burst (protocol N8).
+		Burst:        func(nodeID string, _ fsm.SessionName) { l.requestRead(nodeID, resync.AnnouncementBurst) },
+		Attached:     func(string) { l.liveness.PostponeGraces() },
+		RouteQueries: l.routeQueries.Submit,
 	})()
 	var group sync.WaitGroup
-	group.Go(func() { l.follow(ctx, feed) })
+	group.Go(func() { l.followStateChanges(ctx, feed) })
 	group.Go(func() { l.outbox.run(ctx) })
 	group.Go(func() { l.sweep(ctx) })
-	group.Go(func() { l.queries.Run(ctx) })
+	group.Go(func() { l.routeQueries.Run(ctx) })
 	group.Go(func() { l.hubs.Run(ctx) })
 	group.Go(func() { l.siblings.Run(ctx) })
 	group.Go(func() { l.housekeeping.Run(ctx) })
 	for range l.Workers {
-		group.Go(func() { work(l.links, func(id string) { l.reconcile(id, slot.Links) }) })
-		group.Go(func() { work(l.routes, func(id string) { l.reconcile(id, slot.Routes) }) })
+		group.Go(func() { runWorker(l.linkQueue, func(id string) { l.reconcile(id, slot.Links) }) })
+		group.Go(func() { runWorker(l.routeQueue, func(id string) { l.reconcile(id, slot.Routes) }) })
 	}
-	group.Go(func() { work(l.timers, l.tick) })
+	group.Go(func() { runWorker(l.timers, l.onTimer) })
 	<-ctx.Done()
 	l.shutDownQueues()
 	group.Wait()
 	l.stopDrivers()
 }
 
-// sessionReady looks at a node whose stream can be called.
-func (l *leadership) sessionReady(nodeID string, session fsm.SessionName) {
+// onSessionReady queues a node whose stream has become ready for requests, or ends the stream if the
+// node is leaving.
+func (l *leadership) onSessionReady(nodeID string, session fsm.SessionName) {
 	if node, ok := l.view().Node(nodeID); ok && node.State == fsm.NodeLeaving {
 		l.Nodes.End(l.term, session, true, func(error) {})
 		return
@@ -302,13 +308,13 @@ func newQueue[K comparable](name string) workqueue.TypedDelayingInterface[K] {
 }
 
 func (l *leadership) shutDownQueues() {
-	l.links.ShutDown()
-	l.routes.ShutDown()
+	l.linkQueue.ShutDown()
+	l.routeQueue.ShutDown()
 	l.timers.ShutDown()
 }
 
-// work serves a queue until it is shut down.
-func work[K comparable](q workqueue.TypedDelayingInterface[K], serve func(K)) {
+// runWorker serves a queue until it is shut down.
+func runWorker[K comparable](q workqueue.TypedDelayingInterface[K], serve func(K)) {
 	for {
 		id, shutdown := q.Get()
 		if shutdown {
@@ -316,13 +322,12 @@ func work[K comparable](q workqueue.TypedDelayingInterface[K], serve func(K)) {
 		}
 		serve(id)
 		q.Done(id)
-		runtime.Gosched() // or a command waits for its writer until the queue is empty
+		runtime.Gosched() // yield, or the goroutine that writes to a node's stream may not run until the queue is empty
 	}
 }
 
-// view is what the drivers compare with: every change up to its index has
-// reached them.
-func (l *leadership) view() *fsm.View { return l.current.Load() }
+// view returns the state that the drivers compare with: every change up to its index has reached them.
+func (l *leadership) view() *fsm.View { return l.currentView.Load() }
 
 func (l *leadership) driver(id string) (*driver, bool) {
 	l.mu.Lock()
@@ -331,7 +336,7 @@ func (l *leadership) driver(id string) (*driver, bool) {
 	return d, ok
 }
 
-// driversWhere returns the drivers that are chosen. chosen runs with l.mu held.
+// driversWhere returns the drivers for which chosen returns true. chosen runs with l.mu held.
 func (l *leadership) driversWhere(chosen func(*driver) bool) (drivers []*driver) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -353,25 +358,26 @@ func (l *leadership) stopDrivers() {
 	}
 }
 
-func (l *leadership) reconcile(id string, what slot.Work) {
+func (l *leadership) reconcile(id string, work slot.Work) {
 	if d, ok := l.driver(id); ok {
-		d.reconcile(what)
+		d.reconcile(work)
 	}
 }
 
-// reviewRoutes has a node compare all its routes after a delay. It takes no lock.
-func (l *leadership) reviewRoutes(id string, delay time.Duration) {
+// scheduleRouteRecheck schedules a comparison of all of a node's routes with the state. If the node has
+// no session, it schedules the check whether it departs or loses links instead. It takes no lock.
+func (l *leadership) scheduleRouteRecheck(id string, delay time.Duration) {
 	if hasSession(l.view(), id) {
-		l.timers.AddAfter(timerKey(timerMark, id), delay)
+		l.timers.AddAfter(timerKey(timerCompareAll, id), delay)
 	} else {
 		l.timers.AddAfter(timerKey(timerNode, id), delay)
 	}
 }
 
-// enqueue asks both queues to look at a node.
+// enqueue queues a node for a pass over its links and one over its routes.
 func (l *leadership) enqueue(id string) {
-	l.links.Add(id)
-	l.routes.Add(id)
+	l.linkQueue.Add(id)
+	l.routeQueue.Add(id)
 }
 
 // propose commits a command under this leadership's term.

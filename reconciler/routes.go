@@ -18,102 +18,111 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// routeDriver is the part of a driver that brings the node's routes to those that the view wants.
+// routeDriver is the part of a driver that brings the node's routes to the desired state.
 type routeDriver struct {
-	*target
+	*driverState
 	batch *batch.Batch
-	churn churn
+	churn churnLimiter
 
-	// failures are the routes that the node has refused, and attempts counts the batches in a row that had some.
-	failures map[mirror.Key]fsm.RouteFailure
-	attempts int
-	// withdrawn are those routes of the request in flight whose name the node has withdrawn meanwhile (protocol N6).
-	withdrawn []mirror.Key
-	// unanswered are the routes of the last command, until the node has answered it.
-	unanswered []mirror.Key
-	// lingering has the routes of withdrawn names that stay for now (protocol H15).
-	lingering map[fsm.NameKey]lingeringRoute
-	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
-	peersAnswered uint64
-	// sentLostPin is true if the last step had nothing but a route that lostPin has chosen.
-	sentLostPin bool
-	// ackedAtStart is the index that the node had confirmed when the driver began, or before its sidecar moved.
-	ackedAtStart uint64
-	// passedAt is when the driver last proposed that another process get the commands (protocol S8).
-	passedAt time.Time
+	// refusedRoutes are the routes that the node has refused to set. refusedBatchCount counts the
+	// consecutive batches with such a refusal.
+	refusedRoutes     map[mirror.Key]fsm.RouteFailure
+	refusedBatchCount int
+	// withdrawnInFlight has the routes that the request in flight sets, and whose name the node has
+	// withdrawn meanwhile (protocol N6).
+	withdrawnInFlight []mirror.Key
+	// unansweredRoutes are the routes of the last command, until the node has answered it.
+	unansweredRoutes []mirror.Key
+	// lingeringRoutes has the routes of withdrawn names whose deletion is delayed, in case their client
+	// returns (protocol H15).
+	lingeringRoutes map[fsm.NameKey]lingeringRoute
+	// noDeadPeerAtIndex is a log index at which the node is known to have had no dead peer, which would
+	// slow its commands down. It is 0 if no such index is known.
+	noDeadPeerAtIndex uint64
+	// lastStepWasLonePin is true if the last request only set one pinned route that the node had lost
+	// (see lostPinToSetAlone).
+	lastStepWasLonePin bool
+	// ackedIndexAtStart is the log index up to which the node had confirmed its routes when the driver
+	// began, or before its sidecar moved to another replica.
+	ackedIndexAtStart uint64
+	// sessionSwitchProposedAt is when the driver last proposed to send the node's commands to another
+	// process that uses the same node id (protocol S8).
+	sessionSwitchProposedAt time.Time
 }
 
-// atRest reports whether no route waits or has failed.
-func (d *routeDriver) atRest() bool {
-	return d.batch.AtRest() && len(d.failures) == 0 && len(d.lingering) == 0
+// isIdle reports whether the node's routes need no work: none waits to be compared, set, deleted or retried.
+func (d *routeDriver) isIdle() bool {
+	return d.batch.IsIdle() && len(d.refusedRoutes) == 0 && len(d.lingeringRoutes) == 0
 }
 
-// onWithdrawal records that the node may be unable to delete this name's routes. The withdrawal may be that of a
-// lost route, and not of an application, so the node's list is read. Before schema 6, the state doubts a
-// withdrawal only while the name has another announcer (protocol N7).
+// onWithdrawal handles the node's withdrawal of a name, after which the node may be unable to delete
+// that name's routes. If the withdrawal may stem from a lost link and not from an application, the
+// node's route list is read. The state alone would not always demand that list: before schema 6 it does
+// so only while the name has another announcer (protocol N7).
 func (d *routeDriver) onWithdrawal(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mirror.RoutesName(name) || time.Since(d.endedAt) < release.KeepaliveLimit {
-		d.readAfter(resync.LostRoute, doubtInterval) // One list serves a second's withdrawals.
+	if d.mirror.HasRouteOfName(name) || time.Since(d.linkEndedAt) < release.KeepaliveTimeout {
+		d.requestReadAfter(resync.LostRoute, unverifiedCheckInterval) // The delay lets one route list serve all withdrawals of a second.
 	}
 	d.mirror.OnWithdrawal(name)
-	for _, route := range d.slot.Setting() {
+	for _, route := range d.slot.RoutesBeingSet() {
 		if route.Name == name {
-			d.mirror.Add(route.LinkID).Reported = time.Now()
-			d.withdrawn = append(d.withdrawn, route)
+			d.mirror.GetOrAddLink(route.LinkID).LossReportedAt = time.Now()
+			d.withdrawnInFlight = append(d.withdrawnInFlight, route)
 		}
 	}
-	if d.releasing().OnWithdrawal(name) {
-		d.after(timerMark, 0) // The node's own routes may have waited for the report.
+	if d.releaseState().OnWithdrawal(name) {
+		d.setTimer(timerCompareAll, 0) // New routes at this node may have waited for this withdrawal, which reports a lost link.
 	}
-	d.mirrorChanged(false)
+	d.onMirrorChanged(false)
 }
 
-// openBatch starts a batch of what is marked, unless one is open.
+// openBatch starts a batch of the dirty names, unless one is open.
 func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
 	if d.batch.IsOpen() {
 		return
 	}
-	d.forgetMarkedLingering()
-	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Pass {
-		d.l.harmless.forget(d.id) // The pass finds these routes again.
-		d.l.unproven.forget(d.id) // The paths may have changed.
-		d.reviewUnproven(view)
-		pass := d.differing(view, node, forwarding, trySums)
-		if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
-			pass.Names = slices.Compact(slices.SortedFunc(slices.Values(append(pass.Names, recalled...)), desired.Compare))
+	d.forgetExpiredLingering()
+	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Scan {
+		d.l.harmlessRouteWatch.forget(d.id)    // The scan finds the harmless unwanted routes again, and renews their watches.
+		d.l.unprovenDeletionWatch.forget(d.id) // The paths may have changed, so every unproven deletion is checked again.
+		d.checkUnprovenDeletions(view)
+		scan := d.scanAllNames(view, node, forwarding, trySums)
+		if revoked := d.l.releases.Plan(d.group).NamesToGiveUp(view, d.id, d.mirror.HasDeletableRoute); len(revoked) > 0 {
+			scan.Names = slices.Compact(slices.SortedFunc(slices.Values(append(scan.Names, revoked...)), desired.Compare))
 		}
-		pass.Relevant = pass.Relevant || view.OwesConfirmation(node)
-		d.comparedAt = 0
-		if len(pass.Names) == 0 && !pass.Relevant {
-			d.comparedAt = view.Index()
+		scan.NeedsConfirmation = scan.NeedsConfirmation || view.OwesConfirmation(node)
+		d.routesVerifiedIndex = 0
+		if len(scan.Names) == 0 && !scan.NeedsConfirmation {
+			d.routesVerifiedIndex = view.Index()
 		}
-		return pass
+		return scan
 	})
 }
 
-// takeStep sends a step, or ends the batch if the step has nothing to send.
-func (d *routeDriver) takeStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, next step) slot.Next {
+// executeStep sends the node the route changes of a step, or ends the batch if the step has none.
+func (d *routeDriver) executeStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, next routeStep) slot.Next {
 	switch {
 	case next.isEmpty():
-		return d.confirm(view, node, forwarding)
-	case d.mirror.Assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
-		return d.listFirst(resync.FullState) // The step goes out as a full state, which removes what it does not name.
-	case d.mayFindLinkEnded(view, next):
-		return d.deleteFirst(view, node, next)
+		return d.confirmBatch(view, node, forwarding)
+	case d.mirror.RoutesAreGuessed && push.SiblingMayBeDead(view, d.id, d.noDeadPeerAtIndex):
+		return d.readListsFirst(resync.FullState) // The step would go out as a full state, which deletes every route that the guessed mirror lacks.
+	case d.movesRoutesOffFailedLink(view, next):
+		return d.deleteBeforeSetting(view, node, next)
 	}
-	pin, goesAlone := d.lostPin(next)
-	if d.sentLostPin = goesAlone; goesAlone {
+	pin, goesAlone := d.lostPinToSetAlone(next)
+	if d.lastStepWasLonePin = goesAlone; goesAlone {
 		alone := []mirror.Key{pin}
-		next = step{changes: changes{sets: alone, pinnedSets: alone}} // It ends no name of the batch.
+		next = routeStep{routeChanges: routeChanges{sets: alone, pinnedSets: alone}} // Send only this route. No name of the batch counts as done by it.
 	}
 	return d.sendStep(view, node, next)
 }
 
-// mayFindLinkEnded reports whether a step takes routes from a failed link of a node with peers, which reports
-// the end of a link late (protocol C16).
-func (d *routeDriver) mayFindLinkEnded(view *fsm.View, next step) bool {
+// movesRoutesOffFailedLink reports whether a step moves routes away from a failed link, at a node with
+// peers. The link's connection may have ended unnoticed, since such a node reports that late (protocol
+// C16).
+func (d *routeDriver) movesRoutesOffFailedLink(view *fsm.View, next routeStep) bool {
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 || len(next.sets) == 0 {
 		return false
 	}
@@ -123,13 +132,14 @@ func (d *routeDriver) mayFindLinkEnded(view *fsm.View, next step) bool {
 	})
 }
 
-// deleteFirst sends the sets of a step only when its deletions have shown that their connection is still there.
-// Otherwise the names are compared again, and wait for the node's report.
-func (d *routeDriver) deleteFirst(view *fsm.View, node *fsm.Node, next step) slot.Next {
-	endedAt := d.endedAt
-	return d.sendRoutes(slot.Routes, changes{deletes: next.deletes, bulk: next.bulk}, func(ackOf) slot.Next {
-		refused := slices.ContainsFunc(next.deletes, func(route mirror.Key) bool { return d.mirror.Holds(route.LinkID, route.Name) })
-		if refused || !d.endedAt.Equal(endedAt) || d.l.releases.Plan(d.group).Waits() {
+// deleteBeforeSetting sends a step's deletions first, and its new routes only if the answer shows that
+// the old routes' connection still exists. Otherwise the names are compared again, and wait until the
+// node has reported the lost link.
+func (d *routeDriver) deleteBeforeSetting(view *fsm.View, node *fsm.Node, next routeStep) slot.Next {
+	endedAt := d.linkEndedAt
+	return d.sendRoutes(slot.Routes, routeChanges{deletes: next.deletes, asFullState: next.asFullState}, func(ackLookup) slot.Next {
+		refused := slices.ContainsFunc(next.deletes, func(route mirror.Key) bool { return d.mirror.HasRoute(route.LinkID, route.Name) })
+		if refused || !d.linkEndedAt.Equal(endedAt) || d.l.releases.Plan(d.group).HasPendingReleases() {
 			return slot.Done(slot.Routes)
 		}
 		next.deletes = nil
@@ -137,41 +147,44 @@ func (d *routeDriver) deleteFirst(view *fsm.View, node *fsm.Node, next step) slo
 	})
 }
 
-// listFirst has the node's lists read, and the routes compared after them.
-func (d *routeDriver) listFirst(why resync.Reason) slot.Next {
-	d.read(why)
-	return slot.Idle().Then(slot.Routes)
+// readListsFirst requests the node's lists, and requeues the routes for afterwards.
+func (d *routeDriver) readListsFirst(why resync.Reason) slot.Next {
+	d.requestRead(why)
+	return slot.Idle().ThenRequeue(slot.Routes)
 }
 
-// staleMirror reports whether a link over which the node holds routes was made again
-// since they were known, or one whose old connection it may still have: then its lists must be
-// read before a route is set (protocol L1, C12). It brings the others up to date.
-func (d *routeDriver) staleMirror(view *fsm.View) bool {
-	for id, held := range d.mirror.Links() {
+// isMirrorStale reports whether the node's lists must be read before a route is set (protocol L1, C12).
+// That is so if a link was dialled again, and the mirror has routes over it or the node may still have
+// its old connection. For any other link that was dialled again, it just stores the new revision in the
+// mirror.
+func (d *routeDriver) isMirrorStale(view *fsm.View) bool {
+	for id, installed := range d.mirror.Links() {
 		link, ok := view.Link(id)
 		if !ok || !link.Live() {
 			continue
 		}
 		revision := link.RevisionAt(d.id)
-		if revision == held.Revision {
+		if revision == installed.Revision {
 			continue
 		}
-		if len(held.Routes) > 0 || !held.Outgoing {
+		if len(installed.Routes) > 0 || !installed.Outgoing {
 			return true
 		}
-		held.Revision = revision
+		installed.Revision = revision
 	}
 	return false
 }
 
-// manyMissing is how many missing routes suggest that a node lacks nearly all. Their list then grows once.
-const manyMissing = 256
+// manyMissingRoutes is the number of missing routes which suggests that a node lacks nearly all. The slice of
+// their names is then grown to its full size at once.
+const manyMissingRoutes = 256
 
-// differing passes over all names. With trySums it first tries to show by sums that none differs.
-func (d *routeDriver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, trySums bool) batch.Pass {
-	held := d.mirror.RouteCount()
-	if forwarding.Empty() && held == 0 {
-		return batch.Pass{}
+// scanAllNames compares the desired routes of all names with the mirror, and returns the names that
+// differ. With trySums it first compares checksums, which can show that none does.
+func (d *routeDriver) scanAllNames(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, trySums bool) batch.Scan {
+	installed := d.mirror.RouteCount()
+	if forwarding.Empty() && installed == 0 {
+		return batch.Scan{}
 	}
 	var withdrawn []*fsm.Tombstone
 	for tombstone := range view.Tombstones() {
@@ -179,52 +192,54 @@ func (d *routeDriver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.F
 			withdrawn = append(withdrawn, tombstone)
 		}
 	}
-	stamped := view.RulesRevision() > node.Acked || len(withdrawn) > 0
+	unconfirmedChange := view.RulesRevision() > node.Acked || len(withdrawn) > 0
 	if trySums {
-		if settled, unconfirmed := d.settledBySums(view, node, forwarding); settled {
-			return batch.Pass{Relevant: stamped || unconfirmed}
+		if settled, unconfirmed := d.routesMatchByChecksum(view, node, forwarding); settled {
+			return batch.Scan{NeedsConfirmation: unconfirmedChange || unconfirmed}
 		}
 	}
 	var names []desired.Name
-	var last *fsm.Link // most nodes have one link
+	var last *fsm.Link // the link of the previous route, to save a lookup: most nodes have only one link
 	var routes map[fsm.NameKey]mirror.Route
 	for link, record := range view.NodeRoutes(node.ID) {
 		if link != last {
 			last, routes = link, d.mirror.RoutesOver(link.ID)
 		}
-		stamped = stamped || view.RouteRevision(link, node.ID, record) > node.Acked
-		_, holds := routes[record.Key]
-		if holds {
-			held--
+		unconfirmedChange = unconfirmedChange || view.RouteRevision(link, node.ID, record) > node.Acked
+		_, hasRoute := routes[record.Key]
+		if hasRoute {
+			installed--
 		}
-		differs := !holds && link.Status == fsm.LinkApplied || d.lacksPin(view, link, record)
+		differs := !hasRoute && link.Status == fsm.LinkApplied || d.lacksPin(view, link, record)
 		if differs && (len(names) == 0 || names[len(names)-1].Key != record.Key) {
-			if len(names) == manyMissing {
+			if len(names) == manyMissingRoutes {
 				names = slices.Grow(names, max(0, view.NameCount()-d.mirror.RouteCount()-len(names)))
 			}
-			names = append(names, desired.Of(record))
+			names = append(names, desired.FromRecord(record))
 		}
 	}
-	if held > 0 && held > d.moving(forwarding, names) {
-		names = append(names, d.surplus(view, forwarding, withdrawn, held)...)
+	if installed > 0 && installed > d.countMovingRoutes(forwarding, names) {
+		names = append(names, d.namesWithUnwantedRoutes(view, forwarding, withdrawn, installed)...)
 		slices.SortFunc(names, desired.Compare)
 		names = slices.Compact(names)
 	}
-	return batch.Pass{Names: names, Relevant: stamped, NoSurplus: held == 0}
+	return batch.Scan{Names: names, NeedsConfirmation: unconfirmedChange, HasNoUnwantedRoutes: installed == 0}
 }
 
-// fewLinks is as many as a site has. Beyond that, looking for a name at each link costs more than it saves.
+// fewLinks is the most links that a typical site has. Beyond that, looking a name up at each link costs
+// more than it saves.
 const fewLinks = 4
 
-// moving counts unwanted routes of names that lack another route. When a site moves to another hub these are
-// all its unwanted routes, so that none has to be searched for.
-func (d *routeDriver) moving(forwarding fsm.ForwardingLinks, lacking []desired.Name) (count int) {
+// countMovingRoutes counts the node's unwanted routes of the names in lacking, each of which lacks a
+// wanted route. When a site moves to another hub, these are all of its unwanted routes, and the caller
+// need not search for others.
+func (d *routeDriver) countMovingRoutes(forwarding fsm.ForwardingLinks, lacking []desired.Name) (count int) {
 	if d.mirror.LinkCount() > fewLinks {
 		return 0
 	}
-	for id, held := range d.mirror.Links() {
+	for id, installed := range d.mirror.Links() {
 		for _, name := range lacking {
-			if _, holds := held.Routes[name.Key]; holds && !desired.Over(forwarding, id, name) {
+			if _, hasRoute := installed.Routes[name.Key]; hasRoute && !desired.ShouldRouteOver(forwarding, id, name) {
 				count++
 			}
 		}
@@ -232,21 +247,21 @@ func (d *routeDriver) moving(forwarding fsm.ForwardingLinks, lacking []desired.N
 	return count
 }
 
-// surplus returns the name of each route that the node holds and should not, of which there are so many at
-// most. To look up all its routes costs several passes. So those come first that nearly always are the
-// surplus: the routes of withdrawn names, and those that the node cannot delete.
-func (d *routeDriver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, withdrawn []*fsm.Tombstone, most int) (names []desired.Name) {
+// namesWithUnwantedRoutes returns the name of each unwanted route of the node. most is an upper bound of their
+// number. Looking up all routes costs as much as several scans, so it first tries the likely ones: the
+// routes of withdrawn names, and those that the node cannot delete.
+func (d *routeDriver) namesWithUnwantedRoutes(view *fsm.View, forwarding fsm.ForwardingLinks, withdrawn []*fsm.Tombstone, most int) (names []desired.Name) {
 	isWithdrawn := make(map[fsm.NameKey]bool, len(withdrawn))
 	for _, tombstone := range withdrawn {
 		isWithdrawn[tombstone.Name.Key()] = true
 	}
 	for _, likely := range []bool{true, false} {
-		for id, held := range d.mirror.Links() {
-			for key, route := range held.Routes {
+		for id, installed := range d.mirror.Links() {
+			for key, route := range installed.Routes {
 				if (route.Undeletable || isWithdrawn[key]) != likely {
 					continue
 				}
-				if name := desired.LookUp(view, key); !desired.Over(forwarding, id, name) {
+				if name := desired.LookUp(view, key); !desired.ShouldRouteOver(forwarding, id, name) {
 					names = append(names, name)
 				}
 			}
@@ -258,17 +273,17 @@ func (d *routeDriver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, wi
 	return names
 }
 
-// lacks reports whether a route is to be set that the node should hold: while its link
-// is not applied it waits (protocol L5).
-func (d *routeDriver) lacks(link *fsm.Link, name fsm.NameKey) bool {
-	return link.Status == fsm.LinkApplied && !d.mirror.Holds(link.ID, name)
+// lacksRoute reports whether a wanted route is missing and can be set. A route waits until its link is
+// applied (protocol L5).
+func (d *routeDriver) lacksRoute(link *fsm.Link, name fsm.NameKey) bool {
+	return link.Status == fsm.LinkApplied && !d.mirror.HasRoute(link.ID, name)
 }
 
-// sendStep sends the deletions and the sets of a step, as two commands with no wait between
-// them, and then deletes the routes that the new ones have replaced (protocol C4).
-func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.Next {
-	d.repairs()
-	return d.sendRoutes(slot.Routes, next.changes, func(of ackOf) slot.Next {
+// sendStep sends the node a step's route deletions and its new routes, as two commands with no wait
+// between them. After the answer it deletes the routes that the new ones have replaced (protocol C4).
+func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next routeStep) slot.Next {
+	d.countSweepRepair()
+	return d.sendRoutes(slot.Routes, next.routeChanges, func(of ackLookup) slot.Next {
 		missing := map[string]struct{}{}
 		unset := map[fsm.NameKey]bool{}
 		for _, key := range next.sets {
@@ -276,70 +291,71 @@ func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.N
 			if !ack.GetSuccess() {
 				unset[key.Name] = true
 			}
-			if connectionMissing(ack.GetErrorMsg()) {
+			if isConnectionMissing(ack.GetErrorMsg()) {
 				missing[key.LinkID] = struct{}{}
 				continue
 			}
-			d.set(view, node, key, ack, next.sets)
+			d.handleSetAck(view, node, key, ack, next.sets)
 		}
 		for linkID := range missing {
-			d.connectionMissing(view, linkID)
-			d.batch.Block()
+			d.onConnectionMissing(view, linkID)
+			d.batch.BlockConfirmation()
 		}
-		d.batch.Advance(next.names, next.again)
-		replaced := slices.DeleteFunc(next.replaced, func(key mirror.Key) bool { return unset[key.Name] })
+		d.batch.Advance(next.completedNameCount, next.namesToRetry)
+		replaced := slices.DeleteFunc(next.deleteAfterSet, func(key mirror.Key) bool { return unset[key.Name] })
 		if len(replaced) > 0 {
-			return d.deleteRoutes(slot.Routes, changes{deletes: replaced})
+			return d.deleteRoutes(slot.Routes, routeChanges{deletes: replaced})
 		}
 		return slot.Done(slot.Routes)
 	})
 }
 
-// deleteRoutes sends one command that deletes routes, for some work that then goes on.
-func (d *routeDriver) deleteRoutes(work slot.Work, c changes) slot.Next {
-	return d.sendRoutes(work, c, func(ackOf) slot.Next { return slot.Done(slot.Nothing) }).Then(work)
+// deleteRoutes sends one command that deletes routes, and then requeues the given work.
+func (d *routeDriver) deleteRoutes(work slot.Work, c routeChanges) slot.Next {
+	return d.sendRoutes(work, c, func(ackLookup) slot.Next { return slot.Done(slot.Nothing) }).ThenRequeue(work)
 }
 
-// notMentioned stands in for the error of a route without an acknowledgement.
+// notMentioned is the error text for a route that the node's answer does not acknowledge at all.
 const notMentioned = "the node's answer does not mention the route"
 
-// ackOf returns what a node answered about a route; nil if it did not mention the route.
-type ackOf func(mirror.Key) *controllerpb.RouteAck
+// ackLookup returns a node's acknowledgement of a route, or nil if its answer did not mention the route.
+type ackLookup func(mirror.Key) *controllerpb.RouteAck
 
-// sendRoutes sends changes, and takes the answers to the deletions and the pins. The handler gets those to the sets.
-func (d *routeDriver) sendRoutes(work slot.Work, c changes, handle func(ackOf) slot.Next) slot.Next {
-	return d.callRoutes(work, c, func(answers []southbound.Answer) slot.Next {
-		var ofDeletes, ofSets ackOf
+// sendRoutes sends route changes to the node, and updates the mirror from the answers to the deletions
+// and the pins. handle gets the acknowledgements of the routes that were to be set.
+func (d *routeDriver) sendRoutes(work slot.Work, c routeChanges, handle func(ackLookup) slot.Next) slot.Next {
+	return d.sendDeltasOrFullState(work, c, func(answers []southbound.Answer) slot.Next {
+		var ofDeletes, ofSets ackLookup
 		if len(c.deletes) > 0 {
-			c.deletes = d.takeKept(c, answers[0])
+			c.deletes = d.withoutRefusedDeletions(c, answers[0])
 			ofDeletes, answers = d.readAcks(push.RoutesToDelete, c.deletes, answers[0]), answers[1:]
 		}
 		if len(c.sets) > 0 {
 			ofSets, answers = d.readAcks(push.RoutesToSet, c.sets, answers[0]), answers[1:]
 		}
-		return d.deleteByOtherText(c, ofDeletes, func(ofDeletes ackOf) slot.Next {
-			d.unanswered = nil
+		return d.retryDeletesWithOtherSuffix(c, ofDeletes, func(ofDeletes ackLookup) slot.Next {
+			d.unansweredRoutes = nil
 			for _, key := range c.deletes {
-				d.deleted(key, ofDeletes(key))
+				d.handleDeleteAck(key, ofDeletes(key))
 			}
 			next := handle(ofSets)
-			if len(c.pins) > 0 { // The mirror has the new routes only now.
-				d.takePinAnswer(c.pins, answers[len(answers)-1])
+			if len(c.pins) > 0 { // Only now does the mirror have the new routes that these pins refer to.
+				d.handlePinAnswer(c.pins, answers[len(answers)-1])
 			}
-			d.takePeerPinAnswers(c, ofSets, answers)
+			d.handlePeerPinAnswers(c, ofSets, answers)
 			return next
 		})
 	})
 }
 
-// routeCall sets or deletes routes, each by the text that the node is to know it by. A sidecar may keep the
-// refusable ones.
+// routeCall returns the call that sets or deletes routes. It names each route with or without the pin's
+// suffix, as the mirror has it. The node's sidecar may refuse to delete the routes in refusable.
 func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key, refusable map[mirror.Key]uint64) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		text := textOf(d.isPinnedIn(section, route))
+		text := nameSuffix(d.usesPinnedText(section, route))
 		if _, mayRefuse := refusable[route]; mayRefuse && text == plainText {
-			command = appendRefusable(command, route)
+			command = appendRefusableDeletion(command, route)
 		} else {
 			command = appendRoute(command, section, route, text)
 		}
@@ -347,22 +363,22 @@ func (d *routeDriver) routeCall(section push.Section, routes []mirror.Key, refus
 	return southbound.Call{Encoded: command, Brief: true}
 }
 
-func (d *routeDriver) isPinnedIn(section push.Section, route mirror.Key) bool {
+func (d *routeDriver) usesPinnedText(section push.Section, route mirror.Key) bool {
 	if section == push.RoutesToSet {
 		return d.mirror.IsSettingPinned(route)
 	}
 	return d.mirror.Route(route).Pinned
 }
 
-// readAcks counts the answer to a command with routes, and returns what it says of each.
-func (d *routeDriver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackOf {
+// readAcks counts the answer to a command with routes in the metrics, and returns its acknowledgements.
+func (d *routeDriver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackLookup {
 	of := acksOf(answer)
-	d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
+	d.l.counters.countRouteAcks(section, routes, of, answer.AllRoutesDone)
 	return of
 }
 
-// acksOf returns what an answer says of each route.
-func acksOf(answer southbound.Answer) ackOf {
+// acksOf returns a lookup of the acknowledgements in an answer.
+func acksOf(answer southbound.Answer) ackLookup {
 	success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
 	return func(key mirror.Key) *controllerpb.RouteAck {
 		if answer.AllRoutesDone {
@@ -372,8 +388,8 @@ func acksOf(answer southbound.Answer) ackOf {
 	}
 }
 
-// routeAcks reads an answer. Acks without a link are of routes that the node
-// dropped by itself.
+// routeAcks indexes the acknowledgements of an answer by route. It skips those without a link, which
+// are of routes that the node dropped by itself.
 func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*controllerpb.RouteAck {
 	acks := map[mirror.Key]*controllerpb.RouteAck{}
 	for _, status := range ack.GetRoutesStatus() {
@@ -386,19 +402,22 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*contro
 	return acks
 }
 
-// needsProof reports whether commands must wait for a list that shows a deleted route gone. A route that
-// was set during a takeover needs that only if its name moves, or is a channel's, since channels leave
-// routes behind. Otherwise each agent that started then would stop all gateways when it ends.
-func (d *routeDriver) needsProof(name fsm.NameKey, route mirror.Route) bool {
-	if route.Repeated || route.Doubtful && !route.Pinned {
+// mustVerifyDeletion reports whether commands must wait until the node's route list shows that a
+// deleted route is gone. That is so if the route may have been set twice, or may be undeletable. A
+// route that a new driver set before it had read the list needs this only if its name is still
+// announced, or is a channel's, since channels leave routes behind. Otherwise each application that
+// started in that time would block all gateways when it ends.
+func (d *routeDriver) mustVerifyDeletion(name fsm.NameKey, route mirror.Route) bool {
+	if route.MaybeSetTwice || route.MaybeUndeletable && !route.Pinned {
 		return true
 	}
-	return route.SetUnread && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.Knows(name.Name()))
+	return route.SetBeforeListWasRead && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.IsChannel(name.Name()))
 }
 
-// deleted takes the answer to a deletion; nil if the node did not mention it.
-func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
-	held, ok := d.mirror.Link(key.LinkID)
+// handleDeleteAck updates the mirror from the answer to a route's deletion. ack is nil if the node did
+// not mention the route.
+func (d *routeDriver) handleDeleteAck(key mirror.Key, ack *controllerpb.RouteAck) {
+	installed, ok := d.mirror.Link(key.LinkID)
 	if !ok {
 		return
 	}
@@ -406,35 +425,36 @@ func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	if ack == nil {
 		text = notMentioned
 	}
-	missing := connectionMissing(text)
+	missing := isConnectionMissing(text)
 	if ack.GetSuccess() || missing {
-		if route := held.Routes[key.Name]; missing || d.needsProof(key.Name, route) {
-			d.reads.Request(resync.DeletionUnproven) // the answer proves nothing if the node set it twice
-		} else if route.Found || route.SetUnread {
-			d.checkInherited(d.l.view(), key)
+		if route := installed.Routes[key.Name]; missing || d.mustVerifyDeletion(key.Name, route) {
+			d.readSchedule.Request(resync.DeletionUnproven) // Read the route list: a node that has set a route twice acknowledges its deletion, but keeps it.
+		} else if route.Preexisting || route.SetBeforeListWasRead {
+			d.verifyInheritedDeletion(d.l.view(), key)
 		}
 		if missing {
-			d.noteEnded(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))
+			d.recordLostRoutes(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))
 		}
-		held.Remove(key.Name)
+		installed.RemoveRoute(key.Name)
 		return
 	}
-	// The node will not delete it: only the end of the connection will. The lists tell
-	// whether that has come already.
-	d.reads.Request(resync.DeletionUnproven)
-	d.batch.Block()
-	d.l.counters.undeletable.Add(1)
-	held.Routes[key.Name] = mirror.Route{Undeletable: true}
-	d.releasing().OnDeletionRefused(key.LinkID)
-	d.mirrorChanged(true)
-	// Channels leave thousands of such routes, and each new leader tries them all. One that does harm is logged
-	// when its link is replaced.
+	// The node has refused, so only the end of the connection removes the route. The lists show whether
+	// it has ended already.
+	d.readSchedule.Request(resync.DeletionUnproven)
+	d.batch.BlockConfirmation()
+	d.l.counters.undeletableRoutes.Add(1)
+	installed.Routes[key.Name] = mirror.Route{Undeletable: true}
+	d.releaseState().OnDeletionRefused(key.LinkID)
+	d.onMirrorChanged(true)
+	// Log at debug level: channels leave thousands of such routes, and each new leader tries them all.
+	// A harmful one is logged when its link is replaced.
 	d.logger.Debug("node cannot delete a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }
 
-// expectedRoutes estimates how many routes a site's link gets in this batch, by its share of one step's sets.
-// So the mirror's table need not grow again and again.
-func (d *routeDriver) expectedRoutes(linkID string, sets []mirror.Key) int {
+// estimateRouteCount estimates how many routes this batch will set over a link, from the link's share
+// of one step's sets. The mirror allocates its map at that size, so that it need not grow again and
+// again. It returns 0 for a node with many links.
+func (d *routeDriver) estimateRouteCount(linkID string, sets []mirror.Key) int {
 	if d.mirror.LinkCount() > fewLinks {
 		return 0
 	}
@@ -444,58 +464,60 @@ func (d *routeDriver) expectedRoutes(linkID string, sets []mirror.Key) int {
 			share++
 		}
 	}
-	return len(d.batch.Rest()) * share / len(sets)
+	return len(d.batch.Remaining()) * share / len(sets)
 }
 
-// set takes the answer to one of a step's sets; nil if the node did not mention it.
-func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck, sets []mirror.Key) {
+// handleSetAck handles the node's answer to setting one route: it adds the route to the mirror, or
+// records it as refused. ack is nil if the node did not mention the route.
+func (d *routeDriver) handleSetAck(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck, sets []mirror.Key) {
 	switch text := ack.GetErrorMsg(); {
 	case ack.GetSuccess():
-		held := d.mirror.Add(key.LinkID)
-		if len(held.Routes) == 0 {
-			held.Revision = d.knowledge(view).Revision(key.LinkID)
-			held.Routes = make(map[fsm.NameKey]mirror.Route, d.expectedRoutes(key.LinkID, sets))
+		installed := d.mirror.GetOrAddLink(key.LinkID)
+		if len(installed.Routes) == 0 {
+			installed.Revision = d.stateLookups(view).LinkRevision(key.LinkID)
+			installed.Routes = make(map[fsm.NameKey]mirror.Route, d.estimateRouteCount(key.LinkID, sets))
 		}
-		withdrawn := slices.Contains(d.withdrawn, key)
-		_, mayHaveStayed := d.mirror.Unproven[key]
-		delete(d.mirror.Unproven, key) // No list can tell the old route from the new one.
-		held.Routes[key.Name] = mirror.Route{
-			SetUnread: d.mirror.Assumed || mayHaveStayed,
-			Doubtful:  withdrawn, Withdrawn: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
+		withdrawn := slices.Contains(d.withdrawnInFlight, key)
+		_, mayHaveStayed := d.mirror.UnprovenDeletions[key]
+		delete(d.mirror.UnprovenDeletions, key) // The route is set again, so no route list could show any more whether the earlier deletion worked.
+		installed.Routes[key.Name] = mirror.Route{
+			SetBeforeListWasRead: d.mirror.RoutesAreGuessed || mayHaveStayed,
+			MaybeUndeletable:     withdrawn, WithdrawalIsOnlyCause: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
 		}
-		delete(d.failures, key)
-		d.linkStates.Of(key.LinkID).Missing = 0
+		delete(d.refusedRoutes, key)
+		d.linkStates.GetOrAdd(key.LinkID).ConnectionNotFoundCount = 0
 	case ack == nil:
-		d.routeFailed(view, node, key, notMentioned)
+		d.recordRouteFailure(view, node, key, notMentioned)
 	default:
-		d.routeFailed(view, node, key, text)
+		d.recordRouteFailure(view, node, key, text)
 	}
 }
 
-// connectionMissing reports whether a node's text says that it has no connection
-// with the link's id. The texts differ by release and by kind of command. One about a
-// subscription says that the connection is there.
-func connectionMissing(text string) bool {
+// isConnectionMissing reports whether a node's error means that it has no connection with the link's
+// id. The texts differ by release and by kind of command. An error about a subscription implies that
+// the connection exists.
+func isConnectionMissing(text string) bool {
 	text = strings.ToLower(text)
 	return !strings.Contains(text, "subscription") && (strings.Contains(text, "no such connection") ||
 		strings.Contains(text, "connection") && strings.Contains(text, "not found"))
 }
 
-// maxRefusalBytes bounds a node's text, so that a hundred refusals of the longest names fit into one command.
+// maxRefusalBytes bounds a node's error text, so that a hundred refusals of the longest names fit into
+// one command.
 const maxRefusalBytes = 1000
 
-// routeFailed remembers a refused route and tries it again later.
-func (d *routeDriver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
+// recordRouteFailure records that the node has refused to set a route, which is retried later.
+func (d *routeDriver) recordRouteFailure(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
 	link, linked := view.Link(key.LinkID)
 	record, announced := view.NameRecord(key.Name.Name())
 	if !linked || !announced {
 		return
 	}
 	text = shorten.Text(text, maxRefusalBytes, "...")
-	d.failures[key] = fsm.RouteFailure{
+	d.refusedRoutes[key] = fsm.RouteFailure{
 		LinkID: key.LinkID, Name: key.Name.Name(), Error: text,
 		Revision: view.RouteRevision(link, node.ID, record),
 	}
-	d.batch.NoteRefusal()
+	d.batch.RecordRefusedRoute()
 	d.logger.Warn("node refused a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }

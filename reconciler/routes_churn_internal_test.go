@@ -11,11 +11,11 @@ import (
 
 // passes returns how many passes a driver begins in ten seconds of steady changes, and the longest wait.
 func passes(perSecond, nodes int) (count int, longest time.Duration) {
-	var c churn
+	var c churnLimiter
 	start, marked := time.Now(), 0
 	for i := range 10 * perSecond {
 		marked++
-		wait := c.passWait(start.Add(time.Duration(i)*time.Second/time.Duration(perSecond)), marked, nodes)
+		wait := c.passDelay(start.Add(time.Duration(i)*time.Second/time.Duration(perSecond)), marked, nodes)
 		if longest = max(longest, wait); wait == 0 {
 			count, marked = count+1, 0
 		}
@@ -29,12 +29,12 @@ func TestOnlyABusyNodeOfALargeFleetGathersItsNames(t *testing.T) {
 			t.Errorf("%+v: a name waits for %v", c, longest)
 		}
 	}
-	if count, longest := passes(200, 10_000); count > 200 || longest > maxBeat {
+	if count, longest := passes(200, 10_000); count > 200 || longest > maxTick {
 		t.Errorf("2,000 changes take %d passes, and one waits for %v", count, longest)
 	}
-	var c churn
+	var c churnLimiter
 	now := time.Now()
-	if c.passWait(now, 1000, 10_000); c.passWait(now, 1, 10_000) > 0 {
+	if c.passDelay(now, 1000, 10_000); c.passDelay(now, 1, 10_000) > 0 {
 		t.Error("one large announcement delays the next name")
 	}
 }
@@ -91,7 +91,7 @@ func TestConfirmationsUnderChurnAreFewAndTheLastIsNotLost(t *testing.T) {
 func (d *driver) makeBusy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.routes.churn.rate, d.routes.churn.lastPass = 2*busyNames, time.Now()
+	d.routes.churn.namesPerSecond, d.routes.churn.lastPassAt = 2*busyNamesPerSecond, time.Now()
 }
 
 func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
@@ -99,17 +99,17 @@ func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
 		d := l.routed()
 		l.changeSecond(3, false)
 		d.makeBusy()
-		l.take(l.changes())
+		l.dispatchChanges(l.changes())
 		synctest.Wait()
 		if len(l.asked(d.id, setsRoutes)) > 0 {
 			t.Fatal("a route is sent before the beat")
 		}
-		if d.mark(timerName.Key(), 0) {
+		if d.markDirty(timerName.Key(), 0) {
 			t.Error("a name wakes a driver that is queued for its beat")
 		}
-		wait(maxBeat)
+		wait(maxTick)
 		l.setRoutes()
-		if !d.mark(timerName.Key(), 0) {
+		if !d.markDirty(timerName.Key(), 0) {
 			t.Error("a name does not wake the driver after its beat")
 		}
 	})
@@ -120,7 +120,7 @@ func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
 func (l *lagging) deferConfirmation(d *driver) (confirmed func() bool) {
 	l.t.Helper()
 	d.mu.Lock()
-	d.routes.churn.refilled = time.Now().Add(confirmBurst * confirmInterval)
+	d.routes.churn.confirmBurstRefilledAt = time.Now().Add(confirmBurst * confirmInterval)
 	d.mu.Unlock()
 	l.changeSecond(3, false)
 	index := l.store.View().Index()
@@ -143,7 +143,7 @@ func TestAPassOverAllNamesIsConfirmedAtOnceDespiteChurn(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		confirmed := l.deferConfirmation(d)
-		d.markAll(0)
+		d.markAllDirty(0)
 		l.enqueue(d.id)
 		if rest(); !confirmed() {
 			t.Error("the confirmation waits like a routine one")
@@ -156,7 +156,7 @@ func TestALaterRouteThatWaitsHoldsBackNoEarlierConfirmation(t *testing.T) {
 		d := l.routed()
 		confirmed := l.deferConfirmation(d)
 		d.mu.Lock()
-		d.routes.batch.Block()
+		d.routes.batch.BlockConfirmation()
 		d.mu.Unlock()
 		if wait(confirmInterval); !confirmed() {
 			t.Error("the log is not told of the route that the node has set")

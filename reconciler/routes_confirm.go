@@ -13,94 +13,98 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
-// confirm ends a batch: the node holds everything that the view wanted when the
-// batch was opened, apart from what it refused.
-func (d *routeDriver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) slot.Next {
+// confirmBatch closes the batch. Unless a route is delayed, it proposes that the node has every route
+// that was wanted when the batch was opened, apart from those that it refused.
+func (d *routeDriver) confirmBatch(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) slot.Next {
 	ended := d.batch.Close()
-	d.l.withdrawals.OnCompared(d.id, ended.Index, d.mayRouteOverAcceptedLink)
-	index := d.beforeLingering(ended.Index)
-	if !ended.Complete || len(d.mirror.Unconfirmed) > 0 {
-		index = d.churn.unconfirmed
+	d.l.lingering.OnRoutesCompared(d.id, ended.Index, d.mayHaveRouteOverAcceptedLink)
+	index := d.indexBeforeLingering(ended.Index)
+	if !ended.Complete || len(d.mirror.UncertainNames) > 0 {
+		index = d.churn.delayedConfirmIndex
 	} else {
-		d.l.queries.OnCaughtUp(d.id)
+		d.l.routeQueries.OnCaughtUp(d.id)
 	}
-	failed := d.currentFailures(view, forwarding)
+	failed := d.pruneRefusedRoutes(view, forwarding)
 	switch {
-	case ended.Refused && len(failed) > 0:
-		d.retryFailures()
+	case ended.RouteRefused && len(failed) > 0:
+		d.retryRefusedRoutes()
 	case len(failed) == 0:
-		d.attempts = 0
+		d.refusedBatchCount = 0
 	}
 	if len(failed) > fsm.MaxFailures {
-		index, failed = 0, failed[:fsm.MaxFailures] // They are too many to tell one by one.
+		index, failed = 0, failed[:fsm.MaxFailures] // The state cannot list so many refused routes, so the node's routes are not confirmed.
 	}
 	stale, wait := d.batch.StaleLinks(view), d.batch.ReportedWait(view)
 	noNews := slices.EqualFunc(node.Failures, failed, sameFailure) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait
-	if noNews && !d.indexIsDue(index, ended) {
-		if d.batch.Waiting() {
+	if noNews && !d.isConfirmationDue(index, ended) {
+		if d.batch.HasPendingWork() {
 			return slot.Later(slot.Routes, 0)
 		}
 		return slot.Idle()
 	}
-	d.churn.unconfirmed = 0
+	d.churn.delayedConfirmIndex = 0
 	again := slot.Nothing
-	if d.batch.Waiting() {
+	if d.batch.HasPendingWork() {
 		again = slot.Routes
 	}
-	return slot.Propose(d.reconciled(&slimcppb.NodeReconciled{Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto()}), again)
+	return slot.Propose(d.reconciledCommand(&slimcppb.NodeReconciled{Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto()}), again)
 }
 
-// reconciled makes a command of what the node has answered.
-func (d *target) reconciled(outcome *slimcppb.NodeReconciled) *slimcppb.Command {
+// reconciledCommand wraps a report of which links and routes the node has applied into a command for
+// the Raft log.
+func (d *driverState) reconciledCommand(outcome *slimcppb.NodeReconciled) *slimcppb.Command {
 	outcome.NodeId = d.id
 	outcome.Session = d.session.Name.Proto()
 	return &slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: outcome}}
 }
 
-// addTroubles adds what is wrong with the routes to an outcome about links, since each outcome replaces the last.
-func (d *routeDriver) addTroubles(view *fsm.View, outcome *slimcppb.NodeReconciled) {
+// addRouteProblems adds the node's route problems to a report about its links: links with misleading
+// routes, the reason why routes are delayed, and refused routes. Each report replaces the previous one
+// in the state, so they would be lost otherwise.
+func (d *routeDriver) addRouteProblems(view *fsm.View, outcome *slimcppb.NodeReconciled) {
 	outcome.StaleLinks = d.batch.StaleLinks(view)
 	outcome.Wait = d.batch.ReportedWait(view).Proto()
-	if len(d.failures) > 0 { // Finding the forwarding links costs a hub all its links.
-		failed := d.currentFailures(view, view.ForwardingLinks(d.id))
+	if len(d.refusedRoutes) > 0 { // ForwardingLinks is called only if needed, since at a hub it visits all links.
+		failed := d.pruneRefusedRoutes(view, view.ForwardingLinks(d.id))
 		outcome.Failures = failed[:min(len(failed), fsm.MaxFailures)]
 	}
 }
 
-// indexIsDue reports whether an index is worth a proposal now. One that follows a change of links or paths
-// always is, since a drain waits for it.
-func (d *routeDriver) indexIsDue(index uint64, ended batch.Result) bool {
-	if index == 0 || !ended.Relevant && d.churn.unconfirmed == 0 {
-		return false // A write that changes nothing would only wake others.
+// isConfirmationDue reports whether the driver is to propose now that the node has its routes up to a
+// log index. After a change of links or paths that is never delayed, since a drain waits for it.
+func (d *routeDriver) isConfirmationDue(index uint64, ended batch.Result) bool {
+	if index == 0 || !ended.NeedsConfirmation && d.churn.delayedConfirmIndex == 0 {
+		return false // There is no index to confirm, or no change that needs it. An entry would only wake the state's watchers.
 	}
-	if !ended.Routine {
+	if !ended.OnlyNamesChanged {
 		return true
 	}
-	wait := d.churn.confirmWait(time.Now())
+	wait := d.churn.confirmDelay(time.Now())
 	if wait > 0 {
-		d.churn.unconfirmed = index
-		d.after(timerConfirm, wait)
+		d.churn.delayedConfirmIndex = index
+		d.setTimer(timerConfirm, wait)
 	}
 	return wait == 0
 }
 
-// confirmNow has a batch opened, even without names, if a confirmation is still waiting.
-func (d *routeDriver) confirmNow() {
+// onConfirmTimer requests a batch, even without dirty names, if the rate limit has delayed the proposal
+// that the node has its routes.
+func (d *routeDriver) onConfirmTimer() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.churn.unconfirmed > 0 {
-		d.batch.MarkConfirmation()
-		d.l.routes.Add(d.id)
+	if d.churn.delayedConfirmIndex > 0 {
+		d.batch.RequestConfirmation()
+		d.l.routeQueue.Add(d.id)
 	}
 }
 
-// currentFailures are the refused routes that are still wanted, for the state to
-// keep, by link and name.
-func (d *routeDriver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
+// pruneRefusedRoutes returns the refused routes that are still wanted, sorted by link and name, for the
+// state to store. It forgets the others.
+func (d *routeDriver) pruneRefusedRoutes(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
 	var current []fsm.RouteFailure
-	for key, failure := range d.failures {
-		if !desired.Over(forwarding, key.LinkID, desired.LookUp(view, key.Name)) {
-			delete(d.failures, key)
+	for key, failure := range d.refusedRoutes {
+		if !desired.ShouldRouteOver(forwarding, key.LinkID, desired.LookUp(view, key.Name)) {
+			delete(d.refusedRoutes, key)
 			continue
 		}
 		current = append(current, failure)
@@ -121,24 +125,24 @@ func sameFailure(known fsm.RouteFailure, failed *slimcppb.RouteFailure) bool {
 	return known.LinkID == failed.GetLinkId() && known.Revision == failed.GetRevision() && known.Error == failed.GetError()
 }
 
-// retryFailures tries refused routes again after a back-off, until the attempts
+// retryRefusedRoutes tries refused routes again after a back-off, until the attempts
 // are used up.
-func (d *routeDriver) retryFailures() {
-	d.attempts++
-	if d.attempts > d.l.MaxRequeues {
-		d.logger.Warn("gave up on refused routes until the node's next event", "attempts", d.attempts-1)
-		d.attempts = 0
+func (d *routeDriver) retryRefusedRoutes() {
+	d.refusedBatchCount++
+	if d.refusedBatchCount > d.l.MaxRequeues {
+		d.logger.Warn("gave up on refused routes until the node's next event", "attempts", d.refusedBatchCount-1)
+		d.refusedBatchCount = 0
 		return
 	}
-	d.after(timerFailures, slot.RetryDelay(d.l.BaseRetryDelay, d.attempts))
+	d.setTimer(timerFailures, slot.RetryDelay(d.l.BaseRetryDelay, d.refusedBatchCount))
 }
 
-// markFailures makes the driver try the refused routes again.
-func (d *routeDriver) markFailures() {
+// markRefusedRoutesDirty makes the driver try the refused routes again.
+func (d *routeDriver) markRefusedRoutesDirty() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.sweeping = false
-	for key := range d.failures {
-		d.batch.Mark(key.Name)
+	d.idleSinceSweep = false
+	for key := range d.refusedRoutes {
+		d.batch.MarkDirty(key.Name)
 	}
 }

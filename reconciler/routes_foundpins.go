@@ -14,42 +14,47 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// A full state must repeat each route under its present text, or the node deletes the route and sets it anew. But no
-// list shows the text of a route that an earlier driver has set (protocol N14). Its likely text is the one that the
-// node's sidecar recalls. Without a sidecar it is the one that this driver would give it, which is wrong if, say, the
-// node's member has left the channel since.
+// A route's text is its name as sent to the node: plain, or with a suffix if the route is pinned. A
+// full state must repeat each route under its present text, or the node deletes the route and sets it
+// again. But no list shows the text of a route that an earlier driver has set (protocol N14). Its
+// likely text is the one in the ledger of the node's sidecar. Without a sidecar it is the one that this
+// driver would give it, which is wrong if, say, the node's member has left the channel since.
 //
-//   - Ahead of a dial, a node without peers pins all such routes, which interrupts none.
+//   - Ahead of a dial, a node without peers pins all such routes, which interrupts none of them.
 //   - Ahead of a dial, a node with peers is told to delete them by their unlikely text. Its refusal costs nothing, and
 //     shows the text. A route that it does delete is set again, as in a move.
-//   - The full state of a step has the likely texts. If one is wrong, that route moves along with the step's names.
+//   - The full state of a step has the likely texts. If a text is wrong, that route moves along with
+//     the step's names.
 
-// hasUnknownText reports whether an earlier driver may have pinned a route, for all that this one knows.
-func hasUnknownText(view *fsm.View, name fsm.NameKey, route mirror.Route) bool {
-	isTextKnown := !route.Found || route.Pinned || route.Plain
-	if isTextKnown || route.IsForgotten() {
+// isPinStateUnknown reports whether an earlier driver may have pinned a route, so that this driver does
+// not know whether the node has it with the pin's suffix.
+func isPinStateUnknown(view *fsm.View, name fsm.NameKey, route mirror.Route) bool {
+	isTextKnown := !route.Preexisting || route.Pinned || route.KnownUnpinned
+	if isTextKnown || route.IsPresumedUndeletable() {
 		return false
 	}
-	return hasBeenShared(desired.LookUp(view, name).Record)
+	return mayHaveHadSeveralAnnouncers(desired.LookUp(view, name).Record)
 }
 
-// hasBeenShared reports whether a name may have had several announcers: it has changed since its oldest one came.
-func hasBeenShared(record *fsm.NameRecord) bool {
+// mayHaveHadSeveralAnnouncers reports whether a name has several announcers, or has changed since its
+// oldest announcer came, so that it may have had another.
+func mayHaveHadSeveralAnnouncers(record *fsm.NameRecord) bool {
 	return record != nil && (len(record.Announcers) > 1 || record.Revision != record.Announcers[0].First.Index)
 }
 
-// unknownTexts yields such routes over the links that a full state keeps.
-func (d *routeDriver) unknownTexts(view *fsm.View, kept func(id string, held *mirror.Link) bool) iter.Seq[mirror.Key] {
+// routesWithUnknownPinState yields the routes that an earlier driver may have pinned, over the links
+// for which kept returns true.
+func (d *routeDriver) routesWithUnknownPinState(view *fsm.View, kept func(id string, installed *mirror.Link) bool) iter.Seq[mirror.Key] {
 	return func(yield func(mirror.Key) bool) {
-		if !d.takesPins(view) {
+		if !d.canPin(view) {
 			return
 		}
-		for id, held := range d.mirror.Links() {
-			if !kept(id, held) {
+		for id, installed := range d.mirror.Links() {
+			if !kept(id, installed) {
 				continue
 			}
 			for name, route := range d.mirror.RoutesOver(id) {
-				if hasUnknownText(view, name, route) && !yield(mirror.Key{LinkID: id, Name: name}) {
+				if isPinStateUnknown(view, name, route) && !yield(mirror.Key{LinkID: id, Name: name}) {
 					return
 				}
 			}
@@ -57,35 +62,38 @@ func (d *routeDriver) unknownTexts(view *fsm.View, kept func(id string, held *mi
 	}
 }
 
-// keepRecalledPins stores the pins of a recall, if it has them.
-func (d *target) keepRecalledPins(recall *slimcppb.Recall) {
+// storePinsFromSidecar stores which routes are pinned according to the sidecar's ledger, if the
+// sidecar's answer includes that.
+func (d *driverState) storePinsFromSidecar(recall *slimcppb.Recall) {
 	if pins := recall.GetPins(); pins != nil {
 		slices.Sort(pins.GetRoutes())
-		d.recalledPins = pins
+		d.pinsFromSidecar = pins
 	}
 }
 
 func (d *routeDriver) isLikelyPinned(view *fsm.View, route mirror.Key) bool {
-	if pins := d.recalledPins; pins != nil {
+	if pins := d.pinsFromSidecar; pins != nil {
 		_, isPinned := slices.BinarySearch(pins.GetRoutes(), brief.Hash(pins.GetSeed(), route.Name.Encoded(), route.LinkID))
 		return isPinned
 	}
 	return d.wantsPins(view, desired.LookUp(view, route.Name).Record)
 }
 
-// mayRefuse reports whether the node may refuse to delete a route, because it has forgotten the route or knows it by
-// the other text.
-func (d *routeDriver) mayRefuse(key mirror.Key) bool {
+// mayRefuseDeletion reports whether the node may refuse to delete a route, because it has forgotten how
+// to, or because the driver does not know whether the route is pinned.
+func (d *routeDriver) mayRefuseDeletion(key mirror.Key) bool {
 	view := d.l.view()
-	return d.mirror.MayRefuse(key) || d.takesPins(view) && hasUnknownText(view, key.Name, d.mirror.Route(key))
+	return d.mirror.MayRefuseDeletion(key) || d.canPin(view) && isPinStateUnknown(view, key.Name, d.mirror.Route(key))
 }
 
-// pinFoundCalls returns what goes ahead of a dial at a node without peers, as far as it fits into one command.
-func (d *routeDriver) pinFoundCalls(view *fsm.View, kept func(id string, held *mirror.Link) bool) []southbound.Call {
+// pinPreexistingCalls returns the calls that pin the routes which an earlier driver may or may not have
+// pinned, as many as fit into one command. They precede the full state that dials a link, at a node
+// without peers.
+func (d *routeDriver) pinPreexistingCalls(view *fsm.View, kept func(id string, installed *mirror.Link) bool) []southbound.Call {
 	var routes []mirror.Key
-	room := push.MaxBytes
-	for route := range d.unknownTexts(view, kept) {
-		if room -= pinSize([]mirror.Key{route}); room >= 0 && len(routes) < routesPerCommand(view) {
+	remaining := push.MaxBytes
+	for route := range d.routesWithUnknownPinState(view, kept) {
+		if remaining -= pinCommandBytes([]mirror.Key{route}); remaining >= 0 && len(routes) < routesPerCommand(view) {
 			routes = append(routes, route)
 		}
 	}
@@ -95,46 +103,48 @@ func (d *routeDriver) pinFoundCalls(view *fsm.View, kept func(id string, held *m
 	return d.pinCalls(routes)
 }
 
-// routesToTry returns the next routes for tryTexts. They are no more than one step moves.
-func (d *routeDriver) routesToTry(view *fsm.View, kept func(id string, held *mirror.Link) bool) (routes []mirror.Key) {
+// routesToProbeForPins returns up to maxInterruptedRoutes routes of which the driver must find out whether they are
+// pinned, before it sends a full state. It returns none for a node without peers.
+func (d *routeDriver) routesToProbeForPins(view *fsm.View, kept func(id string, installed *mirror.Link) bool) (routes []mirror.Key) {
 	if !d.mayHavePeers(view) {
 		return nil
 	}
-	for route := range d.unknownTexts(view, kept) {
-		if routes = append(routes, route); len(routes) == maxSwaps {
+	for route := range d.routesWithUnknownPinState(view, kept) {
+		if routes = append(routes, route); len(routes) == maxInterruptedRoutes {
 			break
 		}
 	}
 	return routes
 }
 
-// tryTexts deletes routes by their unlikely text. It goes on with proceed if the node has refused them all, and
-// otherwise sets the deleted ones again.
-func (d *routeDriver) tryTexts(view *fsm.View, routes []mirror.Key, proceed func() slot.Next) slot.Next {
+// probePinStates finds out whether routes are pinned. It asks the node to delete each route in the
+// form, plain or pinned, that the route probably does not have, so a refusal confirms the guess. It
+// calls proceed if the node refuses all deletions, and otherwise sets the deleted routes again.
+func (d *routeDriver) probePinStates(view *fsm.View, routes []mirror.Key, proceed func() slot.Next) slot.Next {
 	var command []byte
 	pinned := map[mirror.Key]bool{}
 	for _, route := range routes {
 		pinned[route] = d.isLikelyPinned(view, route)
-		command = appendRoute(command, push.RoutesToDelete, route, textOf(!pinned[route]))
+		command = appendRoute(command, push.RoutesToDelete, route, nameSuffix(!pinned[route]))
 	}
-	d.unanswered = routes
+	d.unansweredRoutes = routes
 	calls := []southbound.Call{{Encoded: command, Brief: true}}
-	return d.ask(slot.Request{Calls: calls, Handle: func(answers []southbound.Answer) slot.Next {
-		d.unanswered = nil
-		var again step
+	return d.sendRequest(slot.Request{Calls: calls, Handle: func(answers []southbound.Answer) slot.Next {
+		d.unansweredRoutes = nil
+		var again routeStep
 		of := acksOf(answers[0])
 		for _, route := range routes {
 			switch {
 			case of(route).GetSuccess():
-				d.deleted(route, of(route))
-				d.batch.Mark(route.Name)
+				d.handleDeleteAck(route, of(route))
+				d.batch.MarkDirty(route.Name)
 				if again.sets = append(again.sets, route); pinned[route] {
 					again.pinnedSets = append(again.pinnedSets, route)
 				}
 			case pinned[route]:
-				d.mirror.NotePin(route, false)
+				d.mirror.RecordPin(route, false)
 			default:
-				d.mirror.NotePlain(route)
+				d.mirror.RecordUnpinned(route)
 			}
 		}
 		view := d.l.view()
@@ -145,16 +155,17 @@ func (d *routeDriver) tryTexts(view *fsm.View, routes []mirror.Key, proceed func
 	}})
 }
 
-// pinInFullState gives the pinned text to the routes that the full state of a step is to name by it. The node
-// deletes before it sets, which is the order that its peers need.
-func (d *routeDriver) pinInFullState(c changes) {
+// recordPinsOfFullState marks in the mirror the routes that a step's full state is to name as pinned.
+// Nothing more is needed to pin them: in a full state the node deletes before it sets, which is the
+// order that its peers need.
+func (d *routeDriver) recordPinsOfFullState(c routeChanges) {
 	view := d.l.view()
-	for _, route := range c.repins {
-		d.mirror.NotePin(route, false)
+	for _, route := range c.routesToRepin {
+		d.mirror.RecordPin(route, false)
 	}
-	for route := range d.unknownTexts(view, keepsAll) {
+	for route := range d.routesWithUnknownPinState(view, keepEveryLink) {
 		if d.isLikelyPinned(view, route) && !slices.Contains(c.deletes, route) {
-			d.mirror.NotePin(route, false)
+			d.mirror.RecordPin(route, false)
 		}
 	}
 }

@@ -29,15 +29,15 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 			session := fsm.SessionName{ReplicaID: "r", BootID: "b", Counter: 1}
 			log.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session.Proto(), Group: "hub", Node: "n"}}})
 			l := newLeadership(Options{Store: log.store, Nodes: deaf{}}, rerouteTerm)
-			defer l.links.ShutDown()
-			defer l.routes.ShutDown()
+			defer l.linkQueue.ShutDown()
+			defer l.routeQueue.ShutDown()
 			defer l.timers.ShutDown()
 			services := map[string]bool{}
-			for i := range 2 * maxHarmless { // A hub has these over many links.
+			for i := range 2 * maxHarmlessRoutes { // A hub has these over many links.
 				services[fmt.Sprint("o/n/s", i)] = true
 			}
-			l.harmless.services["hub/n"] = services
-			l.wake(test.changes, l.view())
+			l.harmlessRouteWatch.servicesByNode["hub/n"] = services
+			l.notifyComponents(test.changes, l.view())
 			wait(2 * serviceWatchDelay)
 			if got := l.timers.Len(); got != test.reviews {
 				t.Errorf("%s: %d reviews, want %d", name, got, test.reviews)
@@ -61,8 +61,8 @@ func withIdleLeadership(t *testing.T, play func(t *testing.T, l *leadership, d *
 func TestServiceWatchMissesNoChangeThatCameAfterItsView(t *testing.T) {
 	for ahead, want := range []int{0, 1} {
 		withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
-			l.changedAt.Store(l.view().Index() + uint64(ahead))
-			d.routes.watchServices(l.unproven, l.view(), []fsm.NameKey{timerName.Key()})
+			l.routingChangeIndex.Store(l.view().Index() + uint64(ahead))
+			d.routes.watchServices(l.unprovenDeletionWatch, l.view(), []fsm.NameKey{timerName.Key()})
 			if wait(2 * serviceWatchDelay); l.timers.Len() != want {
 				t.Errorf("%d reviews after %d later changes, want %d", l.timers.Len(), ahead, want)
 			}
@@ -73,7 +73,7 @@ func TestServiceWatchMissesNoChangeThatCameAfterItsView(t *testing.T) {
 func TestServiceWatchKeepsTheServicesOfEarlierSteps(t *testing.T) {
 	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 		for _, name := range []fsm.Name{timerName, {C0: "other"}} {
-			d.routes.watchServices(l.harmless, l.view(), []fsm.NameKey{name.Key()})
+			d.routes.watchServices(l.harmlessRouteWatch, l.view(), []fsm.NameKey{name.Key()})
 		}
 		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{timerName}})
 		if wait(2 * serviceWatchDelay); l.timers.Len() != 1 {
@@ -85,10 +85,10 @@ func TestServiceWatchKeepsTheServicesOfEarlierSteps(t *testing.T) {
 func TestServiceWatchKeepsNothingOfANodeThatIsGone(t *testing.T) {
 	withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 		d.id = "a/gone"
-		d.routes.watchServices(l.unproven, l.view(), []fsm.NameKey{timerName.Key()})
+		d.routes.watchServices(l.unprovenDeletionWatch, l.view(), []fsm.NameKey{timerName.Key()})
 		l.followServices(l.view(), fsm.Changes{Services: []fsm.Name{{C0: "other"}}})
-		if len(l.unproven.services) > 0 {
-			t.Errorf("it still watches %v", l.unproven.services)
+		if len(l.unprovenDeletionWatch.servicesByNode) > 0 {
+			t.Errorf("it still watches %v", l.unprovenDeletionWatch.servicesByNode)
 		}
 	})
 }
@@ -98,11 +98,11 @@ func TestUnprovenDeletionCostsNoListOnceItsConnectionHasEnded(t *testing.T) {
 		withIdleLeadership(t, func(t *testing.T, l *leadership, d *driver) {
 			route := mirror.Key{LinkID: "removed", Name: timerName.Key()} // Any route over such a link misleads.
 			if isConnected {
-				d.mirror.Add(route.LinkID)
+				d.mirror.GetOrAddLink(route.LinkID)
 			}
-			d.routes.checkInherited(l.view(), route)
-			d.routes.onUnprovenTimer()
-			if due, _ := d.reads.Due(time.Now().Add(inheritedListDelay)); (len(due) > 0) != isConnected {
+			d.routes.verifyInheritedDeletion(l.view(), route)
+			d.routes.onUnprovenDeletionTimer()
+			if due, _ := d.readSchedule.PopDue(time.Now().Add(inheritedListDelay)); (len(due) > 0) != isConnected {
 				t.Errorf("the connection stands: %t; lists are planned for %v", isConnected, due)
 			}
 		})

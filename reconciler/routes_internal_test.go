@@ -18,7 +18,7 @@ func TestAnUndeletableRouteHidesNoOtherSurplus(t *testing.T) {
 		routes := d.mirror.RoutesOver(link.ID)
 		routes[fsm.Name{C0: "undeletable"}.Key()] = mirror.Route{Undeletable: true}
 		routes[fsm.Name{C0: "stray"}.Key()] = mirror.Route{}
-		if names := d.routes.differing(view, node, view.ForwardingLinks(d.id), false).Names; len(names) != 2 {
+		if names := d.routes.scanAllNames(view, node, view.ForwardingLinks(d.id), false).Names; len(names) != 2 {
 			t.Errorf("%d names differ, want 2", len(names))
 		}
 	})

@@ -17,42 +17,46 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// This file ties package linger to the drivers (protocol H15). A lingering route is not held back as others are, since
-// that would keep its node from confirming any index, and would end with a pass over all names.
+// This file connects package linger to the drivers (protocol H15). A route lingers when its name is
+// withdrawn but its deletion is delayed, in case the client returns. Unlike other delayed routes, it
+// does not block its batch. That would keep the node's other routes from being confirmed, and would
+// cost a scan of all names.
 
 // lingeringRoute is a route of a withdrawn name that the node is not to delete yet.
 type lingeringRoute struct {
-	// revision is that of the withdrawal.
-	revision uint64
-	// keptUntil is when the deletion is repeated that the node's sidecar has refused. It is zero if the route
-	// waits for other nodes.
-	keptUntil time.Time
-	// isMarked says that the wait is over, and that the next batch compares the name.
-	isMarked bool
+	// withdrawalIndex is the log index of the withdrawal.
+	withdrawalIndex uint64
+	// retryDeletionAt is when a deletion that the node's sidecar has refused is repeated. It is zero if
+	// the route waits for the hubs to delete theirs.
+	retryDeletionAt time.Time
+	// isWaitOver is true if the wait is over, and the next batch compares the name.
+	isWaitOver bool
 }
 
-func (l *leadership) newLingerBoard() *linger.Board {
+func (l *leadership) newLingerTracker() *linger.Tracker {
 	return linger.New(func(nodeID string) { l.timers.Add(timerKey(timerLinger, nodeID)) })
 }
 
-// followWithdrawals gives the board a batch of changes. former is the cache for the view before.
+// followWithdrawals passes a batch of state changes to the tracker that delays the deletion of
+// withdrawn names' routes. former has the nodes that forwarded each name in the previous view.
 func (l *leadership) followWithdrawals(changes fsm.Changes, view *fsm.View, former *forwarderCache) {
 	before := l.view()
-	l.withdrawals.Follow(changes, view, linger.Options{
-		IsChannel: l.channels.Knows,
+	l.lingering.Follow(changes, view, linger.Options{
+		IsChannel: l.channels.IsChannel,
 		Forwarders: func(name fsm.Name) []string {
 			if record, ok := before.NameRecord(name); ok {
-				return former.of(before, before.ClassOf(record))
+				return former.forwarders(before, before.ClassOf(record))
 			}
 			return nil
 		},
 	})
 }
 
-// lingers reports whether the route of a withdrawn name stays for now, and notes that in the step. A hub's route
-// stays only if its sidecar has kept it. Another node's stays unless it could take sessions from another instance.
-func (d *routeDriver) lingers(with *comparison, name fsm.NameKey, next *step) bool {
-	withdrawal, ok := d.l.withdrawals.Lookup(name)
+// keepsLingeringRoute reports whether the route of a withdrawn name stays for now, and records that in the step. A
+// hub's route stays only if its sidecar has refused the deletion. Another node's route stays unless it
+// could take sessions from another instance.
+func (d *routeDriver) keepsLingeringRoute(with *compareContext, name fsm.NameKey, next *routeStep) bool {
+	withdrawal, ok := d.l.lingering.Lookup(name)
 	if !ok {
 		return false
 	}
@@ -61,28 +65,29 @@ func (d *routeDriver) lingers(with *comparison, name fsm.NameKey, next *step) bo
 	case link == nil:
 		return false
 	case d.session.Held && link.DestNode == d.id:
-		if time.Now().Before(d.lingering[name].keptUntil) {
+		if time.Now().Before(d.lingeringRoutes[name].retryDeletionAt) {
 			return true
 		}
-		next.offer(route, withdrawal.Revision)
+		next.letSidecarRefuseDeletion(route, withdrawal.Revision)
 		return false
-	case misleads(with, route):
+	case misleadsMessages(with, route):
 		return false
 	}
-	next.lingering = append(next.lingering, lingeringName{name, withdrawal.Revision})
+	next.lingeringNames = append(next.lingeringNames, lingeringName{name, withdrawal.Revision})
 	return true
 }
 
-// workingRoute returns a name's route with its link, if the node has just one and that carries messages.
-func (d *routeDriver) workingRoute(with *comparison, name fsm.NameKey) (key mirror.Key, link *fsm.Link) {
-	for id, held := range d.mirror.Links() {
-		route, holds := held.Routes[name]
-		if !holds {
+// workingRoute returns a name's route with its link, if the node has exactly one such route and it
+// carries messages. Otherwise link is nil.
+func (d *routeDriver) workingRoute(with *compareContext, name fsm.NameKey) (key mirror.Key, link *fsm.Link) {
+	for id, installed := range d.mirror.Links() {
+		route, hasRoute := installed.Routes[name]
+		if !hasRoute {
 			continue
 		}
 		over, known := with.link(id)
 		isSecondRoute := link != nil
-		linkWorks := known && over.End(d.group) == d.id && carriesMessages(over, held)
+		linkWorks := known && over.End(d.group) == d.id && carriesMessages(over, installed)
 		if isSecondRoute || route.Undeletable || !linkWorks {
 			return mirror.Key{}, nil
 		}
@@ -91,111 +96,116 @@ func (d *routeDriver) workingRoute(with *comparison, name fsm.NameKey) (key mirr
 	return key, link
 }
 
-// lingeringName is a name whose route a step leaves in place, with the revision of its withdrawal.
+// lingeringName is a withdrawn name whose route is not deleted yet, with the log index of its withdrawal.
 type lingeringName struct {
-	name     fsm.NameKey
-	revision uint64
+	name            fsm.NameKey
+	withdrawalIndex uint64
 }
 
-// offer lets the node's sidecar refuse the deletion of a route.
-func (c *changes) offer(route mirror.Key, revision uint64) {
-	if c.refusable == nil {
-		c.refusable = map[mirror.Key]uint64{}
+// letSidecarRefuseDeletion lets the node's sidecar refuse the deletion of a route.
+func (c *routeChanges) letSidecarRefuseDeletion(route mirror.Key, revision uint64) {
+	if c.refusableDeletes == nil {
+		c.refusableDeletes = map[mirror.Key]uint64{}
 	}
-	c.refusable[route] = revision
+	c.refusableDeletes[route] = revision
 }
 
-// appendRefusable adds such a deletion to an encoded command. A node and an older sidecar pass over its note.
-func appendRefusable(command []byte, route mirror.Key) []byte {
+// appendRefusableDeletion adds the deletion of a route to an encoded command, with a note that lets the
+// sidecar refuse it. A node and an older sidecar ignore that note.
+func appendRefusableDeletion(command []byte, route mirror.Key) []byte {
 	deletion := note.Attach(push.Route(route.Name.Name(), route.LinkID), &slimcppb.SidecarNote{MayKeepRoute: true})
 	part := &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{deletion}}
-	command, _ = proto.MarshalOptions{}.MarshalAppend(command, part) // Only a text that is not UTF-8 fails, and the state has none.
+	command, _ = proto.MarshalOptions{}.MarshalAppend(command, part) // Marshal fails only on a string that is not UTF-8, and the state has no such string.
 	return command
 }
 
-func (d *routeDriver) noteLingering(names []lingeringName) {
+func (d *routeDriver) recordLingering(names []lingeringName) {
 	for _, n := range names {
-		d.lingering[n.name] = lingeringRoute{revision: n.revision}
+		d.lingeringRoutes[n.name] = lingeringRoute{withdrawalIndex: n.withdrawalIndex}
 	}
 	if len(names) > 0 {
-		d.after(timerLinger, 0) // It learns how long to wait.
+		d.setTimer(timerLinger, 0) // Fire at once: checkLingeringRoutes computes how long the routes stay.
 	}
 }
 
-// takeKept returns the deletions of a command without those that the sidecar has refused. These linger.
-func (d *routeDriver) takeKept(c changes, answer southbound.Answer) []mirror.Key {
-	if len(c.refusable) == 0 || answer.AllRoutesDone {
+// withoutRefusedDeletions returns the deletions of a command without those that the sidecar has refused, and
+// records the refused routes as lingering.
+func (d *routeDriver) withoutRefusedDeletions(c routeChanges, answer southbound.Answer) []mirror.Key {
+	if len(c.refusableDeletes) == 0 || answer.AllRoutesDone {
 		return c.deletes
 	}
 	acks := routeAcks(answer.Ack)
 	return slices.DeleteFunc(slices.Clone(c.deletes), func(route mirror.Key) bool {
-		revision, mayRefuse := c.refusable[route]
+		revision, mayRefuse := c.refusableDeletes[route]
 		if !mayRefuse || acks[route].GetErrorMsg() != note.RouteKept {
 			return false
 		}
-		d.lingering[route.Name] = lingeringRoute{revision: revision, keptUntil: time.Now().Add(linger.ReturnTime)}
-		d.after(timerLinger, 0)
+		d.lingeringRoutes[route.Name] = lingeringRoute{withdrawalIndex: revision, retryDeletionAt: time.Now().Add(linger.ReturnTime)}
+		d.setTimer(timerLinger, 0)
 		return true
 	})
 }
 
-// reviewLingering has the names compared whose routes have stopped lingering, and waits for the others.
-func (d *routeDriver) reviewLingering() {
+// checkLingeringRoutes marks dirty the withdrawn names whose routes may be deleted now, and sets a
+// timer for the routes that must stay longer.
+func (d *routeDriver) checkLingeringRoutes() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if len(d.lingering) == 0 {
+	if len(d.lingeringRoutes) == 0 {
 		return
 	}
-	d.l.withdrawals.Watch(d.id)
-	var wait nextLook
-	for name, route := range d.lingering {
-		withdrawal, lingers := d.l.withdrawals.Lookup(name)
-		if !route.keptUntil.IsZero() {
-			withdrawal.Left = min(withdrawal.Left, time.Until(route.keptUntil))
+	d.l.lingering.WakeOnEarlyEnd(d.id)
+	var wait requeueDelay
+	for name, route := range d.lingeringRoutes {
+		withdrawal, lingers := d.l.lingering.Lookup(name)
+		if !route.retryDeletionAt.IsZero() {
+			withdrawal.Left = min(withdrawal.Left, time.Until(route.retryDeletionAt))
 		}
-		if route.isMarked || lingers && wait.after(withdrawal.Left) {
+		if route.isWaitOver || lingers && wait.requeueWithin(withdrawal.Left) {
 			continue
 		}
-		route.isMarked = true
-		d.lingering[name] = route
-		d.batch.Mark(name)
-		d.sweeping = false
-		d.l.routes.Add(d.id)
+		route.isWaitOver = true
+		d.lingeringRoutes[name] = route
+		d.batch.MarkDirty(name)
+		d.idleSinceSweep = false
+		d.l.routeQueue.Add(d.id)
 	}
-	if wait.lookAgain > 0 {
-		d.after(timerLinger, wait.lookAgain)
+	if wait.requeueAfter > 0 {
+		d.setTimer(timerLinger, wait.requeueAfter)
 	}
 }
 
-// forgetMarkedLingering is for the start of a batch, which has those names.
-func (d *routeDriver) forgetMarkedLingering() {
-	if len(d.lingering) == 0 {
+// forgetExpiredLingering stops tracking the routes of withdrawn names whose deletion is no longer
+// delayed. It runs at the start of the batch that compares their names.
+func (d *routeDriver) forgetExpiredLingering() {
+	if len(d.lingeringRoutes) == 0 {
 		return
 	}
-	maps.DeleteFunc(d.lingering, func(_ fsm.NameKey, route lingeringRoute) bool { return route.isMarked })
-	if len(d.lingering) == 0 {
-		d.lingering = map[fsm.NameKey]lingeringRoute{} // A map never shrinks.
+	maps.DeleteFunc(d.lingeringRoutes, func(_ fsm.NameKey, route lingeringRoute) bool { return route.isWaitOver })
+	if len(d.lingeringRoutes) == 0 {
+		d.lingeringRoutes = map[fsm.NameKey]lingeringRoute{} // Replace the empty map to free its memory.
 	}
 }
 
-// beforeLingering lowers an index to one that precedes the withdrawals whose routes linger. A new leader takes the
-// route of a confirmed withdrawal for gone (protocol C15).
-func (d *routeDriver) beforeLingering(index uint64) uint64 {
-	for name, route := range d.lingering {
-		if route.revision <= index && d.mirror.CanDelete(name) { // A pass over all names may have deleted it.
-			index = route.revision - 1
+// indexBeforeLingering lowers the log index that the node is to confirm to just before the oldest
+// withdrawal whose route the node still keeps. A new leader assumes that the route of a confirmed
+// withdrawal is gone (protocol C15).
+func (d *routeDriver) indexBeforeLingering(index uint64) uint64 {
+	for name, route := range d.lingeringRoutes {
+		if route.withdrawalIndex <= index && d.mirror.HasDeletableRoute(name) { // A scan of all names may have deleted the route.
+			index = route.withdrawalIndex - 1
 		}
 	}
 	return index
 }
 
-// mayRouteOverAcceptedLink reports whether the node may have a deletable route of a name over a link that it has accepted.
-func (d *routeDriver) mayRouteOverAcceptedLink(name fsm.NameKey) bool {
-	if _, isUnknown := d.mirror.Unconfirmed[name]; isUnknown {
+// mayHaveRouteOverAcceptedLink reports whether the node may have a deletable route of a name over a link that it has accepted.
+func (d *routeDriver) mayHaveRouteOverAcceptedLink(name fsm.NameKey) bool {
+	if _, isUnknown := d.mirror.UncertainNames[name]; isUnknown {
 		return true
 	}
-	for _, held := range d.mirror.Links() {
-		if route, holds := held.Routes[name]; holds && !held.Outgoing && !route.Undeletable {
+	for _, installed := range d.mirror.Links() {
+		if route, hasRoute := installed.Routes[name]; hasRoute && !installed.Outgoing && !route.Undeletable {
 			return true
 		}
 	}

@@ -10,43 +10,48 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// A node tells its peers only of the first and the last route of a name, and they delete by the subscription's id
-// (protocol E20). If it had the plain and the pinned route at once, they would keep theirs for good. So a node with
-// peers sets a new route with the pinned text at once, and a route that it holds takes two commands:
+// This file pins routes at a node with peers. A node notifies its peers only of the first and the last
+// route of a name, and they delete by the subscription's id (protocol E20). If it had the plain and the
+// pinned route at once, they would keep theirs for good. So a node with peers sets a new route with the
+// pinned text at once, and an installed route takes two commands:
 //
 //	delete  shop/rooms/r1                        over link 7
 //	set     shop/rooms/r1 (pinned by slim-cp)    over link 7
 //
-// Each id has its own pair, with no wait between the two. So it lacks its route for as long as in a move of that id
-// alone (protocol C4), and waits for no other name meanwhile.
+// Each name gets its own pair of commands, with no wait between the two. So the name lacks its route
+// only for as long as when it alone moves to another link (protocol C4).
 //
-// Only the ids of the node's own applications are pinned there. When a link ends, the node withdraws no pinned route
-// from its peers. For such an id it would not withdraw the plain one either, but for any other it does.
+// Only the names of the node's own applications are pinned there. When a link ends, the node withdraws
+// no pinned route from its peers. For its own names that costs nothing, since it would not withdraw a
+// plain route of these either. For any other name it would.
 
-// swapsPerRepin lets a step pin six ids. A sidecar shortens the answers to 16 commands at a time (protocol H7).
-const swapsPerRepin = maxSwaps / 6
+// swapsPerRepin is how much pinning the installed routes of one name counts against maxInterruptedRoutes, so that
+// one step pins six names. Each takes two commands, and a sidecar shortens the answers to only 16
+// commands at a time (protocol H7).
+const swapsPerRepin = maxInterruptedRoutes / 6
 
 // mayHavePeers reports whether the node has a sibling, or may still be connected to a former one.
 func (d *routeDriver) mayHavePeers(view *fsm.View) bool {
 	group, known := view.Group(d.group)
-	return !known || group.Present > 1 || push.SiblingMayBeDead(view, d.id, d.peersAnswered)
+	return !known || group.Present > 1 || push.SiblingMayBeDead(view, d.id, d.noDeadPeerAtIndex)
 }
 
-// addPeerPins pins the routes of a name: those that a node with peers holds, or else the sets from firstSet on.
-func (s *step) addPeerPins(name desired.Name, held []mirror.Key, firstSet int) {
-	if len(held) == 0 {
+// addPinsAtNodeWithPeers adds the pinning of a name's routes to the step. It pins the installed routes
+// or, if there are none, the name's new routes, which are s.sets[firstSet:].
+func (s *routeStep) addPinsAtNodeWithPeers(name desired.Name, installed []mirror.Key, firstSet int) {
+	if len(installed) == 0 {
 		s.pinnedSets = append(s.pinnedSets, s.sets[firstSet:]...)
 		return
 	}
-	s.repins = append(s.repins, held...)
-	s.swaps += swapsPerRepin
-	if len(s.sets) > firstSet { // The plain routes must be the name's last when they go.
-		s.sets, s.again = s.sets[:firstSet], append(s.again, name)
+	s.routesToRepin = append(s.routesToRepin, installed...)
+	s.interruptedRouteCount += swapsPerRepin
+	if len(s.sets) > firstSet { // Delay the new sets: the name must have no other route when its plain routes are deleted.
+		s.sets, s.namesToRetry = s.sets[:firstSet], append(s.namesToRetry, name)
 	}
 }
 
-// byName yields the runs of routes that have one name.
-func byName(routes []mirror.Key) iter.Seq[[]mirror.Key] {
+// groupByName yields the runs of adjacent routes that have the same name.
+func groupByName(routes []mirror.Key) iter.Seq[[]mirror.Key] {
 	return func(yield func([]mirror.Key) bool) {
 		for rest := routes; len(rest) > 0; {
 			end := 1
@@ -61,38 +66,41 @@ func byName(routes []mirror.Key) iter.Seq[[]mirror.Key] {
 	}
 }
 
-// repinCalls returns two calls for each name. Like pinCalls, it counts the routes as pinned from now on.
+// repinCalls returns the calls that pin installed routes at a node with peers. Each name gets two: one
+// deletes its routes, and one sets them with the pin's suffix. The mirror counts the routes as pinned
+// from now on.
 func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) {
-	for ofName := range byName(routes) {
+	for ofName := range groupByName(routes) {
 		var deletes, sets []byte
 		for _, route := range ofName {
-			if d.mirror.Route(route).Found { // It may be pinned already.
+			if d.mirror.Route(route).Preexisting { // A route that an earlier driver has set may be pinned already, so delete that form too.
 				deletes = appendRoute(deletes, push.RoutesToDelete, route, pinnedText)
 			}
 			deletes = appendRoute(deletes, push.RoutesToDelete, route, plainText)
 			sets = appendRoute(sets, push.RoutesToSet, route, pinnedText)
-			d.mirror.NotePin(route, false)
+			d.mirror.RecordPin(route, false)
 		}
 		calls = append(calls, southbound.Call{Encoded: deletes, Brief: true}, southbound.Call{Encoded: sets, Brief: true})
 	}
 	return calls
 }
 
-// takePeerPinAnswers takes what the node has said of the pinned sets, and the answers to the repinCalls. A full state
-// has none of the latter, and a list follows it anyway.
-func (d *routeDriver) takePeerPinAnswers(c changes, ofSets ackOf, answers []southbound.Answer) {
+// handlePeerPinAnswers handles the answers of a node with peers about pinned routes: new ones, and
+// installed ones that were deleted and set again as pinned. After a full state the latter have no
+// answers of their own, but the route list is read anyway.
+func (d *routeDriver) handlePeerPinAnswers(c routeChanges, ofSets ackLookup, answers []southbound.Answer) {
 	for _, route := range c.pinnedSets {
 		d.planPinCheck(route, true, ofSets(route).GetSuccess(), isRefusedSet(ofSets(route)))
 	}
 	if len(answers) == 0 {
 		return
 	}
-	for ofName := range byName(c.repins) {
+	for ofName := range groupByName(c.routesToRepin) {
 		ofDeletes, ofPins := acksOf(answers[0]), acksOf(answers[1])
 		answers = answers[2:]
 		for _, route := range ofName {
 			allDone := ofDeletes(route).GetSuccess() && ofPins(route).GetSuccess()
-			d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
+			d.mirror.RecordPin(route, allDone && !d.mirror.Route(route).Preexisting)
 			d.planPinCheck(route, true, allDone, isRefusedSet(ofPins(route)))
 		}
 	}

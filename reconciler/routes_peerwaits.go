@@ -14,147 +14,162 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// A node tells its peers of each route of an increment, and waits for their answers before it takes the next.
-// A full state deletes all its routes at once and then sets all at once, so it waits twice at most, and keeps the
-// order of a step. But it costs all routes of the node and a list. So it is sent in two cases (protocol C5):
+// A node notifies its peers of each route of a delta (an incremental command), and waits for their
+// answers before it processes the next. A full state deletes all its routes at once and then sets all
+// at once, so it waits twice at most, and keeps the order of a step. But it has to carry all routes of
+// the node, and a route list must follow. So the route changes of a step are sent as a full state in
+// two cases (protocol C5):
 //
-//   - A peer may be dead. The node waits 5 s for one that has lost power, so 20 names take 100 s. Under Kubernetes
-//     discovery that lasts until the pod is removed. The full states end once one is answered without that wait,
-//     as after a sibling has stopped in good order.
-//   - The step is a bulk step: it changes many of a site's routes. While messages pass between the peers, an
-//     answer takes up to 40 ms (E18). So deleting 1,000 routes and setting their successors takes over a minute.
+//   - A peer may be dead. The node waits 5 s for a peer that has lost power, so 20 names take 100 s.
+//     Under Kubernetes discovery that lasts until the pod is removed. The full states end once one is
+//     answered without that wait, as after a sibling has stopped in good order.
+//   - The step is a full sync: it changes many of a site's routes. While messages pass between the
+//     peers, an answer takes up to 40 ms (E18). So deleting 1,000 routes and setting their successors
+//     by deltas takes over a minute.
 
 const (
-	// deadPeerWait is how long a node waits for a peer, less a margin for the two clocks.
+	// deadPeerWait is the response time that shows that a node has waited for a dead peer: its timeout
+	// of 5 s, less a margin for the difference of the two clocks.
 	deadPeerWait = 4 * time.Second
-	// minBulk is the least number of changes in a bulk step. Fewer take about as long as the list after a full state.
-	minBulk = 8
-	// maxBulkNames is about as many names as fit into a full state twice, with their old and their new route.
-	maxBulkNames = 12_000
-	// afterDrift is how long a node gets increments once a list has lacked routes that it had acknowledged. Until a
-	// node has reported a lost link, it takes that link's routes for set over a new connection with the same number.
-	// It then passes over them in a full state, but not in an increment.
-	afterDrift = time.Minute
+	// minFullSyncChanges is the least number of route changes that are sent as one full state to save
+	// time. Fewer changes, sent one by one, take about as long as the route list that follows a full
+	// state.
+	minFullSyncChanges = 8
+	// maxFullSyncNames is about as many names as fit into a full state twice, with their old and their new route.
+	maxFullSyncNames = 12_000
+	// deltasOnlyAfterRouteLoss is how long large route changes are not sent as a full state, after the
+	// node's route list has lacked routes that it had acknowledged. Until a node has reported a lost
+	// link, it believes that link's routes to be set over a new connection with the same number. It
+	// then skips them in a full state, but not in a delta.
+	deltasOnlyAfterRouteLoss = time.Minute
 )
 
-// changes are routes that one request deletes, then sets, and then pins.
-type changes struct {
+// routeChanges are the routes that one request deletes, then sets, and then pins.
+type routeChanges struct {
 	deletes, sets, pins []mirror.Key
-	// refusable are the deletions that the node's sidecar may refuse, with the revisions of their withdrawals
-	// (protocol H15). It may have routes that are not among the deletes.
-	refusable map[mirror.Key]uint64
-	// pinnedSets and repins take the place of pins at a node with peers. The former are those of the sets that have
-	// the pinned text at once. The latter are routes that the node holds, which are deleted and set with that text.
-	pinnedSets, repins []mirror.Key
-	// bulk says that they go out as a full state. They may be too many for increments.
-	bulk bool
+	// refusableDeletes are the deletions that the node's sidecar may refuse, each with the log index of
+	// its name's withdrawal (protocol H15). The map may have routes that are not in deletes.
+	refusableDeletes map[mirror.Key]uint64
+	// A node with peers uses pinnedSets and routesToRepin instead of pins. pinnedSets are the routes in
+	// sets that are pinned from the start. routesToRepin are installed routes, which are deleted and
+	// then set again as pinned.
+	pinnedSets, routesToRepin []mirror.Key
+	// asFullState is true if the changes are sent as one full state. They may be too many for deltas.
+	asFullState bool
 }
 
-func (c changes) isEmpty() bool { return len(c.deletes)+len(c.sets)+len(c.pins)+len(c.repins) == 0 }
+func (c routeChanges) isEmpty() bool {
+	return len(c.deletes)+len(c.sets)+len(c.pins)+len(c.routesToRepin) == 0
+}
 
-// mayTakeBulk reports whether a full state would pay for so many changes. It must be no more than thrice as large
-// as the increments, and without a sidecar the list after it would fill the site's uplink. A node that accepts
-// links gets none, since the mirror can only guess which routes over those the node has forgotten (protocol C6).
-func (d *routeDriver) mayTakeBulk(view *fsm.View, count int) bool {
+// fullStateMayPayOff reports whether count route changes may be worth sending as one full state instead
+// of deltas. The full state must be at most three times as large as the deltas. The node needs a
+// sidecar, or the route list that follows would fill the site's uplink. And it must accept no links,
+// since the mirror can only guess which routes over such links the node has forgotten (protocol C6).
+func (d *routeDriver) fullStateMayPayOff(view *fsm.View, count int) bool {
 	node, known := view.Node(d.id)
-	if count < minBulk || !known || !node.HasSidecar() || d.mirror.Assumed || time.Since(d.driftedAt) < afterDrift {
+	if count < minFullSyncChanges || !known || !node.HasSidecar() || d.mirror.RoutesAreGuessed || time.Since(d.routesFoundMissingAt) < deltasOnlyAfterRouteLoss {
 		return false
 	}
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 {
 		return false
 	}
-	for _, held := range d.mirror.Links() {
-		if !held.Outgoing || held.Duplicate {
+	for _, installed := range d.mirror.Links() {
+		if !installed.Outgoing || installed.HasTwoConnections {
 			return false
 		}
 	}
-	held := d.mirror.RouteCount()
-	return held <= min(2*count, maxBulkNames)
+	installed := d.mirror.RouteCount()
+	return installed <= min(2*count, maxFullSyncNames)
 }
 
-// isBulk reports whether changes are worth a full state, and fit into one. The deleted routes count, since the
-// node's answer has them too.
-func (d *routeDriver) isBulk(view *fsm.View, c changes) bool {
-	if !d.mayTakeBulk(view, len(c.deletes)+len(c.sets)) || d.setsAgain(c) || d.stepBytes(c) > resync.Budget(view) {
+// shouldSendAsFullState reports whether route changes are worth sending as one full state, and fit into
+// one. The deleted routes count towards its size, since the node's answer has them too.
+func (d *routeDriver) shouldSendAsFullState(view *fsm.View, c routeChanges) bool {
+	if !d.fullStateMayPayOff(view, len(c.deletes)+len(c.sets)) || d.setsInstalledRoute(c) || d.fullStateAndAnswerBytes(c) > resync.MemoryBudget(view) {
 		return false
 	}
-	size := commandSize(c.sets) + (len(c.pinnedSets)+len(c.repins))*pinnedBytes
-	for id, held := range d.mirror.Links() {
+	size := commandSize(c.sets) + (len(c.pinnedSets)+len(c.routesToRepin))*pinnedBytes
+	for id, installed := range d.mirror.Links() {
 		size += len(id) + keptLinkBytes
-		for name, route := range held.Routes {
+		for name, route := range installed.Routes {
 			if size += push.RouteSize(name, id); route.Pinned {
 				size += pinnedBytes
 			}
 		}
 	}
-	return size <= maxFullState
+	return size <= maxFullStateBytes
 }
 
-// stepBytes estimates a full state together with its answer. That comes whole from a sidecar of 0.5.0, or if
-// anything has failed.
-func (d *routeDriver) stepBytes(c changes) int {
+// fullStateAndAnswerBytes estimates the memory of a full state together with the node's whole answer. A
+// sidecar usually shortens that answer, but not in version 0.5.0, or if anything has failed.
+func (d *routeDriver) fullStateAndAnswerBytes(c routeChanges) int {
 	return (d.mirror.RouteCount() + len(c.sets)) * (resync.EncodedRouteBytes + resync.AckedRouteBytes)
 }
 
-// setsAgain reports whether a route is deleted and set again, which a full state cannot do.
-func (d *routeDriver) setsAgain(c changes) bool {
-	return slices.ContainsFunc(c.sets, func(route mirror.Key) bool { return d.mirror.Holds(route.LinkID, route.Name) })
+// setsInstalledRoute reports whether the changes set a route that the node has now, that is, delete it
+// and set it again. A full state cannot do that.
+func (d *routeDriver) setsInstalledRoute(c routeChanges) bool {
+	return slices.ContainsFunc(c.sets, func(route mirror.Key) bool { return d.mirror.HasRoute(route.LinkID, route.Name) })
 }
 
-// mayMeetDeadPeer reports whether changes go out as a full state because a sibling may be dead.
-func (d *routeDriver) mayMeetDeadPeer(c changes) bool {
-	isLone := max(len(c.deletes), len(c.sets))+len(c.repins) <= 1
-	return !isLone && !d.mirror.Assumed && push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) && !d.setsAgain(c)
+// needsFullStateForDeadPeer reports whether route changes go out as one full state because a sibling
+// may be dead, for which the node would wait after each route of a delta.
+func (d *routeDriver) needsFullStateForDeadPeer(c routeChanges) bool {
+	isLone := max(len(c.deletes), len(c.sets))+len(c.routesToRepin) <= 1
+	return !isLone && !d.mirror.RoutesAreGuessed && push.SiblingMayBeDead(d.l.view(), d.id, d.noDeadPeerAtIndex) && !d.setsInstalledRoute(c)
 }
 
-// lostPin returns a pinned route that is to be set alone, by an increment, ahead of a step that would be a full state.
+// lostPinToSetAlone returns a pinned route that is to be set alone, by a delta, ahead of a step that would be a full state.
 //
-// A node reports a lost link only by the listed texts. So it takes its pinned routes for set over the link's next
-// connection, and passes over them in every full state, as a list then shows (see afterDrift). An increment sets
-// such a route, but waits 5 s for a dead peer. So while other names wait, these routes alternate with full states.
-func (d *routeDriver) lostPin(next step) (_ mirror.Key, found bool) {
-	if time.Since(d.driftedAt) >= afterDrift || !d.mayMeetDeadPeer(next.changes) {
+// When a link is lost, a node reports its routes only under their listed names, which lack the pin's
+// suffix. So it believes its pinned routes to be set over the link's next connection, and skips them in
+// every full state, as its route list then shows. A delta sets such a route, but waits 5 s for a dead
+// peer. So while other names wait, these routes alternate with full states.
+func (d *routeDriver) lostPinToSetAlone(next routeStep) (_ mirror.Key, found bool) {
+	if time.Since(d.routesFoundMissingAt) >= deltasOnlyAfterRouteLoss || !d.needsFullStateForDeadPeer(next.routeChanges) {
 		return mirror.Key{}, false
 	}
-	othersWait := d.batch.Waiting() || len(next.deletes)+len(next.repins) > 0 || len(next.sets) > len(next.pinnedSets)
-	if d.sentLostPin && othersWait {
+	othersWait := d.batch.HasPendingWork() || len(next.deletes)+len(next.routesToRepin) > 0 || len(next.sets) > len(next.pinnedSets)
+	if d.lastStepWasLonePin && othersWait {
 		return mirror.Key{}, false
 	}
 	for _, route := range next.pinnedSets {
 		// A name's old route must go before its new one is set (E15), and a refused route has its own retries.
-		if _, refused := d.failures[route]; !refused && !d.mirror.RoutesName(route.Name) {
+		if _, refused := d.refusedRoutes[route]; !refused && !d.mirror.HasRouteOfName(route.Name) {
 			return route, true
 		}
 	}
 	return mirror.Key{}, false
 }
 
-// callRoutes sends changes as increments, or as one full state. In either case handle gets an answer for the
-// deletions and one for the sets, if there are any. Those for the pins follow, but not after a full state.
-func (d *routeDriver) callRoutes(work slot.Work, c changes, handle slot.Handler) slot.Next {
+// sendDeltasOrFullState sends route changes as deltas (incremental commands), or as one full state. In
+// either case handle gets one answer for the deletions and one for the new routes, if there are any.
+// After deltas, the answers for the pins follow.
+func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, handle slot.Handler) slot.Next {
 	var state fullState
-	d.mirror.SettingPinned(c.pinnedSets)
-	if len(c.pins) == 0 && (c.bulk || d.mayMeetDeadPeer(c)) {
-		if !d.takeRoom(work, min(d.stepBytes(c), resync.Budget(d.l.view()))) {
-			d.batch.MarkAll() // The batch may count these names as done already.
+	d.mirror.RecordPinnedSets(c.pinnedSets)
+	if len(c.pins) == 0 && (c.asFullState || d.needsFullStateForDeadPeer(c)) {
+		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c), resync.MemoryBudget(d.l.view()))) {
+			d.batch.MarkAllDirty() // Nothing was sent, but the batch may already count these names as done.
 			return slot.Idle()
 		}
-		d.pinInFullState(c)
-		state = d.fullState(keepsAll, c.deletes, c.sets)
+		d.recordPinsOfFullState(c)
+		state = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
 	}
-	d.withdrawn, d.unanswered = nil, slices.Concat(c.deletes, c.sets, c.pins, c.repins)
-	if state.encoded == nil || state.cut > 0 {
-		return d.callIncrements(c, handle)
+	d.withdrawnInFlight, d.unansweredRoutes = nil, slices.Concat(c.deletes, c.sets, c.pins, c.routesToRepin)
+	if state.encoded == nil || state.omittedRouteCount > 0 {
+		return d.sendAsDeltas(c, handle)
 	}
-	return d.callFullState(state, c, handle)
+	return d.sendAsFullState(state, c, handle)
 }
 
-func keepsAll(string, *mirror.Link) bool { return true }
+func keepEveryLink(string, *mirror.Link) bool { return true }
 
-func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
+func (d *routeDriver) sendAsDeltas(c routeChanges, handle slot.Handler) slot.Next {
 	var calls []southbound.Call
 	if len(c.deletes) > 0 {
-		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes, c.refusable))
+		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes))
 	}
 	if len(c.sets) > 0 {
 		calls = append(calls, d.routeCall(push.RoutesToSet, c.sets, nil))
@@ -162,30 +177,31 @@ func (d *routeDriver) callIncrements(c changes, handle slot.Handler) slot.Next {
 	if len(c.pins) > 0 {
 		calls = append(calls, d.pinCalls(c.pins)...)
 	}
-	calls = append(calls, d.repinCalls(c.repins)...)
+	calls = append(calls, d.repinCalls(c.routesToRepin)...)
 	sent := time.Now()
-	return d.ask(slot.Request{Calls: calls, Sets: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
+	return d.sendRequest(slot.Request{Calls: calls, RoutesToSet: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
 		if time.Since(sent) >= deadPeerWait {
-			d.peersAnswered = 0 // A sibling without a stream may have died since.
+			d.noDeadPeerAtIndex = 0 // The slow answer suggests that a sibling has died since that index.
 		}
 		return handle(answers)
 	}})
 }
 
-func (d *routeDriver) callFullState(state fullState, c changes, handle slot.Handler) slot.Next {
+func (d *routeDriver) sendAsFullState(state fullState, c routeChanges, handle slot.Handler) slot.Next {
 	view, sent := d.l.view(), time.Now()
-	// The node tells its peers only of a name that it did not offer yet.
-	told := slices.IndexFunc(c.sets, func(route mirror.Key) bool {
+	// Find a new route for which the node must wait for its peers, so that a quick answer shows that
+	// none is dead. The node notifies its peers only of a name that it neither serves nor routes yet.
+	newlyOffered := slices.IndexFunc(c.sets, func(route mirror.Key) bool {
 		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
-		return !own && !d.mirror.RoutesName(route.Name)
+		return !own && !d.mirror.HasRouteOfName(route.Name)
 	})
-	call := southbound.Call{Encoded: state.encoded, RouteAcks: uint32(state.routes + len(c.deletes) + len(c.repins))}
-	return d.ask(slot.Request{Calls: []southbound.Call{call}, Sets: c.sets, Room: true, Handle: func(whole []southbound.Answer) slot.Next {
+	call := southbound.Call{Encoded: state.encoded, RouteAcks: uint32(state.routeCount + len(c.deletes) + len(c.routesToRepin))}
+	return d.sendRequest(slot.Request{Calls: []southbound.Call{call}, RoutesToSet: c.sets, KeepsMemoryQuota: true, Handle: func(whole []southbound.Answer) slot.Next {
 		answer := whole[0]
-		if told >= 0 && time.Since(sent) < deadPeerWait && (answer.AllRoutesDone || routeAcks(answer.Ack)[c.sets[told]].GetSuccess()) {
-			d.peersAnswered = view.Index()
+		if newlyOffered >= 0 && time.Since(sent) < deadPeerWait && (answer.AllRoutesDone || routeAcks(answer.Ack)[c.sets[newlyOffered]].GetSuccess()) {
+			d.noDeadPeerAtIndex = view.Index()
 		}
-		d.reads.Request(resync.FullState) // They show a route that the mirror took for forgotten, and that has now gone.
+		d.readSchedule.Request(resync.FullState) // Read the route list: a route that the mirror took for undeletable may have gone with the full state.
 		var answers []southbound.Answer
 		if len(c.deletes) > 0 {
 			answers = append(answers, answerToDeletions(answer, c.deletes))
@@ -197,9 +213,10 @@ func (d *routeDriver) callFullState(state fullState, c changes, handle slot.Hand
 	}})
 }
 
-// answerToDeletions returns what a full state's answer says of deleted routes, in the form of an increment's.
-// The node names no link there, and does not mention a route that it has forgotten. It also calls the deletion of a
-// route a success if the connection has ended, which shows only in its refusal to keep the link.
+// answerToDeletions extracts the acknowledgements of deleted routes from a full state's answer, in the
+// form that a delta's answer has. In a full state's answer, the node names no link for a deleted route,
+// and does not mention a route that it has forgotten. It also acknowledges a deletion if the connection
+// has ended, which shows only in its refusal to keep the link.
 func answerToDeletions(answer southbound.Answer, deletes []mirror.Key) southbound.Answer {
 	ended := map[string]bool{}
 	for _, status := range answer.Ack.GetConnectionsStatus() {

@@ -24,7 +24,7 @@ func withHeldSource(t *testing.T, play func(t *testing.T, d *driver, log *lone, 
 			Session: &slimcppb.SessionName{ReplicaId: "cp", BootId: "held", Counter: 1}, Group: d.group, Node: "n1", Held: true, Resumed: true,
 		}}})
 		wait(time.Second)
-		d.mirror.Add(link.ID).Outgoing = true
+		d.mirror.GetOrAddLink(link.ID).Outgoing = true
 		play(t, d, log, link)
 	})
 }
@@ -38,25 +38,25 @@ func numberedRoutes(linkID, text string, count int) (routes []mirror.Key) {
 }
 
 func TestWhatRulesOutABulkStep(t *testing.T) {
-	for name, change := range map[string]func(*mirror.Mirror, *changes){
-		"the changes are too few":     func(_ *mirror.Mirror, c *changes) { c.sets = c.sets[1:] },
-		"the routes are only assumed": func(m *mirror.Mirror, _ *changes) { m.Assumed = true },
-		"the node accepts a link":     func(m *mirror.Mirror, _ *changes) { m.Add("accepted") },
-		"a link has two connections":  func(m *mirror.Mirror, c *changes) { m.Add(c.sets[0].LinkID).Duplicate = true },
-		"a route is set again": func(m *mirror.Mirror, c *changes) {
-			m.Add(c.sets[0].LinkID).Routes[c.sets[0].Name] = mirror.Route{}
+	for name, change := range map[string]func(*mirror.Mirror, *routeChanges){
+		"the changes are too few":     func(_ *mirror.Mirror, c *routeChanges) { c.sets = c.sets[1:] },
+		"the routes are only assumed": func(m *mirror.Mirror, _ *routeChanges) { m.RoutesAreGuessed = true },
+		"the node accepts a link":     func(m *mirror.Mirror, _ *routeChanges) { m.GetOrAddLink("accepted") },
+		"a link has two connections":  func(m *mirror.Mirror, c *routeChanges) { m.GetOrAddLink(c.sets[0].LinkID).HasTwoConnections = true },
+		"a route is set again": func(m *mirror.Mirror, c *routeChanges) {
+			m.GetOrAddLink(c.sets[0].LinkID).Routes[c.sets[0].Name] = mirror.Route{}
 			c.deletes = c.sets[:1]
 		},
-		"the routes exceed one message": func(_ *mirror.Mirror, c *changes) {
+		"the routes exceed one message": func(_ *mirror.Mirror, c *routeChanges) {
 			c.sets = numberedRoutes(c.sets[0].LinkID, strings.Repeat("x", 250), 5000)
 		},
 	} {
 		withHeldSource(t, func(t *testing.T, d *driver, _ *lone, link *fsm.Link) {
-			c := changes{sets: numberedRoutes(link.ID, "x", minBulk)}
-			if !d.routes.isBulk(d.l.view(), c) {
-				t.Fatalf("%d new routes are no bulk step", minBulk)
+			c := routeChanges{sets: numberedRoutes(link.ID, "x", minFullSyncChanges)}
+			if !d.routes.shouldSendAsFullState(d.l.view(), c) {
+				t.Fatalf("%d new routes are no bulk step", minFullSyncChanges)
 			}
-			if change(d.mirror, &c); d.routes.isBulk(d.l.view(), c) {
+			if change(d.mirror, &c); d.routes.shouldSendAsFullState(d.l.view(), c) {
 				t.Errorf("there is a bulk step although %s", name)
 			}
 		})
@@ -68,10 +68,10 @@ func TestNamesAreComparedAgainIfTheirFullStateFindsNoRoom(t *testing.T) {
 		view := d.l.view()
 		node, _ := view.Node(d.id)
 		d.routes.openBatch(view, node, view.ForwardingLinks(d.id))
-		d.l.lists.Acquire(resync.Reader{NodeID: "large"}, resync.RankUnscheduled, resync.Budget(view))
-		d.l.lists.Acquire(resync.Reader{NodeID: "waiting"}, resync.RankUnscheduled, resync.Budget(view))
-		d.slot.Follow(d.routes.callRoutes(slot.Routes, changes{sets: numberedRoutes(link.ID, "x", 10_000), bulk: true}, nil))
-		if _, all := d.routes.batch.Marked(); !all {
+		d.l.memoryLimiter.Acquire(resync.PermitKey{NodeID: "large"}, resync.RankOnDemand, resync.MemoryBudget(view))
+		d.l.memoryLimiter.Acquire(resync.PermitKey{NodeID: "waiting"}, resync.RankOnDemand, resync.MemoryBudget(view))
+		d.slot.Execute(d.routes.sendDeltasOrFullState(slot.Routes, routeChanges{sets: numberedRoutes(link.ID, "x", 10_000), asFullState: true}, nil))
+		if _, all := d.routes.batch.DirtyCount(); !all {
 			t.Error("the names are not marked")
 		}
 	})
@@ -92,15 +92,15 @@ func TestAStepThatIsTooSmallForBulkStillAsksOthersAboutACircle(t *testing.T) {
 		view := d.l.view()
 		node, _ := view.Node(d.id)
 		other, _ := view.Node(link.DestNode)
-		d.l.channels.Judge(view, data, other, link)
-		d.mirror.Add(link.ID).Routes[data.Key()] = mirror.Route{Undeletable: true}
-		for _, route := range numberedRoutes(link.ID, "ended", minBulk/2) {
-			d.mirror.Add(link.ID).Routes[route.Name] = mirror.Route{}
+		d.l.channels.EvaluateUndeletableRoute(view, data, other, link)
+		d.mirror.GetOrAddLink(link.ID).Routes[data.Key()] = mirror.Route{Undeletable: true}
+		for _, route := range numberedRoutes(link.ID, "ended", minFullSyncChanges/2) {
+			d.mirror.GetOrAddLink(link.ID).Routes[route.Name] = mirror.Route{}
 		}
-		d.routes.batch.MarkAll()
+		d.routes.batch.MarkAllDirty()
 		d.routes.openBatch(view, node, view.ForwardingLinks(d.id))
-		if next := d.routes.nextStep(view, node, view.ForwardingLinks(d.id)); next.bulk || !slices.Contains(next.reviews.others, other.ID) {
-			t.Errorf("a bulk step: %t; it asks %v, want %s", next.bulk, next.reviews.others, other.ID)
+		if next := d.routes.nextStep(view, node, view.ForwardingLinks(d.id)); next.asFullState || !slices.Contains(next.rechecks.nodesToRecheck, other.ID) {
+			t.Errorf("a bulk step: %t; it asks %v, want %s", next.asFullState, next.rechecks.nodesToRecheck, other.ID)
 		}
 	})
 }
@@ -111,7 +111,7 @@ func TestAShortAnswerStillShowsThatALinkHasEnded(t *testing.T) {
 		ConnectionsStatus: []*controllerpb.ConnectionAck{{LinkId: "ended"}, {LinkId: "kept", Success: true}},
 	}}
 	answer := answerToDeletions(short, []mirror.Key{ended, kept})
-	if acks := routeAcks(answer.Ack); answer.AllRoutesDone || !connectionMissing(acks[ended].GetErrorMsg()) || !acks[kept].GetSuccess() {
+	if acks := routeAcks(answer.Ack); answer.AllRoutesDone || !isConnectionMissing(acks[ended].GetErrorMsg()) || !acks[kept].GetSuccess() {
 		t.Errorf("all are done: %t; the answer is %v", answer.AllRoutesDone, answer.Ack)
 	}
 }

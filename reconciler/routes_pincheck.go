@@ -13,103 +13,109 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// pinCheckDelay keeps the list that checks a pin out of the way of the channel's next invitations.
+// pinCheckDelay is the time from pinning a route to the route list that checks the pin. A node takes no
+// command while it makes a list, so an earlier one would hold up the channel's next invitations.
 const pinCheckDelay = 2 * time.Second
 
-// pinCheck says whether the node takes pins as known releases do. SLIM does not promise that.
+// pinCheck tracks whether the node handles pinned routes as the known SLIM releases do. Pins rely on
+// behaviour that SLIM does not promise.
 type pinCheck struct {
-	// last is the route that was pinned last. The next list has to show it.
-	last           mirror.Key
-	passed, failed bool
-	// withoutPlain says that this route was set without the plain one. Any node lists it by the pinned text if no
-	// application had the name at that moment, which the state may not know yet.
-	withoutPlain bool
+	// lastPinned is the route that was pinned last. The node's next route list has to show it.
+	lastPinned                    mirror.Key
+	nodeKeepsPins, pinningStopped bool
+	// wasPinnedFromStart is true if lastPinned was set as pinned without a plain route before it. If no
+	// application had the name at that moment, which the state may not know yet, even a correct node
+	// lists that route with the pin's suffix.
+	wasPinnedFromStart bool
 }
 
-// takePinAnswer takes the answer to the last of the pinCalls.
-func (d *routeDriver) takePinAnswer(routes []mirror.Key, answer southbound.Answer) {
+// handlePinAnswer updates the mirror from the node's answer to the command that pins routes, and plans
+// the check of the pins.
+func (d *routeDriver) handlePinAnswer(routes []mirror.Key, answer southbound.Answer) {
 	acks := answer.Ack.GetRoutesStatus()
 	hasFailed := func(ack *controllerpb.RouteAck) bool { return !ack.GetSuccess() }
 	isWhole := answer.AllRoutesDone || len(acks) == 2*len(routes)
 	allDone := isWhole && !slices.ContainsFunc(acks, hasFailed)
 	for _, route := range routes {
-		// A found route may also have been one that the node had forgotten.
-		d.mirror.NotePin(route, allDone && !d.mirror.Route(route).Found)
+		// If an earlier driver set the route, the node may have forgotten how to delete it, so success
+		// does not prove that only the pinned route is left.
+		d.mirror.RecordPin(route, allDone && !d.mirror.Route(route).Preexisting)
 	}
 	d.planPinCheck(routes[0], false, allDone, !isWhole || slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet))
 }
 
-// isRefusedSet reports whether the node has not set a route although it has the link.
+// isRefusedSet reports whether the node has refused to set a route for another reason than a missing connection.
 func isRefusedSet(ack *controllerpb.RouteAck) bool {
-	return !ack.GetSuccess() && !connectionMissing(ack.GetErrorMsg())
+	return !ack.GetSuccess() && !isConnectionMissing(ack.GetErrorMsg())
 }
 
-// planPinCheck has the node's lists read if the outcome of a pin calls for that.
+// planPinCheck requests the node's lists if a pin has failed, or if no pin of this session has been checked yet.
 func (d *routeDriver) planPinCheck(route mirror.Key, withoutPlain, allDone, isRefused bool) {
 	switch {
 	case isRefused:
-		d.read(resync.PinUnproven) // The node has deleted the plain route all the same.
-		if !d.pinCheck.passed {
+		d.requestRead(resync.PinUnproven) // The node has refused the pinned route, but deleted the plain one all the same.
+		if !d.pinCheck.nodeKeepsPins {
 			d.stopPinning(route)
 		}
 	case !allDone:
-		d.readAfter(resync.PinUnproven, pinCheckDelay)
-	case !d.pinCheck.passed:
-		d.pinCheck.last, d.pinCheck.withoutPlain = route, withoutPlain
-		d.readAfter(resync.PinUnproven, pinCheckDelay)
+		d.requestReadAfter(resync.PinUnproven, pinCheckDelay)
+	case !d.pinCheck.nodeKeepsPins:
+		d.pinCheck.lastPinned, d.pinCheck.wasPinnedFromStart = route, withoutPlain
+		d.requestReadAfter(resync.PinUnproven, pinCheckDelay)
 	}
 }
 
-func (d *target) stopPinning(route mirror.Key) {
-	d.pinCheck.failed = true
+func (d *driverState) stopPinning(route mirror.Key) {
+	d.pinCheck.pinningStopped = true
 	d.logger.Warn("node does not keep pinned routes, so its channels may cost links", "route", route.Name.Name())
 }
 
-// checkPins looks at a list that is about to replace the mirror. If the node has lost the last pin or made another
-// name of it, its pinned routes are set anew, and it gets no further pins.
+// checkPins verifies the last pinned route against a fresh route list. If the node has lost that route,
+// or lists it as a different name, its pinned routes are set again as plain ones, and it gets no
+// further pins.
 func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.Answer) {
 	check := &d.pinCheck
-	if check.passed || check.last == (mirror.Key{}) {
+	if check.nodeKeepsPins || check.lastPinned == (mirror.Key{}) {
 		return
 	}
-	marked := markedNames(list.Routes)
-	if name := check.last.Name; !check.failed && check.withoutPlain && marked[name] && !listsPlain(list.Routes, name) {
-		check.last = mirror.Key{} // Only an entry with each text would show a mistake, so the next pin is checked.
+	hasSuffix := namesWithPinSuffix(list.Routes)
+	if name := check.lastPinned.Name; !check.pinningStopped && check.wasPinnedFromStart && hasSuffix[name] && !hasUnpinnedEntry(list.Routes, name) {
+		check.lastPinned = mirror.Key{} // Inconclusive: only a list with both the plain and the suffixed name would show a fault. The next pin is checked instead.
 		return
 	}
-	before, _ := d.mirror.Link(check.last.LinkID)
-	if after := fresh[check.last.LinkID]; !check.failed && before != nil && after != nil {
-		check.passed = after.Routes[check.last.Name].Pinned && !marked[check.last.Name]
-		// The number is 0 after a dial.
+	before, _ := d.mirror.Link(check.lastPinned.LinkID)
+	if after := fresh[check.lastPinned.LinkID]; !check.pinningStopped && before != nil && after != nil {
+		check.nodeKeepsPins = after.Routes[check.lastPinned.Name].Pinned && !hasSuffix[check.lastPinned.Name]
+		// The mirror has no number (0) for a connection that was dialled but not listed yet.
 		isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision
-		if route := before.Routes[check.last.Name]; !check.passed && route.Pinned && !route.Doubtful && isSameConnection {
-			d.stopPinning(check.last)
+		if route := before.Routes[check.lastPinned.Name]; !check.nodeKeepsPins && route.Pinned && !route.MaybeUndeletable && isSameConnection {
+			d.stopPinning(check.lastPinned)
 		}
 	}
-	if !check.failed || list.Digest != nil {
+	if !check.pinningStopped || list.Digest != nil {
 		return
 	}
-	for id, link := range fresh { // An entry with the mark does not show that the plain route is there.
+	for id, link := range fresh { // Drop the routes that are listed only because of their pin, so that the plain routes are set again.
 		maps.DeleteFunc(link.Routes, func(name fsm.NameKey, route mirror.Route) bool {
-			return marked[name] && (route.Pinned || !d.mirror.Holds(id, name))
+			return hasSuffix[name] && (route.Pinned || !d.mirror.HasRoute(id, name))
 		})
 	}
 }
 
-// listsPlain reports whether a list has an entry of a name without the mark.
-func listsPlain(entries []*controllerpb.RouteEntry, key fsm.NameKey) bool {
+// hasUnpinnedEntry reports whether a list has an entry of a name without the pin's suffix.
+func hasUnpinnedEntry(entries []*controllerpb.RouteEntry, key fsm.NameKey) bool {
 	return slices.ContainsFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 		name, err := fsm.ParseName(entry.GetName())
 		return err == nil && name == key.Name() && !pin.IsMarked(entry.GetName())
 	})
 }
 
-func markedNames(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
-	marked := map[fsm.NameKey]bool{}
+func namesWithPinSuffix(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
+	hasSuffix := map[fsm.NameKey]bool{}
 	for _, entry := range entries {
 		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsMarked(entry.GetName()) {
-			marked[name.Key()] = true
+			hasSuffix[name.Key()] = true
 		}
 	}
-	return marked
+	return hasSuffix
 }

@@ -11,95 +11,99 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// maxSwaps bounds the working routes that one increment deletes before their successors are set.
-// Each of them is missing for as long as the node takes for all deletions.
-const maxSwaps = 100
+// maxInterruptedRoutes bounds the working routes that one command deletes before their successors are
+// set. Each of them is missing for as long as the node takes for all deletions.
+const maxInterruptedRoutes = 100
 
-// step is what is sent next about the names up to a place in the batch (protocol C4).
-type step struct {
-	changes
-	replaced []mirror.Key // deleted once the set of their name is acknowledged
-	swaps    int          // how many of the deletes still carry messages
-	names    int          // how many names of the batch are done once the sets are answered
-	// again are names whose new routes are set only after the answer to these deletions.
-	again []desired.Name
+// routeStep is one request to the node within a batch: the route changes for as many of the batch's
+// remaining names as fit (protocol C4).
+type routeStep struct {
+	routeChanges
+	deleteAfterSet        []mirror.Key // old routes that are deleted once the set of their name is acknowledged
+	interruptedRouteCount int          // how many of the deletes still carry messages
+	completedNameCount    int          // how many names of the batch are done once the sets are answered
+	// namesToRetry are names whose new routes are set only after the answer to these deletions.
+	namesToRetry []desired.Name
 	routeEffects
 }
 
-// comparison is what all names of one step are compared with.
-type comparison struct {
+// compareContext has the view and the node's state with which all names of one step are compared.
+type compareContext struct {
 	view       *fsm.View
 	node       *fsm.Node
 	forwarding fsm.ForwardingLinks
-	turns      release.Turns
+	stagger    release.Stagger
 	waits      release.Waits
 	hasPeers   bool
-	// otherGateways: names may move between this node and others of its group.
-	otherGateways bool
-	// lastLink was looked up last. The routes of a move nearly all leave the same link.
+	// hasOtherGateways is true if the group has another gateway, to or from which names may move, and
+	// groups are currently moving their routes one after the other.
+	hasOtherGateways bool
+	// lastLink caches the link that was looked up last. The routes of a move nearly all leave the same link.
 	lastLink *fsm.Link
-	// working saves each name of a move an allocation for its old route.
-	working [1]mirror.Key
+	// oldRouteBuffer is reused for the old route of each name that moves to another link, to save an allocation.
+	oldRouteBuffer [1]mirror.Key
 }
 
-func (c *comparison) link(id string) (_ *fsm.Link, known bool) {
+func (c *compareContext) link(id string) (_ *fsm.Link, known bool) {
 	if c.lastLink == nil || c.lastLink.ID != id {
 		c.lastLink, _ = c.view.Link(id)
 	}
 	return c.lastLink, c.lastLink != nil
 }
 
-func (d *routeDriver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) comparison {
-	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.Turns()}
-	with.waits = d.releasing().Waits(view, forwarding, d.l.releases.Plan(d.group), with.turns)
+func (d *routeDriver) newCompareContext(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) compareContext {
+	with := compareContext{view: view, node: node, forwarding: forwarding, stagger: d.l.moveClock.Stagger()}
+	with.waits = d.releaseState().Waits(view, forwarding, d.l.releases.Plan(d.group), with.stagger)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
-		with.hasPeers, with.otherGateways = true, with.turns.Planned && view.HasOtherGateway(node)
+		with.hasPeers, with.hasOtherGateways = true, with.stagger.Active && view.HasOtherGateway(node)
 	}
 	return with
 }
 
-// nextStep compares names of the batch until a command is full, or all of them for a bulk step. It changes
-// neither the batch nor the mirror, and arms no timer.
-func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
-	with := d.compareWith(view, node, forwarding)
-	var all step
-	if names := len(d.batch.Rest()); with.hasPeers && names <= maxBulkNames && d.mayTakeBulk(view, 2*names) {
-		all = d.fillStep(&with, bounds{routes: math.MaxInt, swaps: math.MaxInt, bytes: math.MaxInt})
-		if all.bulk = d.isBulk(view, all.changes); all.bulk || all.isEmpty() {
+// nextStep computes the route changes for the batch's next names, until a command is full. If one full
+// state is the better way to send them, it takes all names. It changes neither the batch nor the
+// mirror, and arms no timer.
+func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) routeStep {
+	with := d.newCompareContext(view, node, forwarding)
+	var all routeStep
+	if names := len(d.batch.Remaining()); with.hasPeers && names <= maxFullSyncNames && d.fullStateMayPayOff(view, 2*names) {
+		all = d.fillStep(&with, stepLimits{routes: math.MaxInt, interruptedRoutes: math.MaxInt, bytes: math.MaxInt})
+		if all.asFullState = d.shouldSendAsFullState(view, all.routeChanges); all.asFullState || all.isEmpty() {
 			return all
 		}
 	}
-	next := d.fillStep(&with, bounds{routes: routesPerCommand(view), swaps: maxSwaps, bytes: push.MaxBytes})
-	next.reviews.others = append(next.reviews.others, all.reviews.others...) // The registry of channels names them only once.
+	next := d.fillStep(&with, stepLimits{routes: routesPerCommand(view), interruptedRoutes: maxInterruptedRoutes, bytes: push.MaxBytes})
+	next.rechecks.nodesToRecheck = append(next.rechecks.nodesToRecheck, all.rechecks.nodesToRecheck...) // Keep the nodes that the discarded step wanted rechecked: channels.Registry returns them only once.
 	return next
 }
 
-// bounds say when a step is full.
-type bounds struct{ routes, swaps, bytes int }
+// stepLimits are the limits at which a step is full.
+type stepLimits struct{ routes, interruptedRoutes, bytes int }
 
-func (d *routeDriver) fillStep(with *comparison, most bounds) (next step) {
-	next.sets = make([]mirror.Key, 0, min(len(d.batch.Rest()), most.routes)+1)
-	next.found.Relevant = d.batch.Relevant()
+func (d *routeDriver) fillStep(with *compareContext, limits stepLimits) (next routeStep) {
+	next.sets = make([]mirror.Key, 0, min(len(d.batch.Remaining()), limits.routes)+1)
+	next.batchFindings.NeedsConfirmation = d.batch.NeedsConfirmation()
 	size := 0
-	for i, name := range d.batch.Rest() {
-		if i == d.batch.Again() && len(next.sets) > 0 {
-			break // These routes are missing, and the deletions of further names would go ahead of them.
+	for i, name := range d.batch.Remaining() {
+		if i == d.batch.RetryCount() && len(next.sets) > 0 {
+			break // Send the retried names now: they have already lost their old routes, and would have to wait for the deletions of further names.
 		}
 		before := next
-		d.compare(with, d.batch.Current(with.view, name), &next)
-		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinSize(next.pins[len(before.pins):])
-		full := size > most.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.replaced)) > most.routes || next.swaps > most.swaps
+		d.compareName(with, d.batch.WithCurrentState(with.view, name), &next)
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinCommandBytes(next.pins[len(before.pins):])
+		full := size > limits.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.deleteAfterSet)) > limits.routes || next.interruptedRouteCount > limits.interruptedRoutes
 		if full && !before.isEmpty() {
-			before.reviews = next.reviews // The registry of channels names the other nodes only once.
+			before.rechecks = next.rechecks // Keep the rechecks of the name that did not fit: channels.Registry returns them only once.
 			return before
 		}
-		next.names = i + 1
+		next.completedNameCount = i + 1
 	}
 	return next
 }
 
-// routesPerCommand is lower where memory is short. All nodes may have a command under way at once, and a
-// route costs ten times as much in a command and its answer as it does afterwards.
+// routesPerCommand returns how many routes one command may have. That is fewer if the leader's memory
+// is limited: all nodes may have a command under way at once, and a route takes ten times as much
+// memory in a command and its answer as it does afterwards.
 func routesPerCommand(view *fsm.View) int {
 	if limit, _ := view.NameLimit(); limit != nil {
 		return int(min(push.MaxRoutes, max(100, limit.GetCapacity()/100)))
@@ -114,45 +118,46 @@ func commandSize(routes []mirror.Key) (bytes int) {
 	return bytes
 }
 
-// compare adds to a step what of a name the node must delete and set.
-func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
-	if _, unknown := d.mirror.Unconfirmed[name.Key]; unknown {
-		next.found.Blocked = true // The list is on its way.
+// compareName adds to a step the routes of one name that the node must delete and set.
+func (d *routeDriver) compareName(with *compareContext, name desired.Name, next *routeStep) {
+	if _, unknown := d.mirror.UncertainNames[name.Key]; unknown {
+		next.batchFindings.BlocksConfirmation = true // The name's routes are unknown until the requested list arrives.
 		return
 	}
-	if name.Record == nil && d.lingers(with, name.Key, next) {
+	if name.Record == nil && d.keepsLingeringRoute(with, name.Key, next) {
 		return
 	}
-	next.found.Relevant = next.found.Relevant || changedSince(with.view, name, with.node.Acked)
+	next.batchFindings.NeedsConfirmation = next.batchFindings.NeedsConfirmation || changedSince(with.view, name, with.node.Acked)
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	var wanted []*fsm.Link
 	if name.Record != nil {
 		wanted = with.forwarding.Links(name.Record)
 	}
-	working := d.compareHeld(with, name, wanted, next)
+	working := d.addUnwantedDeletions(with, name, wanted, next)
 	if name.Record == nil {
 		return
 	}
-	heldBack := d.compareWanted(with, name, wanted, next)
+	delayed := d.addMissingRoutes(with, name, wanted, next)
 	setting := len(next.sets) > firstSet
-	fromSibling := setting && with.otherGateways && name.Record.Revision < with.turns.Index
+	fromSibling := setting && with.hasOtherGateways && name.Record.Revision < with.stagger.PathChangeIndex
 	if len(working) > 0 || fromSibling {
 		switch {
-		case next.holdBack(with.waits.ToMove(name, setting || heldBack)):
+		case next.delayRoute(with.waits.BeforeMoving(name, setting || delayed)):
 			next.sets = next.sets[:firstSet]
-		case heldBack: // the old route serves until the new one can be set
+		case delayed: // the old route serves until the new one can be set
 		case setting && !with.hasPeers:
-			next.replaced = append(next.replaced, working...)
+			next.deleteAfterSet = append(next.deleteAfterSet, working...)
 		default:
-			// With both routes at once, the node's siblings would keep theirs for good (E15).
+			// Delete the old routes first: with both routes at once, the node's siblings would keep
+			// theirs for good (E15).
 			next.deletes = append(next.deletes, working...)
 			if setting {
-				next.swaps += len(working)
+				next.interruptedRouteCount += len(working)
 			}
 		}
 	}
-	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mayRefuse) {
-		next.sets, next.again = next.sets[:firstSet], append(next.again, name)
+	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mayRefuseDeletion) {
+		next.sets, next.namesToRetry = next.sets[:firstSet], append(next.namesToRetry, name)
 	}
 	d.addPins(with.view, name, wanted, firstSet, next)
 }
@@ -166,63 +171,64 @@ func changedSince(view *fsm.View, name desired.Name, index uint64) bool {
 	return ok && gone.Revision > index
 }
 
-// compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
-// and reports whether one of them is held back.
-func (d *routeDriver) compareWanted(with *comparison, name desired.Name, wanted []*fsm.Link, next *step) (heldBack bool) {
+// addMissingRoutes adds to a step the routes of an announced name that the node lacks. It also deletes
+// the routes that the node must give up for now, because a sibling cannot delete its own (protocol
+// C16). It reports whether a wanted route is delayed.
+func (d *routeDriver) addMissingRoutes(with *compareContext, name desired.Name, wanted []*fsm.Link, next *routeStep) (delayed bool) {
 	for _, link := range wanted {
 		key := mirror.Key{LinkID: link.ID, Name: name.Key}
-		route, held := d.mirror.RoutesOver(link.ID)[name.Key]
-		recalled := held && !route.Undeletable && with.waits.Recalled(name)
-		if !recalled && !d.lacks(link, name.Key) {
+		route, installed := d.mirror.RoutesOver(link.ID)[name.Key]
+		revoked := installed && !route.Undeletable && with.waits.MustGiveUpName(name)
+		if !revoked && !d.lacksRoute(link, name.Key) {
 			continue
 		}
-		next.found.Relevant = true
-		switch waits := next.holdBack(with.waits.ToSet(link.ID, name)); {
-		case waits && recalled:
-			heldBack, next.deletes = true, append(next.deletes, key)
+		next.batchFindings.NeedsConfirmation = true
+		switch waits := next.delayRoute(with.waits.BeforeSetting(link.ID, name)); {
+		case waits && revoked:
+			delayed, next.deletes = true, append(next.deletes, key)
 		case waits:
-			heldBack = true
-		case !recalled:
+			delayed = true
+		case !revoked:
 			next.sets = append(next.sets, key)
 		}
 	}
-	return heldBack
+	return delayed
 }
 
-// compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
-// that are no longer wanted but still carry the name's messages.
-func (d *routeDriver) compareHeld(with *comparison, name desired.Name, wanted []*fsm.Link, next *step) (working []mirror.Key) {
-	if !d.batch.MayHaveSurplus(name.Key) {
+// addUnwantedDeletions adds to a step the deletions of a name's unwanted routes. It returns, and does not
+// delete, the unwanted routes that still carry the name's messages.
+func (d *routeDriver) addUnwantedDeletions(with *compareContext, name desired.Name, wanted []*fsm.Link, next *routeStep) (working []mirror.Key) {
+	if !d.batch.MayHaveUnwantedRoute(name.Key) {
 		return nil
 	}
-	working = with.working[:0]
-	for id, held := range d.mirror.Links() {
-		route, ok := held.Routes[name.Key]
+	working = with.oldRouteBuffer[:0]
+	for id, installed := range d.mirror.Links() {
+		route, ok := installed.Routes[name.Key]
 		if !ok || slices.ContainsFunc(wanted, func(link *fsm.Link) bool { return link.ID == id }) {
 			continue
 		}
 		link, known := with.link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
-		if isEnd && route.Found && d.l.late.mayNeed(with.view, with.node, link, name, &next.reviews) {
+		if isEnd && route.Preexisting && d.l.lateSites.mayNeedRoute(with.view, with.node, link, name, &next.rechecks) {
 			continue
 		}
-		next.found.Relevant = next.found.Relevant || !route.Undeletable // Every sweep finds a route that has to stay.
-		if !isEnd && (held.Outgoing || !d.manages(with.view, id)) {
-			continue // it goes with its connection, which this node ends, or which is not ours
+		next.batchFindings.NeedsConfirmation = next.batchFindings.NeedsConfirmation || !route.Undeletable // An undeletable route is no change to record in the log, or every sweep would propose an entry.
+		if !isEnd && (installed.Outgoing || !d.managesLink(with.view, id)) {
+			continue // Either this node ends the connection, and the route goes with it, or the connection is not the control plane's.
 		}
-		key, restoring := mirror.Key{LinkID: id, Name: name.Key}, d.l.deletions.ToDelete()
-		next.surplus = true
+		key, restoring := mirror.Key{LinkID: id, Name: name.Key}, d.l.restoreFreeze.DeletionWait()
+		next.hasUnwantedRoute = true
 		switch {
-		case restoring.Left > 0: // the name may be one that the state has yet to learn of
-			next.keep(key, misleads(with, key))
-			next.holdBack(restoring)
+		case restoring.Left > 0: // after a restore, the state may have yet to learn of the name
+			next.recordUnwantedRoute(key, misleadsMessages(with, key))
+			next.delayRoute(restoring)
 		case route.Undeletable:
-			stays := undeletableRoute{link, name.Key, d.l.harmOf(with, key, &next.reviews)}
-			next.keep(key, stays.harm != "")
-			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
+			stays := undeletableRoute{link, name.Key, d.l.harmOfRoute(with, key, &next.rechecks)}
+			next.recordUnwantedRoute(key, stays.harm != "")
+			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.isEquivalent) {
 				next.undeletable = append(next.undeletable, stays)
 			}
-		case isEnd && carriesMessages(link, held) && name.Record != nil && !desired.InSeveralGroups(name.Record):
+		case isEnd && carriesMessages(link, installed) && name.Record != nil && !desired.InSeveralGroups(name.Record):
 			working = append(working, key)
 		default:
 			next.deletes = append(next.deletes, key)
@@ -231,6 +237,6 @@ func (d *routeDriver) compareHeld(with *comparison, name desired.Name, wanted []
 	return working
 }
 
-func carriesMessages(link *fsm.Link, held *mirror.Link) bool {
-	return link.Status == fsm.LinkApplied && !link.Avoided && !held.Duplicate
+func carriesMessages(link *fsm.Link, installed *mirror.Link) bool {
+	return link.Status == fsm.LinkApplied && !link.Avoided && !installed.HasTwoConnections
 }

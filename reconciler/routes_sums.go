@@ -9,49 +9,51 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
-// nameSums holds a sum of hashes for each class of names. Sweeps share them, so that the
-// names are visited once and not once for each gateway.
-type nameSums struct {
-	seed maphash.Seed // random, so that no node can choose names with equal sums
+// checksumCache has a checksum for each class of names, that is, names with the same paths. The drivers
+// share it when they verify their routes, so that the names are visited once and not once for each
+// gateway.
+type checksumCache struct {
+	seed maphash.Seed // random, so that no node can choose names with equal checksums
 
 	// mu guards the following fields. It may be taken while a driver's lock is held.
-	mu        sync.Mutex
-	changedAt uint64     // the leadership's, when the sums were last asked for
-	classes   []classSum // nil until they are asked for twice without a change
+	mu                 sync.Mutex
+	routingChangeIndex uint64          // leadership.routingChangeIndex when the checksums were last requested
+	classes            []classChecksum // nil until the checksums are requested twice without a change of the state in between
 }
 
-// classSum stands for the names of a class.
-type classSum struct {
-	newest *fsm.NameRecord
-	sum    uint64
-	// shared are those with several announcers. No sum shows whether their routes are pinned.
-	shared []*fsm.NameRecord
+// classChecksum has the sum of the hashes of the names in one class, which all take the same paths.
+type classChecksum struct {
+	newestRecord *fsm.NameRecord
+	checksum     uint64
+	// multiAnnouncerNames are the class's names with several announcers. They are checked one by one,
+	// since a checksum does not show whether their routes are pinned.
+	multiAnnouncerNames []*fsm.NameRecord
 }
 
-func (s *nameSums) hash(name fsm.NameKey) uint64 { return maphash.Comparable(s.seed, name) }
+func (s *checksumCache) hash(name fsm.NameKey) uint64 { return maphash.Comparable(s.seed, name) }
 
-// classSums returns the sums of a view that the drivers were given. Callers must not change them.
-// It is false for the first caller after a change: while names keep changing, sums would cost
-// more than they save.
-func (l *leadership) classSums(view *fsm.View) ([]classSum, bool) {
-	s := &l.sums
+// classChecksums returns the checksum of each class of names in a view that the drivers were given.
+// Callers must not change them. It returns false to the first caller after a change: while names keep
+// changing, checksums would cost more than they save.
+func (l *leadership) classChecksums(view *fsm.View) ([]classChecksum, bool) {
+	s := &l.nameChecksums
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch changedAt := l.changedAt.Load(); {
+	switch changedAt := l.routingChangeIndex.Load(); {
 	case changedAt > view.Index():
 		return nil, false
-	case changedAt != s.changedAt:
-		s.changedAt, s.classes = changedAt, nil
+	case changedAt != s.routingChangeIndex:
+		s.routingChangeIndex, s.classes = changedAt, nil
 		return nil, false
 	case s.classes != nil:
 		return s.classes, true
 	}
 	for _, class := range view.NameClasses() {
-		summed := classSum{newest: class.Records[len(class.Records)-1]}
+		summed := classChecksum{newestRecord: class.Records[len(class.Records)-1]}
 		for _, record := range class.Records {
-			summed.sum += s.hash(record.Key)
+			summed.checksum += s.hash(record.Key)
 			if len(record.Announcers) > 1 {
-				summed.shared = append(summed.shared, record)
+				summed.multiAnnouncerNames = append(summed.multiAnnouncerNames, record)
 			}
 		}
 		s.classes = append(s.classes, summed)
@@ -59,28 +61,29 @@ func (l *leadership) classSums(view *fsm.View) ([]classSum, bool) {
 	return s.classes, true
 }
 
-// settledBySums reports whether the node holds exactly the routes that it should, and if so whether
-// it has yet to confirm one of them. The first is false too when there are no sums.
-func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (settled, unconfirmed bool) {
-	classes, ok := d.l.classSums(view)
+// routesMatchByChecksum reports whether checksums show that the node has exactly its desired routes,
+// and if so whether one of them has yet to be confirmed in the log. matches is also false if no
+// checksums are available.
+func (d *routeDriver) routesMatchByChecksum(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (matches, unconfirmed bool) {
+	classes, ok := d.l.classChecksums(view)
 	if !ok {
 		return false, false
 	}
-	balance := map[string]uint64{} // by link id
+	balance := map[string]uint64{} // the desired minus the installed checksum, by link id
 	for _, class := range classes {
-		for _, link := range forwarding.Links(class.newest) {
-			unconfirmed = unconfirmed || view.RouteRevision(link, node.ID, class.newest) > node.Acked
-			balance[link.ID] += class.sum
-			if slices.ContainsFunc(class.shared, func(record *fsm.NameRecord) bool { return d.lacksPin(view, link, record) }) {
+		for _, link := range forwarding.Links(class.newestRecord) {
+			unconfirmed = unconfirmed || view.RouteRevision(link, node.ID, class.newestRecord) > node.Acked
+			balance[link.ID] += class.checksum
+			if slices.ContainsFunc(class.multiAnnouncerNames, func(record *fsm.NameRecord) bool { return d.lacksPin(view, link, record) }) {
 				return false, false
 			}
 		}
 	}
-	for id, held := range d.mirror.Links() {
-		if held.Duplicate {
+	for id, installed := range d.mirror.Links() {
+		if installed.HasTwoConnections {
 			return false, false
 		}
-		balance[id] -= d.heldSum(id, held)
+		balance[id] -= d.installedChecksum(id, installed)
 	}
 	for _, rest := range balance {
 		if rest != 0 {
@@ -90,20 +93,20 @@ func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding f
 	return true, unconfirmed
 }
 
-// heldSum returns the sum of the names that the node routes over a link. When a hub restarts, each link that
-// comes back has every site compare its routes. Thanks to this sum, that costs a site the classes of names,
-// and not the names.
-func (d *routeDriver) heldSum(linkID string, held *mirror.Link) uint64 {
-	sum, known := d.heldSums[linkID]
+// installedChecksum returns the sum of the hashes of the names that the node routes over a link. It is
+// cached, because each link that comes back after a hub's restart makes every site compare its routes.
+// That then costs a site one step for each class of names, and not for each name.
+func (d *routeDriver) installedChecksum(linkID string, installed *mirror.Link) uint64 {
+	sum, known := d.routeChecksumByLink[linkID]
 	if known {
 		return sum
 	}
-	for name := range held.Routes {
-		sum += d.l.sums.hash(name)
+	for name := range installed.Routes {
+		sum += d.l.nameChecksums.hash(name)
 	}
-	if d.heldSums == nil {
-		d.heldSums = map[string]uint64{}
+	if d.routeChecksumByLink == nil {
+		d.routeChecksumByLink = map[string]uint64{}
 	}
-	d.heldSums[linkID] = sum
+	d.routeChecksumByLink[linkID] = sum
 	return sum
 }

@@ -9,262 +9,289 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 )
 
-// Batch is the names that a driver is comparing, and those that are marked for the next batch. It has no lock.
+// Batch has the names that a driver is comparing, and the dirty names that wait for the next batch. It
+// has no lock.
 type Batch struct {
-	next    map[fsm.NameKey]struct{}
-	nextAll bool
-	// nextConfirms asks for a batch even if no name is marked, for the sake of its confirmation.
-	nextConfirms bool
-	// trySums says that probably nothing differs although all names are marked. It is only a hint.
-	trySums bool
+	dirty    map[fsm.NameKey]struct{}
+	allDirty bool
+	// confirmationRequested is true if another batch is needed even without dirty names, to record in
+	// the log that the node has its routes.
+	confirmationRequested bool
+	// tryChecksumsFirst is true if all names are dirty, but probably no route differs, which checksums
+	// can show cheaply. It is only a hint.
+	tryChecksumsFirst bool
 
 	open bool
-	// index is that of the view when the batch was opened.
-	index uint64
-	// names are those that have yet to be done.
-	names []desired.Name
-	// again is how many of the first names have lost their old route and still lack the new one.
-	again int
-	// relevant says that there is something to confirm.
-	relevant bool
-	// noSurplus says that a pass over all names has found only missing routes, as at a new gateway.
-	noSurplus bool
-	// routine says that nothing but changes of names has led to the batch.
-	routine bool
-	// blocked says that a route waits, so that the index is not confirmed. That lasts until all names are
-	// compared again.
-	blocked bool
-	// stale has the ids of the links over which a route that misleads messages has to stay. That lasts as long
-	// as blocked does.
-	stale map[string]bool
-	// cause is what the routes wait for, and waitingSince is since when they have waited without a break.
-	cause        fsm.RouteWait
+	// openedAtIndex is the log index of the view at which the batch was opened.
+	openedAtIndex uint64
+	// remainingNames are the names of the open batch that have yet to be compared.
+	remainingNames []desired.Name
+	// retryCount is how many names at the front of remainingNames have lost their old route and still
+	// lack the new one.
+	retryCount int
+	// needsConfirmation is true if the batch has a change that the state does not yet record as applied
+	// at the node.
+	needsConfirmation bool
+	// hasNoUnwantedRoutes is true if a scan of all names has found only missing routes, as at a new gateway.
+	hasNoUnwantedRoutes bool
+	// onlyNamesChanged is true if the batch was opened for single dirty names, and not because all were dirty.
+	onlyNamesChanged bool
+	// confirmationBlocked is true if a route is delayed, so the log must not record that the node has
+	// all routes of this batch. It stays true until all names are compared again.
+	confirmationBlocked bool
+	// staleLinks has the ids of the links with a route that misleads messages but cannot be deleted
+	// yet. It is cleared when all names are compared again.
+	staleLinks map[string]bool
+	// waitCause is what the delayed routes wait for, and waitingSince is since when they have waited
+	// without a break.
+	waitCause    fsm.RouteWait
 	waitingSince time.Time
-	// refused says that the node has refused a route of this batch.
-	refused bool
+	// routeRefused is true if the node has refused a route of this batch.
+	routeRefused bool
 }
 
-// maxMarked bounds the names that wait to be compared one by one, since a node may obey nothing while any
-// number of them come and go. Beyond it all names are compared.
-const maxMarked = 10_000
+// maxDirty bounds the set of dirty names, since a node may ignore its commands while any number of
+// names come and go. Beyond this bound all names count as dirty.
+const maxDirty = 10_000
 
 const (
-	// lookUpCost is how many names a pass visits in the time that it takes to look one up.
+	// lookUpCost is the cost of looking up one dirty name, in units of what a scan of all names spends
+	// on one name.
 	lookUpCost = 20
-	// surplusCost is how many names a pass visits in the time that it spends on a route that the node holds,
-	// if some of those are unwanted. Under churn some always are.
-	surplusCost = 5
-	// fewMarked names are always looked up.
-	fewMarked = 100
+	// installedRouteCost is what a scan of all names spends on one installed route, in units of what it
+	// spends on one name. It applies if some installed routes are unwanted, which under churn is always
+	// so.
+	installedRouteCost = 5
+	// fewDirty is the number of dirty names up to which a batch always looks them up one by one,
+	// instead of scanning all names.
+	fewDirty = 100
 )
 
-// New returns a batch that is closed, with no name marked.
-func New() *Batch { return &Batch{next: map[fsm.NameKey]struct{}{}, stale: map[string]bool{}} }
+// New returns a closed batch without dirty names.
+func New() *Batch { return &Batch{dirty: map[fsm.NameKey]struct{}{}, staleLinks: map[string]bool{}} }
 
-// Mark has the next batch compare a name.
-func (b *Batch) Mark(name fsm.NameKey) {
+// MarkDirty adds a name to the next batch.
+func (b *Batch) MarkDirty(name fsm.NameKey) {
 	switch {
-	case b.nextAll:
-	case len(b.next) == maxMarked:
-		b.MarkAll()
+	case b.allDirty:
+	case len(b.dirty) == maxDirty:
+		b.MarkAllDirty()
 	default:
-		b.next[name] = struct{}{}
+		b.dirty[name] = struct{}{}
 	}
 }
 
-// MarkAll has the next batch compare all names.
-func (b *Batch) MarkAll() {
-	b.nextAll = true
-	clear(b.next)
+// MarkAllDirty makes the next batch compare all names.
+func (b *Batch) MarkAllDirty() {
+	b.allDirty = true
+	clear(b.dirty)
 }
 
-// MarkAllAsUnchanged is MarkAll for a caller who expects that nothing differs.
-func (b *Batch) MarkAllAsUnchanged() {
-	b.MarkAll()
-	b.trySums = true
+// MarkAllDirtyExpectingMatch makes the next batch compare all names, when probably no route differs.
+// That batch compares checksums first, and single names only if the checksums differ.
+func (b *Batch) MarkAllDirtyExpectingMatch() {
+	b.MarkAllDirty()
+	b.tryChecksumsFirst = true
 }
 
-// MarkConfirmation asks for a next batch even if no name is marked, so that it confirms its index.
-func (b *Batch) MarkConfirmation() { b.nextConfirms = true }
+// RequestConfirmation requests another batch even if no name is dirty, so that the log gets to record
+// that the node has its routes.
+func (b *Batch) RequestConfirmation() { b.confirmationRequested = true }
 
-// Marked returns how many single names are marked, and whether all names are.
-func (b *Batch) Marked() (names int, all bool) { return len(b.next), b.nextAll }
+// DirtyCount returns how many names were marked dirty one by one, and whether all names are dirty.
+func (b *Batch) DirtyCount() (names int, scanAll bool) { return len(b.dirty), b.allDirty }
 
-// Waiting reports whether there is a reason for a next batch.
-func (b *Batch) Waiting() bool { return b.nextAll || b.nextConfirms || len(b.next) > 0 }
+// HasPendingWork reports whether another batch is needed, because a name is dirty or
+// RequestConfirmation was called.
+func (b *Batch) HasPendingWork() bool {
+	return b.allDirty || b.confirmationRequested || len(b.dirty) > 0
+}
 
 // IsOpen reports whether a batch has been started and not closed.
 func (b *Batch) IsOpen() bool { return b.open }
 
-// AtRest reports whether every route was right at the last look, and nothing is marked.
-func (b *Batch) AtRest() bool { return !b.open && !b.Waiting() && !b.blocked }
+// IsIdle reports whether no batch is open, no work is pending, and no route is delayed.
+func (b *Batch) IsIdle() bool { return !b.open && !b.HasPendingWork() && !b.confirmationBlocked }
 
-// passIsCheaper reports whether one pass over all names costs less than looking up the marked ones. If a
-// driver that has fallen behind took the dearer way, it would fall further behind.
-func (b *Batch) passIsCheaper(names, held int) bool {
-	return len(b.next) > max(fewMarked, (names+held*surplusCost)/lookUpCost)
+// scanIsCheaper reports whether one scan of all names costs less than looking up each dirty name. If a
+// driver that has fallen behind chose the more expensive method, it would fall further behind.
+func (b *Batch) scanIsCheaper(names, routeCount int) bool {
+	return len(b.dirty) > max(fewDirty, (names+routeCount*installedRouteCost)/lookUpCost)
 }
 
-// Pass is what one pass over all names has found.
-type Pass struct {
-	// Names are those of which the node holds too many or too few routes, in order.
+// Scan is the result of comparing all names of the fleet with a node's routes.
+type Scan struct {
+	// Names are the names of which the node has too many or too few routes, sorted.
 	Names []desired.Name
-	// Relevant says that something was stamped since the node's last confirmation.
-	Relevant bool
-	// NoSurplus says that the node holds no unwanted route.
-	NoSurplus bool
+	// NeedsConfirmation is true if a name, route or rule has changed since the state last recorded that
+	// the node has its routes.
+	NeedsConfirmation bool
+	// HasNoUnwantedRoutes is true if the node has no unwanted route.
+	HasNoUnwantedRoutes bool
 }
 
-// Start opens a batch of what is marked, for a node that holds so many routes. It calls all if every name is
-// marked, or if a pass is cheaper.
-func (b *Batch) Start(view *fsm.View, held int, all func(trySums bool) Pass) {
-	var pass Pass
-	if b.nextAll || b.passIsCheaper(view.NameCount(), held) {
-		pass = all(b.trySums)
-		b.unblock()
+// Start opens a batch of the dirty names, for a node with routeCount routes. It calls scanAll if every
+// name is dirty, or if a scan is cheaper.
+func (b *Batch) Start(view *fsm.View, routeCount int, scanAll func(trySums bool) Scan) {
+	var scan Scan
+	if b.allDirty || b.scanIsCheaper(view.NameCount(), routeCount) {
+		scan = scanAll(b.tryChecksumsFirst)
+		b.unblockConfirmation()
 	} else {
-		pass.Names = make([]desired.Name, 0, len(b.next))
-		for key := range b.next {
-			pass.Names = append(pass.Names, desired.LookUp(view, key))
+		scan.Names = make([]desired.Name, 0, len(b.dirty))
+		for key := range b.dirty {
+			scan.Names = append(scan.Names, desired.LookUp(view, key))
 		}
-		slices.SortFunc(pass.Names, desired.Compare)
+		slices.SortFunc(scan.Names, desired.Compare)
 	}
-	b.routine = !b.nextAll
-	b.clearMarks()
+	b.onlyNamesChanged = !b.allDirty
+	b.clearDirty()
 	b.open = true
-	b.index = view.Index()
-	b.names, b.again = pass.Names, 0
-	b.relevant = pass.Relevant
-	b.noSurplus = pass.NoSurplus
-	b.refused = false
+	b.openedAtIndex = view.Index()
+	b.remainingNames, b.retryCount = scan.Names, 0
+	b.needsConfirmation = scan.NeedsConfirmation
+	b.hasNoUnwantedRoutes = scan.HasNoUnwantedRoutes
+	b.routeRefused = false
 }
 
-// unblock forgets why routes have waited. A pass over all names finds those again that still do.
-func (b *Batch) unblock() {
-	if b.cause == (fsm.RouteWait{}) {
+// unblockConfirmation forgets that routes were delayed, and why. It follows a scan of all names, which
+// finds the routes that are still delayed.
+func (b *Batch) unblockConfirmation() {
+	if b.waitCause == (fsm.RouteWait{}) {
 		b.waitingSince = time.Time{}
 	}
-	b.blocked = false
-	b.cause = fsm.RouteWait{}
-	clear(b.stale)
+	b.confirmationBlocked = false
+	b.waitCause = fsm.RouteWait{}
+	clear(b.staleLinks)
 }
 
-func (b *Batch) clearMarks() {
-	if len(b.next) > fewMarked || b.nextAll {
-		b.next = map[fsm.NameKey]struct{}{} // A map never shrinks.
+func (b *Batch) clearDirty() {
+	if len(b.dirty) > fewDirty || b.allDirty {
+		b.dirty = map[fsm.NameKey]struct{}{} // Replace a large map, since clearing it would not free its memory.
 	}
-	clear(b.next)
-	b.nextAll = false
-	b.nextConfirms = false
-	b.trySums = false
+	clear(b.dirty)
+	b.allDirty = false
+	b.confirmationRequested = false
+	b.tryChecksumsFirst = false
 }
 
-// Rest returns the names of the open batch that have yet to be done.
-func (b *Batch) Rest() []desired.Name { return b.names }
+// Remaining returns the names of the open batch that have yet to be compared.
+func (b *Batch) Remaining() []desired.Name { return b.remainingNames }
 
-// Current returns a name of the batch as a view has it. A driver is marked before it sees a view, so a name
-// that is not marked again has not changed for its node.
-func (b *Batch) Current(view *fsm.View, name desired.Name) desired.Name {
-	if _, again := b.next[name.Key]; view.Index() != b.index && (again || b.nextAll) {
+// WithCurrentState returns a name of the batch with its announcers as of view, which may be newer than
+// the batch. A changed name is marked dirty before its driver sees the change, so only a name that is
+// dirty again needs a lookup.
+func (b *Batch) WithCurrentState(view *fsm.View, name desired.Name) desired.Name {
+	if _, again := b.dirty[name.Key]; view.Index() != b.openedAtIndex && (again || b.allDirty) {
 		return desired.LookUp(view, name.Key)
 	}
 	return name
 }
 
-// MayHaveSurplus reports whether the node may hold an unwanted route of a name of the batch.
-func (b *Batch) MayHaveSurplus(name fsm.NameKey) bool {
-	_, again := b.next[name]
-	return !b.noSurplus || again || b.nextAll
+// MayHaveUnwantedRoute reports whether the node may have an unwanted route of a name of the batch.
+func (b *Batch) MayHaveUnwantedRoute(name fsm.NameKey) bool {
+	_, again := b.dirty[name]
+	return !b.hasNoUnwantedRoutes || again || b.allDirty
 }
 
-// Findings are what comparing some names has shown about their batch.
+// Findings are the result of comparing some names of a batch.
 type Findings struct {
-	// Relevant says that there is something to confirm.
-	Relevant bool
-	// Blocked says that a route is neither known to be right, nor can be put right now.
-	Blocked bool
-	// Stale has the ids of the links over which a route that misleads messages has to stay.
-	Stale []string
+	// NeedsConfirmation is true if a name has a change that the state does not yet record as applied at the node.
+	NeedsConfirmation bool
+	// BlocksConfirmation is true if a route is not known to be right and cannot be corrected now, so
+	// the node's routes must not be recorded as applied.
+	BlocksConfirmation bool
+	// StaleLinks has the ids of the links with a route that misleads messages but has to stay.
+	StaleLinks []string
 }
 
-// Relevant reports whether the open batch is already known to have something to confirm.
-func (b *Batch) Relevant() bool { return b.relevant }
+// NeedsConfirmation reports whether the open batch is already known to have a change that the state
+// does not yet record as applied at the node.
+func (b *Batch) NeedsConfirmation() bool { return b.needsConfirmation }
 
-// Note adds findings to the open batch.
-func (b *Batch) Note(found Findings) {
-	b.relevant = b.relevant || found.Relevant
-	b.blocked = b.blocked || found.Blocked
-	for _, id := range found.Stale {
-		b.stale[id] = true
+// AddFindings adds the results of comparing some names to the open batch.
+func (b *Batch) AddFindings(found Findings) {
+	b.needsConfirmation = b.needsConfirmation || found.NeedsConfirmation
+	b.confirmationBlocked = b.confirmationBlocked || found.BlocksConfirmation
+	for _, id := range found.StaleLinks {
+		b.staleLinks[id] = true
 	}
 }
 
-// Block keeps batches from confirming their index until all names are compared again.
-func (b *Batch) Block() { b.blocked = true }
+// BlockConfirmation keeps this and later batches from recording the node's routes as applied, until all
+// names are compared again.
+func (b *Batch) BlockConfirmation() { b.confirmationBlocked = true }
 
-// NoteRefusal records that the node has refused a route of the open batch.
-func (b *Batch) NoteRefusal() { b.refused = true }
+// RecordRefusedRoute records that the node has refused a route of the open batch.
+func (b *Batch) RecordRefusedRoute() { b.routeRefused = true }
 
-// Advance takes the first names of the rest for done, except for some of them that are to be compared again.
-// Those come next, since they have lost their old route and still lack the new one.
+// Advance removes the first done names from the batch, except for those in again. These stay at the
+// front to be compared once more, since they have lost their old route and still lack the new one.
 func (b *Batch) Advance(done int, again []desired.Name) {
-	b.names = b.names[done-len(again):]
-	copy(b.names, again)
-	b.again = len(again) + max(0, b.again-done)
+	b.remainingNames = b.remainingNames[done-len(again):]
+	copy(b.remainingNames, again)
+	b.retryCount = len(again) + max(0, b.retryCount-done)
 }
 
-// Again returns how many of the first names of the rest are there to be compared again.
-func (b *Batch) Again() int { return b.again }
+// RetryCount returns how many names at the front of Remaining have lost their old route, and are
+// compared again to get the new one.
+func (b *Batch) RetryCount() int { return b.retryCount }
 
-// reportAfter is how long routes wait before the log is told why. Most waits last a round trip.
-const reportAfter = time.Second
+// reportDelayAfter is how long routes are delayed before the reason is stored in the state. Most delays last
+// a round trip.
+const reportDelayAfter = time.Second
 
-// Hold notes that routes wait for some time, and returns when to look again.
-func (b *Batch) Hold(cause fsm.RouteWait, left time.Duration) time.Duration {
-	b.blocked = true
-	b.cause = cause
+// RecordWait records that routes are delayed for some time, and returns the delay until they are to be
+// compared again.
+func (b *Batch) RecordWait(cause fsm.RouteWait, left time.Duration) time.Duration {
+	b.confirmationBlocked = true
+	b.waitCause = cause
 	if b.waitingSince.IsZero() {
 		b.waitingSince = time.Now()
 	}
-	if untilReport := reportAfter - time.Since(b.waitingSince); untilReport > 0 {
+	if untilReport := reportDelayAfter - time.Since(b.waitingSince); untilReport > 0 {
 		return min(left, untilReport)
 	}
 	return left
 }
 
-// ReportedWait returns the wait that the state is to have.
+// ReportedWait returns why routes are delayed, for the state to store and show to operators. It is zero
+// if they have waited for less than reportDelayAfter.
 func (b *Batch) ReportedWait(view *fsm.View) fsm.RouteWait {
-	if view.ActiveSchema() < fsm.WitnessSchema || time.Since(b.waitingSince) < reportAfter {
+	if view.ActiveSchema() < fsm.WitnessSchema || time.Since(b.waitingSince) < reportDelayAfter {
 		return fsm.RouteWait{}
 	}
-	return b.cause
+	return b.waitCause
 }
 
-// StaleLinks returns the links with routes that mislead messages, as the state keeps them.
+// StaleLinks returns the ids of the links with routes that mislead messages, sorted and bounded as the
+// state stores them.
 func (b *Batch) StaleLinks(view *fsm.View) []string {
-	if view.ActiveSchema() < fsm.FlowSchema || len(b.stale) == 0 {
+	if view.ActiveSchema() < fsm.FlowSchema || len(b.staleLinks) == 0 {
 		return nil
 	}
-	return slices.Sorted(maps.Keys(b.stale))[:min(len(b.stale), fsm.MaxFailures)]
+	return slices.Sorted(maps.Keys(b.staleLinks))[:min(len(b.staleLinks), fsm.MaxFailures)]
 }
 
 // Result is how a batch has ended.
 type Result struct {
-	// Index is that of the view when the batch was opened.
+	// Index is the log index of the view at which the batch was opened.
 	Index uint64
-	// Complete says that no route of that view waits, so the index may be confirmed.
+	// Complete is true if no route that was wanted at Index is delayed, so the log may record that the
+	// node has its routes up to Index.
 	Complete bool
-	// Relevant says that there is something to confirm.
-	Relevant bool
-	// Routine says that nothing but changes of names has led to the batch.
-	Routine bool
-	// Refused says that the node has refused a route.
-	Refused bool
+	// NeedsConfirmation is true if the batch had a change that the state does not yet record as applied
+	// at the node.
+	NeedsConfirmation bool
+	// OnlyNamesChanged is true if the batch was opened for single dirty names, and not because all were dirty.
+	OnlyNamesChanged bool
+	// RouteRefused is true if the node has refused a route.
+	RouteRefused bool
 }
 
 // Close ends the open batch.
 func (b *Batch) Close() Result {
 	b.open = false
-	b.names = nil
-	return Result{Index: b.index, Complete: !b.blocked, Relevant: b.relevant, Routine: b.routine, Refused: b.refused}
+	b.remainingNames = nil
+	return Result{Index: b.openedAtIndex, Complete: !b.confirmationBlocked, NeedsConfirmation: b.needsConfirmation, OnlyNamesChanged: b.onlyNamesChanged, RouteRefused: b.routeRefused}
 }

@@ -16,30 +16,30 @@ var someName = fsm.Name{C0: "org", C1: "ns", C2: "app", ID: fsm.NoInstance}
 func TestABatchIsBounded(t *testing.T) {
 	name := func(i int) fsm.NameKey { return fsm.Name{C0: strconv.Itoa(i)}.Key() }
 	b := New()
-	for i := range maxMarked {
-		b.Mark(name(i))
+	for i := range maxDirty {
+		b.MarkDirty(name(i))
 	}
-	if b.nextAll || len(b.next) != maxMarked {
-		t.Fatalf("all %v, %d names", b.nextAll, len(b.next))
+	if b.allDirty || len(b.dirty) != maxDirty {
+		t.Fatalf("all %v, %d names", b.allDirty, len(b.dirty))
 	}
-	b.Mark(name(maxMarked))
-	b.Mark(name(0))
-	if !b.nextAll || len(b.next) != 0 {
-		t.Fatalf("all %v, %d names", b.nextAll, len(b.next))
+	b.MarkDirty(name(maxDirty))
+	b.MarkDirty(name(0))
+	if !b.allDirty || len(b.dirty) != 0 {
+		t.Fatalf("all %v, %d names", b.allDirty, len(b.dirty))
 	}
 }
 
 // A later batch would confirm the routes that an earlier one had to leave out.
 func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
 	b, view := New(), fsm.New().View()
-	all := func(bool) Pass { return Pass{} }
-	b.blocked = true
-	b.Mark(someName.Key())
-	if b.Start(view, 0, all); !b.blocked {
+	all := func(bool) Scan { return Scan{} }
+	b.confirmationBlocked = true
+	b.MarkDirty(someName.Key())
+	if b.Start(view, 0, all); !b.confirmationBlocked {
 		t.Error("a batch of one name may confirm")
 	}
-	b.MarkAll()
-	if b.Start(view, 0, all); b.blocked {
+	b.MarkAllDirty()
+	if b.Start(view, 0, all); b.confirmationBlocked {
 		t.Error("a batch of all names may not confirm")
 	}
 }
@@ -49,11 +49,11 @@ func TestOnlyANodeThatLacksMostRoutesGetsAPassForManyNames(t *testing.T) {
 	for held, wantPass := range map[int]bool{0: true, 10_000: false} {
 		b, passed := New(), false
 		for i := range 1000 {
-			b.Mark(fsm.Name{C0: strconv.Itoa(i)}.Key())
+			b.MarkDirty(fsm.Name{C0: strconv.Itoa(i)}.Key())
 		}
-		b.Start(fsm.New().View(), held, func(bool) Pass {
+		b.Start(fsm.New().View(), held, func(bool) Scan {
 			passed = true
-			return Pass{}
+			return Scan{}
 		})
 		if passed != wantPass {
 			t.Errorf("with %d routes: a pass %v, want %v", held, passed, wantPass)
@@ -64,25 +64,25 @@ func TestOnlyANodeThatLacksMostRoutesGetsAPassForManyNames(t *testing.T) {
 func TestANameThatIsMarkedAgainIsLookedUpAgain(t *testing.T) {
 	view, gone := fsm.New().View(), desired.Name{Key: someName.Key(), Record: &fsm.NameRecord{}}
 	for what, mark := range map[string]func(*Batch){
-		"alone":           func(b *Batch) { b.Mark(gone.Key) },
-		"with all others": (*Batch).MarkAll,
+		"alone":           func(b *Batch) { b.MarkDirty(gone.Key) },
+		"with all others": (*Batch).MarkAllDirty,
 	} {
 		b := New()
-		b.index = view.Index() + 1 // of another view
-		if mark(b); b.Current(view, gone).Record != nil {
+		b.openedAtIndex = view.Index() + 1 // of another view
+		if mark(b); b.WithCurrentState(view, gone).Record != nil {
 			t.Errorf("marked %s, a name that is gone counts as announced", what)
 		}
 	}
 }
 
 func TestOnlyABatchOfSingleNamesIsRoutine(t *testing.T) {
-	b, view, all := New(), fsm.New().View(), func(bool) Pass { return Pass{} }
-	b.MarkAll()
-	if b.Start(view, 0, all); b.Close().Routine {
+	b, view, all := New(), fsm.New().View(), func(bool) Scan { return Scan{} }
+	b.MarkAllDirty()
+	if b.Start(view, 0, all); b.Close().OnlyNamesChanged {
 		t.Error("a pass over all names is routine")
 	}
-	b.Mark(someName.Key())
-	if b.Start(view, 0, all); !b.Close().Routine {
+	b.MarkDirty(someName.Key())
+	if b.Start(view, 0, all); !b.Close().OnlyNamesChanged {
 		t.Error("the change of one name is not routine")
 	}
 }
@@ -93,15 +93,15 @@ func TestNamesThatAreComparedAgainComeNext(t *testing.T) {
 		names = append(names, desired.Name{Key: fsm.Name{C0: first}.Key()})
 	}
 	b := New()
-	b.MarkAll()
-	b.Start(fsm.New().View(), 0, func(bool) Pass { return Pass{Names: slices.Clone(names)} })
+	b.MarkAllDirty()
+	b.Start(fsm.New().View(), 0, func(bool) Scan { return Scan{Names: slices.Clone(names)} })
 	b.Advance(3, names[:2])
-	if want := []desired.Name{names[0], names[1], names[3]}; !slices.Equal(b.Rest(), want) {
-		t.Errorf("the rest is %v, want %v", b.Rest(), want)
+	if want := []desired.Name{names[0], names[1], names[3]}; !slices.Equal(b.Remaining(), want) {
+		t.Errorf("the rest is %v, want %v", b.Remaining(), want)
 	}
 	for want := 2; want >= 0; want-- {
-		if b.Again() != want {
-			t.Errorf("%d names are to be compared again, want %d", b.Again(), want)
+		if b.RetryCount() != want {
+			t.Errorf("%d names are to be compared again, want %d", b.RetryCount(), want)
 		}
 		b.Advance(1, nil)
 	}
@@ -110,11 +110,11 @@ func TestNamesThatAreComparedAgainComeNext(t *testing.T) {
 // Otherwise a name that moves during a long batch would get its new route beside the old one.
 func TestANameThatChangesDuringAPassMayHaveSurplusRoutes(t *testing.T) {
 	b := New()
-	b.noSurplus = true
-	if b.MayHaveSurplus(someName.Key()) {
+	b.hasNoUnwantedRoutes = true
+	if b.MayHaveUnwantedRoute(someName.Key()) {
 		t.Error("the routes of an unchanged name are searched again")
 	}
-	if b.Mark(someName.Key()); !b.MayHaveSurplus(someName.Key()) {
+	if b.MarkDirty(someName.Key()); !b.MayHaveUnwantedRoute(someName.Key()) {
 		t.Error("the routes of a changed name are not searched")
 	}
 }
@@ -126,13 +126,13 @@ func TestOnlyABatchThatLeavesNothingOutIsComplete(t *testing.T) {
 		complete bool
 	}{
 		"all is done":                     {complete: true},
-		"a route of the first part waits": {first: Findings{Blocked: true}},
+		"a route of the first part waits": {first: Findings{BlocksConfirmation: true}},
 	} {
 		b := New()
-		b.Mark(someName.Key())
+		b.MarkDirty(someName.Key())
 		b.Start(fsm.New().View(), 0, nil)
-		b.Note(test.first)
-		b.Note(Findings{})
+		b.AddFindings(test.first)
+		b.AddFindings(Findings{})
 		b.Advance(1, nil)
 		if complete := b.Close().Complete; complete != test.complete {
 			t.Errorf("%s: the batch is complete: %v", what, complete)

@@ -1,8 +1,9 @@
-// Package batch has the names whose routes a driver compares.
+// Package batch tracks the dirty names of one node, whose routes its driver has to compare with the state.
 //
-// Names that are marked while a batch is worked off wait for the next batch. So every batch ends, and the
-// index that it confirms advances, however busy the fleet is (protocol C8).
+// Names that become dirty while a batch is open wait for the next batch. At its end a batch confirms a
+// log index: the node has every route that was wanted at that index. Every batch ends, so this index
+// advances however busy the fleet is (protocol C8).
 //
-// A driver marks names, starts a batch, compares its rest in steps, and closes it. What the steps have found
-// decides whether the batch may confirm its index.
+// A driver marks names dirty, starts a batch, compares the remaining names in steps, and closes the
+// batch. The results of those steps decide whether the batch may confirm its index.
 package batch

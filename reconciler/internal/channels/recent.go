@@ -6,40 +6,43 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// generationSize bounds the memory for ended channels to about 2 MB.
-const generationSize = 50_000
+// minRememberedNames is how many ended channels are remembered at least. Twice as many, the most, take
+// about 2 MB.
+const minRememberedNames = 50_000
 
-// recent is a set of the names that were added or asked about last: at least generationSize, and at
-// most twice as many. Drivers keep asking about the routes that their nodes hold, so an ended channel
-// is remembered while it has any.
-type recent struct {
-	seed       maphash.Seed // It is random, so that nobody can choose two names with one hash.
-	young, old map[uint64]struct{}
+// recentNames is a set of the names that were last added or looked up: at least minRememberedNames, and at
+// most twice as many. Drivers keep looking up the names of their nodes' routes, so an ended channel is
+// remembered while it has any route.
+type recentNames struct {
+	seed                     maphash.Seed // random, so that nobody can choose two names with one hash
+	newerHashes, olderHashes map[uint64]struct{}
 }
 
-func newRecent() *recent { return &recent{seed: maphash.MakeSeed(), young: map[uint64]struct{}{}} }
+func newRecentNames() *recentNames {
+	return &recentNames{seed: maphash.MakeSeed(), newerHashes: map[uint64]struct{}{}}
+}
 
-func (r *recent) add(name fsm.Name) {
-	if len(r.young) >= generationSize {
-		r.young, r.old = map[uint64]struct{}{}, r.young
+func (r *recentNames) add(name fsm.Name) {
+	if len(r.newerHashes) >= minRememberedNames {
+		r.newerHashes, r.olderHashes = map[uint64]struct{}{}, r.newerHashes
 	}
-	r.young[maphash.Comparable(r.seed, name)] = struct{}{}
+	r.newerHashes[maphash.Comparable(r.seed, name)] = struct{}{}
 }
 
-func (r *recent) has(name fsm.Name) bool {
+func (r *recentNames) has(name fsm.Name) bool {
 	hash := maphash.Comparable(r.seed, name)
-	if _, young := r.young[hash]; young {
+	if _, young := r.newerHashes[hash]; young {
 		return true
 	}
-	_, old := r.old[hash]
+	_, old := r.olderHashes[hash]
 	if old {
 		r.add(name)
 	}
 	return old
 }
 
-func (r *recent) remove(name fsm.Name) {
+func (r *recentNames) remove(name fsm.Name) {
 	hash := maphash.Comparable(r.seed, name)
-	delete(r.young, hash)
-	delete(r.old, hash)
+	delete(r.newerHashes, hash)
+	delete(r.olderHashes, hash)
 }

@@ -8,17 +8,17 @@ import (
 )
 
 func TestEndedChannelIsRememberedWhileItIsAskedAbout(t *testing.T) {
-	set := newRecent()
+	set := newRecentNames()
 	routed, idle := fsm.Name{C0: "routed"}, fsm.Name{C0: "idle"}
 	set.add(routed)
 	set.add(idle)
-	for i := range 3 * generationSize {
+	for i := range 3 * minRememberedNames {
 		set.add(fsm.Name{C2: strconv.Itoa(i)})
 		if i%1000 == 0 && !set.has(routed) {
 			t.Fatalf("the channel with routes is forgotten after %d others", i)
 		}
 	}
-	if size := len(set.young) + len(set.old); set.has(idle) || size > 2*generationSize {
+	if size := len(set.newerHashes) + len(set.olderHashes); set.has(idle) || size > 2*minRememberedNames {
 		t.Errorf("the set has %d names, and the idle one: %t", size, set.has(idle))
 	}
 	if set.remove(routed); set.has(routed) {

@@ -9,27 +9,30 @@ import (
 	"github.com/slim-cp/slim-cp/internal/channelids"
 )
 
-// Registry knows the channels of one leadership. It follows package channelids, and also remembers a channel
-// whose members have left. Its methods may be called with any lock held.
+// Registry tracks which names are channels, for one leadership. It applies the rule of package
+// channelids, and also remembers a channel whose members have left. Its methods may be called with any
+// lock held.
 type Registry struct {
-	mu    sync.Mutex
-	live  map[fsm.Name]*channel // by service
-	ended *recent
-	// onOneNode has the ids of the channels that have had several members at one node.
-	onOneNode *recent
+	mu            sync.Mutex
+	liveChannels  map[fsm.Name]*channel // the channels that have members, by name without instance id
+	endedChannels *recentNames
+	// oneNodeChannels has the ids of the channels that have had several members at one node.
+	oneNodeChannels *recentNames
 }
 
-// channel is a name that has members. Each moderator gives it two ids of its own.
+// channel has the state of a channel that has members. Each moderator, the application that creates a
+// channel, adds two instance ids to the channel's name.
 type channel struct {
-	changed time.Time // when a member last joined or left
-	// unpaired is since when a node has announced an odd number of ids, by node id.
-	unpaired map[string]time.Time
-	surplus  map[fsm.Name]surplusRoutes
+	membersChangedAt time.Time // when a member last joined or left
+	// oddIDCountSince is, by node id, since when a node has announced an odd number of the channel's
+	// instance ids. Members announce them in pairs, so the name may not be a channel's.
+	oddIDCountSince   map[string]time.Time
+	undeletableRoutes map[fsm.Name]undeletableRouteSet
 }
 
 // New returns a registry that knows no channel.
 func New() *Registry {
-	return &Registry{live: map[fsm.Name]*channel{}, ended: newRecent(), onOneNode: newRecent()}
+	return &Registry{liveChannels: map[fsm.Name]*channel{}, endedChannels: newRecentNames(), oneNodeChannels: newRecentNames()}
 }
 
 func serviceOf(name fsm.Name) fsm.Name {
@@ -37,27 +40,28 @@ func serviceOf(name fsm.Name) fsm.Name {
 	return name
 }
 
-// Follow takes a batch of changes. It must have returned before anybody asks about that view.
+// Follow updates the registry from a batch of state changes. It must have returned before any other
+// method is called with that view.
 func (r *Registry) Follow(changes fsm.Changes, view *fsm.View) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for service := range r.candidates(changes, view) {
+	for service := range r.changedChannels(changes, view) {
 		r.update(view, service)
 	}
-	r.followWithdrawals(changes.Forgotten, view)
+	r.recordOneNodeChannels(changes.Forgotten, view)
 	if changes.Trees {
-		for _, c := range r.live {
-			c.forgive(view)
+		for _, c := range r.liveChannels {
+			c.resetHarmlessTimers(view)
 		}
 	}
 }
 
-// candidates returns the changed services that are channels, or may be. The change of any other name
+// changedChannels returns the changed services that are channels, or may be. The change of any other name
 // costs a few lookups, however many instances its service has.
-func (r *Registry) candidates(changes fsm.Changes, view *fsm.View) map[fsm.Name]bool {
+func (r *Registry) changedChannels(changes fsm.Changes, view *fsm.View) map[fsm.Name]bool {
 	services := map[fsm.Name]bool{}
 	consider := func(name fsm.Name, record *fsm.NameRecord) {
-		if service := serviceOf(name); record != nil && len(record.Announcers) > 1 || r.knows(service) {
+		if service := serviceOf(name); record != nil && len(record.Announcers) > 1 || r.isChannelLocked(service) {
 			services[service] = true
 		}
 	}
@@ -66,7 +70,7 @@ func (r *Registry) candidates(changes fsm.Changes, view *fsm.View) map[fsm.Name]
 		consider(change.Name, record)
 	}
 	if changes.All {
-		for service := range r.live {
+		for service := range r.liveChannels {
 			services[service] = true
 		}
 		for record := range view.Names() {
@@ -78,59 +82,62 @@ func (r *Registry) candidates(changes fsm.Changes, view *fsm.View) map[fsm.Name]
 
 func (r *Registry) update(view *fsm.View, service fsm.Name) {
 	ids := channelids.Of(view, service)
-	if !r.knows(service) && !ids.SharesTwo() {
+	if !r.isChannelLocked(service) && !ids.SharesTwo() {
 		return
 	}
 	if len(ids.ByNode) == 0 {
-		delete(r.live, service)
-		r.ended.add(service)
+		delete(r.liveChannels, service)
+		r.endedChannels.add(service)
 		return
 	}
-	c := r.live[service]
+	c := r.liveChannels[service]
 	if c == nil {
-		c = &channel{unpaired: map[string]time.Time{}, surplus: map[fsm.Name]surplusRoutes{}}
-		r.live[service] = c
-		r.ended.remove(service)
+		c = &channel{oddIDCountSince: map[string]time.Time{}, undeletableRoutes: map[fsm.Name]undeletableRouteSet{}}
+		r.liveChannels[service] = c
+		r.endedChannels.remove(service)
 	}
-	c.changed = time.Now()
-	maps.DeleteFunc(c.unpaired, func(nodeID string, _ time.Time) bool { return !ids.Unpaired(nodeID) })
+	c.membersChangedAt = time.Now()
+	maps.DeleteFunc(c.oddIDCountSince, func(nodeID string, _ time.Time) bool { return !ids.Unpaired(nodeID) })
 	for nodeID := range ids.ByNode {
-		if ids.Unpaired(nodeID) && c.unpaired[nodeID].IsZero() {
-			c.unpaired[nodeID] = c.changed
+		if ids.Unpaired(nodeID) && c.oddIDCountSince[nodeID].IsZero() {
+			c.oddIDCountSince[nodeID] = c.membersChangedAt
 		}
 	}
-	c.forgive(view)
+	c.resetHarmlessTimers(view)
 }
 
-// Knows reports whether a name is that of a channel, which may have ended.
-func (r *Registry) Knows(name fsm.Name) bool {
+// IsChannel reports whether a name is that of a channel, which may have ended.
+func (r *Registry) IsChannel(name fsm.Name) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.knows(serviceOf(name))
+	return r.isChannelLocked(serviceOf(name))
 }
 
-// knows also forgets a name that has turned out to be a service's. r.mu is held.
-func (r *Registry) knows(service fsm.Name) bool {
-	c := r.live[service]
+// isChannelLocked reports whether a service name is that of a channel, and forgets a name that has
+// turned out to be an ordinary service's. r.mu is held.
+func (r *Registry) isChannelLocked(service fsm.Name) bool {
+	c := r.liveChannels[service]
 	if c == nil {
-		return r.ended.has(service)
+		return r.endedChannels.has(service)
 	}
-	if end := c.trustedUntil(); !end.IsZero() && !time.Now().Before(end) {
-		delete(r.live, service)
+	if end := c.countsAsChannelUntil(); !end.IsZero() && !time.Now().Before(end) {
+		delete(r.liveChannels, service)
 		return false
 	}
 	return true
 }
 
-// trustedUntil returns when the name ceases to count as a channel's; zero while all ids are in pairs.
-func (c *channel) trustedUntil() (end time.Time) {
-	for _, since := range c.unpaired {
+// countsAsChannelUntil returns when the name stops counting as a channel's, because a node keeps
+// announcing an odd number of its instance ids. It is zero while all nodes announce them in pairs, as
+// members do.
+func (c *channel) countsAsChannelUntil() (end time.Time) {
+	for _, since := range c.oddIDCountSince {
 		end = earlier(end, since.Add(channelids.UnpairedLimit))
 	}
 	return end
 }
 
-// earlier takes a zero time for never.
+// earlier returns the earlier of two times. A zero time stands for never.
 func earlier(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b

@@ -116,7 +116,7 @@ func (f *triangle) link(a, b string) *fsm.Link {
 func (f *triangle) judge(from, to string) Verdict {
 	f.t.Helper()
 	node, _ := f.store.View().Node(from + "/n")
-	verdict, others, known := f.Judge(f.store.View(), f.name, node, f.link(from, to))
+	verdict, others, known := f.EvaluateUndeletableRoute(f.store.View(), f.name, node, f.link(from, to))
 	f.reviewed = append(f.reviewed, others...)
 	if !known {
 		f.t.Fatal("the channel is not known")
@@ -128,7 +128,7 @@ func (f *triangle) judge(from, to string) Verdict {
 func (f *triangle) closeCircle() {
 	f.t.Helper()
 	f.judge("b", "a")
-	if got := f.judge("a", "c"); got.Harm != "" || time.Until(got.Until) != grace {
+	if got := f.judge("a", "c"); got.Harm != "" || time.Until(got.RecheckAt) != harmGrace {
 		f.t.Fatalf("a new circle does not get the whole grace: %+v", got)
 	}
 }
@@ -148,7 +148,7 @@ func TestCircleEndsWithAnyOfItsLinks(t *testing.T) {
 		link := f.link("a", "b")
 		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_ReplaceLink{ReplaceLink: &slimcppb.ReplaceLink{LinkId: link.ID, Revision: link.SourceRevision}}})
 		f.claim(f.link("a", "b"))
-		pass(grace)
+		pass(harmGrace)
 		if got := f.judge("a", "c"); got.Harm != "" {
 			t.Errorf("a second link has to go: %+v", got)
 		}
@@ -170,7 +170,7 @@ func TestCircleThatReturnsGetsTheWholeGrace(t *testing.T) {
 func TestRuleThatIsOnlyReportedCostsNoLink(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		rules := []*slimcppb.NameRule{{Match: "org/ns/room", Announce: &slimcppb.GroupList{Groups: []string{"b", "c"}}}}
-		for reported, want := range map[bool]harm{true: harmless, false: refused} {
+		for reported, want := range map[bool]harmKind{true: harmless, false: harmBreaksRule} {
 			f.configure(&slimcppb.NameRules{Rules: rules, Report: reported}, mesh())
 			if got := f.judge("b", "a"); got.Harm != string(want) {
 				t.Errorf("only reported: %t; the verdict is %+v", reported, got)
@@ -182,7 +182,7 @@ func TestRuleThatIsOnlyReportedCostsNoLink(t *testing.T) {
 func TestServiceWithTheNameOfAnEndedChannelIsNoChannel(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.leave("b")
-		if f.leave("c"); !f.Knows(f.name) {
+		if f.leave("c"); !f.IsChannel(f.name) {
 			t.Fatal("the ended channel is forgotten")
 		}
 		f.change("a", false, 3)
@@ -190,7 +190,7 @@ func TestServiceWithTheNameOfAnEndedChannelIsNoChannel(t *testing.T) {
 		f.change("b", false, 4) // Another instance must not put the verdict off.
 		pass(channelids.UnpairedLimit / 2)
 		for i := range 2 {
-			if f.Knows(f.name) {
+			if f.IsChannel(f.name) {
 				t.Errorf("answer %d calls it a channel", i+1)
 			}
 		}
@@ -201,7 +201,7 @@ func TestMemberMayAnnounceItsIDsOneByOne(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.change("a", false, 1)
 		f.change("a", false, 2)
-		if pass(channelids.UnpairedLimit); !f.Knows(f.name) {
+		if pass(channelids.UnpairedLimit); !f.IsChannel(f.name) {
 			t.Error("the channel is forgotten")
 		}
 	})
@@ -221,9 +221,9 @@ func TestRouteOffTheTreeStaysIfItsMessagesGoNoFurther(t *testing.T) {
 func TestRouteOutOfASegmentGoesThoughNoneLeadsBack(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.leave("b")
-		pass(grace)
+		pass(harmGrace)
 		f.configure(nil, segment("left", "a", "b"), segment("right", "b", "c"))
-		if within, out := f.judge("c", "b"), f.judge("b", "a"); within.Harm != "" || out.Harm != string(leaks) {
+		if within, out := f.judge("c", "b"), f.judge("b", "a"); within.Harm != "" || out.Harm != string(harmLeak) {
 			t.Errorf("within the segment: %+v; out of it: %+v", within, out)
 		}
 	})
@@ -245,7 +245,7 @@ func TestChannelOnOneNodeShowsByTwoRepeatedIDsThatAreWithdrawnTogether(t *testin
 			}
 			f.announce("b", true, test.withdrawn...)
 			f.Follow(fsm.Changes{Forgotten: []fsm.NodeName{{NodeID: "b/n", Name: f.name}}}, f.store.View())
-			if got := f.KnowsOnOneNode(f.store.View(), f.name); got != test.isChannel {
+			if got := f.IsOneNodeChannel(f.store.View(), f.name); got != test.isChannel {
 				t.Errorf("%s: it is taken for a channel on one node: %t", name, got)
 			}
 		})
@@ -265,7 +265,7 @@ func TestChannelOnOneNodeShowsIfTwoAnnouncementsWereMerged(t *testing.T) {
 		f.announce("b", true, 1, 3)
 		f.Follow(fsm.Changes{Forgotten: []fsm.NodeName{{NodeID: "b/n", Name: f.name}}}, f.store.View())
 		f.change("b", true, 3) // The other ids are in pairs again.
-		if !f.KnowsOnOneNode(f.store.View(), f.name) {
+		if !f.IsOneNodeChannel(f.store.View(), f.name) {
 			t.Error("it is not taken for a channel on one node")
 		}
 	})

@@ -7,26 +7,27 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 )
 
-// Name is a name with its record in some view. The record is nil if nobody announces the name.
+// Name is a name together with the state's record of who announces it, in some view. Record is nil if
+// nobody does.
 type Name struct {
 	Key    fsm.NameKey
 	Record *fsm.NameRecord
 }
 
-// LookUp returns a name as a view has it.
+// LookUp returns a name together with who announces it in a view.
 func LookUp(view *fsm.View, key fsm.NameKey) Name {
 	record, _ := view.NameRecord(key.Name())
 	return Name{key, record}
 }
 
-// Of returns an announced name.
-func Of(record *fsm.NameRecord) Name { return Name{record.Key, record} }
+// FromRecord wraps the state's record of an announced name into a Name.
+func FromRecord(record *fsm.NameRecord) Name { return Name{record.Key, record} }
 
 // Compare orders names as the state does.
 func Compare(a, b Name) int { return a.Key.Name().Compare(b.Key.Name()) }
 
-// Over reports whether a node should route a name over a link, whether or not that link is up.
-func Over(forwarding fsm.ForwardingLinks, linkID string, name Name) bool {
+// ShouldRouteOver reports whether a node should route a name over a link, whether or not that link is up.
+func ShouldRouteOver(forwarding fsm.ForwardingLinks, linkID string, name Name) bool {
 	isLink := func(link *fsm.Link) bool { return link.ID == linkID }
 	return name.Record != nil && slices.ContainsFunc(forwarding.Links(name.Record), isLink)
 }
@@ -46,6 +47,6 @@ func InSeveralGroups(record *fsm.NameRecord) bool {
 	return len(record.Announcers) > 1 && len(record.Groups()) > 1
 }
 
-// IsPing reports whether a name is that of a ping. No link is replaced for its sake, since that
-// would cost real messages (protocol H5).
+// IsPing reports whether a name is one that sidecars announce briefly to ping each other. No link is
+// replaced for such a name, since that would cost real messages (protocol H5).
 func IsPing(name fsm.Name) bool { return note.IsPingID(name.ID) }

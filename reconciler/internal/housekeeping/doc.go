@@ -1,3 +1,4 @@
-// Package housekeeping is the work of a leader that concerns the state and no node. It purges tombstones
-// and departed nodes, renders the template of segments, and makes the links that an entry has left over.
+// Package housekeeping does the leader's work that concerns only the state, and no node. It purges
+// tombstones and departed nodes, renders the template of segments, and creates the links that did not
+// fit into an earlier log entry.
 package housekeeping

@@ -12,14 +12,14 @@ import (
 )
 
 func TestTombstoneWaitsForItsConfirmationButNotForEver(t *testing.T) {
-	for confirmed, want := range map[bool]time.Duration{true: 4 * time.Second, false: confirmLimit} {
+	for confirmed, want := range map[bool]time.Duration{true: 4 * time.Second, false: confirmTimeout} {
 		synctest.Test(t, func(t *testing.T) {
-			log, link := statetest.Linked(t, &slimcppb.Graces{TombstoneMs: 4000})
+			log, link := statetest.NewLinked(t, &slimcppb.Graces{TombstoneMs: 4000})
 			go New(Options{Store: log.Store, Propose: log.Propose, Logger: hclog.NewNullLogger()}).Run(t.Context())
 			withdrawal := []*slimcppb.NameChange{{Name: statetest.Name.Proto(), Withdraw: true}}
-			log.Do(&slimcppb.Announce{Session: statetest.Session(link.DestNode), Sequence: 3, Changes: withdrawal})
+			log.MustApply(&slimcppb.Announce{Session: statetest.Session(link.DestNode), Sequence: 3, Changes: withdrawal})
 			if confirmed {
-				log.Do(&slimcppb.NodeReconciled{NodeId: link.SourceNode, Session: statetest.Session(link.SourceNode), Index: log.View().Index()})
+				log.MustApply(&slimcppb.NodeReconciled{NodeId: link.SourceNode, Session: statetest.Session(link.SourceNode), Index: log.View().Index()})
 			}
 			<-time.After(want)
 			_, before := log.View().LastTombstone(statetest.Name)

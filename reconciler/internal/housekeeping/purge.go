@@ -15,41 +15,45 @@ import (
 )
 
 const (
-	// purgePeriod is how often tombstones are checked, at most.
+	// purgePeriod is the longest interval between two checks of the tombstones.
 	purgePeriod = 5 * time.Second
-	// purgeLimit bounds one command. That many ids always fit into it, but a name may have 3 KiB.
+	// purgeLimit bounds the ids or names in one purge command, and purgeBytes the size of its names.
+	// Ids need no such bound, but a name may have 3 KiB.
 	purgeLimit = 1000
 	purgeBytes = 256 << 10
-	// maxDeparted nodes stay listed. Whoever can register can make up ids.
+	// maxDeparted bounds the departed nodes that stay listed, since whoever can register can make up ids.
 	maxDeparted = 10_000
-	// confirmLimit is how long a tombstone waits for the nodes that forwarded its
-	// name. One of them may keep its stream and obey nothing.
-	confirmLimit = time.Minute
+	// confirmTimeout is how long a tombstone is kept for nodes that have not confirmed the deletion of
+	// its routes. Such a node may keep its stream but ignore all commands.
+	confirmTimeout = time.Minute
 )
 
-// removal identifies what ages together: the tombstones of one log entry, or one deleted link.
-type removal struct {
+// retentionKey identifies entries of the state whose retention starts at the same time: the tombstones
+// of one log entry, or one deleted link.
+type retentionKey struct {
 	linkID   string
 	revision uint64
 }
 
-// purge drops tombstones that have been listed for the retention, by this leader's
-// clock, and whose removal is confirmed or was waited for long enough (protocol N9).
-func (k *Keeper) purge(ctx context.Context) {
-	seen := map[removal]time.Time{}
+// runPurge periodically removes the tombstones that are older than the configured retention, by this
+// leader's clock. Their routes must be confirmed as deleted, or confirmTimeout must have passed
+// (protocol N9).
+func (k *Keeper) runPurge(ctx context.Context) {
+	seen := map[retentionKey]time.Time{}
 	for {
 		retention := time.Duration(k.Store.View().Fleet().GetGraces().GetTombstoneMs()) * time.Millisecond
 		if !sleep.For(ctx, min(max(retention/4, 100*time.Millisecond), purgePeriod)) {
 			return
 		}
-		k.expire(ctx)
-		k.drop(ctx, k.purgeable(k.Store.View(), seen, retention))
+		k.expireNodes(ctx)
+		k.proposePurge(ctx, k.findPurgeable(k.Store.View(), seen, retention))
 	}
 }
 
-// drop splits what one search has found into commands. With a search for each command, a backlog would
-// slow its own removal down, and could grow without end.
-func (k *Keeper) drop(ctx context.Context, all *slimcppb.PurgeTombstones) {
+// proposePurge splits the purgeable tombstones of one scan into commands, and proposes them all. If
+// each command needed its own scan, a backlog would slow its own removal down, and could grow without
+// end.
+func (k *Keeper) proposePurge(ctx context.Context, all *slimcppb.PurgeTombstones) {
 	var commands []*slimcppb.PurgeTombstones
 	for ids := range slices.Chunk(all.GetLinkIds(), purgeLimit) {
 		commands = append(commands, &slimcppb.PurgeTombstones{LinkIds: ids})
@@ -76,12 +80,13 @@ func keysThatFit(keys []*slimcppb.TombstoneKey) (count int) {
 	return count
 }
 
-// purgeable returns all that may go, and keeps in seen when the rest was first seen.
-func (k *Keeper) purgeable(view *fsm.View, seen map[removal]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
+// findPurgeable returns all tombstones and deleted links that may be removed. It records in seen when this
+// leader first saw each.
+func (k *Keeper) findPurgeable(view *fsm.View, seen map[retentionKey]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
 	command := &slimcppb.PurgeTombstones{}
 	now := time.Now()
-	present := map[removal]bool{}
-	age := func(id removal) time.Duration {
+	present := map[retentionKey]bool{}
+	age := func(id retentionKey) time.Duration {
 		present[id] = true
 		if _, ok := seen[id]; !ok {
 			seen[id] = now
@@ -89,13 +94,14 @@ func (k *Keeper) purgeable(view *fsm.View, seen map[removal]time.Time, retention
 		return now.Sub(seen[id])
 	}
 	for tombstone := range view.Tombstones() {
-		listed := age(removal{revision: tombstone.Revision})
+		listed := age(retentionKey{revision: tombstone.Revision})
 		if listed < retention {
 			continue
 		}
-		// A node that has not confirmed by then needs no tombstone to be told: its driver
-		// keeps the name marked, and a new driver reads the node's lists.
-		if listed < confirmLimit && !view.RemovalConfirmed(tombstone) {
+		// Wait for the nodes to confirm that the routes are deleted, but only for confirmTimeout. A
+		// late node does not need the tombstone: its driver keeps the name dirty, and a new driver
+		// reads the node's routes.
+		if listed < confirmTimeout && !view.RemovalConfirmed(tombstone) {
 			continue
 		}
 		command.Keys = append(command.Keys, &slimcppb.TombstoneKey{
@@ -106,19 +112,19 @@ func (k *Keeper) purgeable(view *fsm.View, seen map[removal]time.Time, retention
 		if !link.Gone {
 			continue
 		}
-		listed := age(removal{linkID: link.ID, revision: link.SourceRevision})
+		listed := age(retentionKey{linkID: link.ID, revision: link.SourceRevision})
 		if listed >= retention {
 			command.LinkIds = append(command.LinkIds, link.ID)
 		}
 	}
-	maps.DeleteFunc(seen, func(id removal, _ time.Time) bool { return !present[id] })
+	maps.DeleteFunc(seen, func(id retentionKey, _ time.Time) bool { return !present[id] })
 	return command
 }
 
-// expire removes the records of nodes that departed long ago, and the oldest of too many.
-// Days are counted by stamped time (protocol D6). It also removes the last node of a group that has said
-// goodbye, once a new node has connected (protocol D9).
-func (k *Keeper) expire(ctx context.Context) {
+// expireNodes removes from the state the nodes that departed long ago, and the oldest departed ones
+// beyond maxDeparted. The retention counts from the time stamped in the log (protocol D6). It also
+// removes a group's last node that has shut down for good, once a new node has connected (protocol D9).
+func (k *Keeper) expireNodes(ctx context.Context) {
 	view := k.Store.View()
 	expired := expiredNodes(view.Nodes(), time.Duration(view.Fleet().GetGraces().GetNodeRetentionMs())*time.Millisecond)
 	for node := range view.Nodes() {
@@ -136,8 +142,8 @@ func (k *Keeper) expire(ctx context.Context) {
 	}
 }
 
-// expiredNodes returns the ids of the nodes to forget. A retention of 0 is for ever, and
-// a drained node is kept for its mark.
+// expiredNodes returns the ids of the departed nodes to forget. A retention of 0 has no limit. A
+// drained node is kept, so that it stays drained.
 func expiredNodes(nodes iter.Seq[*fsm.Node], retention time.Duration) []string {
 	var departed []*fsm.Node
 	for node := range nodes {

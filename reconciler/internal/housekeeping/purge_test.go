@@ -43,8 +43,8 @@ func TestADrainedNodeOutlivesTheRetention(t *testing.T) {
 
 // Otherwise the leader's heap would grow with each name that ends.
 func TestThePurgeForgetsTombstonesThatAreGone(t *testing.T) {
-	seen := map[removal]time.Time{{revision: 1}: time.Now()}
-	if New(Options{}).purgeable(fsm.New().View(), seen, time.Second); len(seen) > 0 {
+	seen := map[retentionKey]time.Time{{revision: 1}: time.Now()}
+	if New(Options{}).findPurgeable(fsm.New().View(), seen, time.Second); len(seen) > 0 {
 		t.Errorf("it remembers %v", seen)
 	}
 }
@@ -75,13 +75,13 @@ func TestTombstonesOfLongNamesArePurged(t *testing.T) {
 }
 
 func withTombstones(t *testing.T, organisation string, count int) *statetest.Log {
-	log, _ := statetest.Linked(t, &slimcppb.Graces{TombstoneMs: 60_000})
+	log, _ := statetest.NewLinked(t, &slimcppb.Graces{TombstoneMs: 60_000})
 	ended := &slimcppb.Announce{Session: statetest.Session("b/z"), Sequence: 3}
 	for i := range count {
 		name := fsm.Name{C0: organisation, C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()
 		ended.Changes = append(ended.Changes, &slimcppb.NameChange{Name: name}, &slimcppb.NameChange{Name: name, Withdraw: true})
 	}
-	log.Do(ended)
+	log.MustApply(ended)
 	if made := len(slices.Collect(log.View().Tombstones())); made != count {
 		t.Fatalf("there are %d tombstones, want %d", made, count)
 	}
@@ -96,9 +96,9 @@ func purgeAll(t *testing.T, log *statetest.Log) {
 		}
 		return log.Propose(ctx, command)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*confirmLimit)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*confirmTimeout)
 	defer cancel()
-	New(Options{Store: log.Store, Propose: propose, Logger: hclog.NewNullLogger()}).purge(ctx)
+	New(Options{Store: log.Store, Propose: propose, Logger: hclog.NewNullLogger()}).runPurge(ctx)
 	if left := len(slices.Collect(log.View().Tombstones())); left > 0 {
 		t.Errorf("%d tombstones are left", left)
 	}

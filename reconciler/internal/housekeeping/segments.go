@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// renderInterval is the least time between two renderings: groups that come in a
-	// burst are rendered together.
+	// renderInterval is the least time between two renderings of the segments template, so that groups
+	// that register in a burst are rendered together.
 	renderInterval = 100 * time.Millisecond
-	// A rendering costs all groups. So the wait after it is renderShare times as long as it took, up
-	// to maxRenderInterval, or a burst would cost the square of its groups.
-	renderShare       = 20
+	// Rendering the segments template takes time in proportion to all groups. So the pause after it is
+	// renderPauseFactor times as long as it took, up to maxRenderInterval. Otherwise a burst of n new
+	// groups would cost n² steps.
+	renderPauseFactor = 20
 	maxRenderInterval = 2 * time.Second
-	// renderRetryInterval is the wait before another attempt where the next one may
-	// succeed with the same groups.
+	// renderRetryInterval is the wait before rendering again after a failure that may be temporary.
 	renderRetryInterval = 5 * time.Second
 )
 
-// errNoSegments keeps a template from taking the topology away by accident (protocol T2).
+// errNoSegments refuses a template's empty result, which would remove the topology by accident (protocol T2).
 var errNoSegments = errors.New("segments-template rendered no segments, and there are some: slim-cp topology apply --force makes the topology empty")
 
-// renderSegments keeps the segments of the topology's template up to date with the
-// groups. It renders outside of Apply and holds no lock.
+// renderSegments renders the topology's segments template again whenever the groups change, and
+// proposes the result. It renders outside of the state machine and holds no lock.
 func (k *Keeper) renderSegments(ctx context.Context) {
 	feed := k.Store.Subscribe()
 	defer feed.Close()
@@ -39,7 +39,7 @@ func (k *Keeper) renderSegments(ctx context.Context) {
 			begun := time.Now()
 			due := view.TemplateOutdated() || retry && view.Rendered().GetError() != ""
 			retry = due && !k.render(ctx, view)
-			wait := min(max(renderInterval, renderShare*time.Since(begun)), maxRenderInterval)
+			wait := min(max(renderInterval, renderPauseFactor*time.Since(begun)), maxRenderInterval)
 			if retry {
 				wait = renderRetryInterval
 			}
@@ -56,8 +56,8 @@ func (k *Keeper) renderSegments(ctx context.Context) {
 	}
 }
 
-// render renders the template for the groups of a view and proposes the segments, or
-// why there are none. It reports false if it is to be done again.
+// render renders the template for the groups of a view, and proposes the segments or the error. It
+// returns false if rendering should be retried.
 func (k *Keeper) render(ctx context.Context, view *fsm.View) (done bool) {
 	source, groups := view.Fleet().GetTopology().GetSegmentsTemplate(), view.TemplateGroups()
 	segments, err := segmenttemplate.Segments(ctx, source, groups)
@@ -71,7 +71,7 @@ func (k *Keeper) render(ctx context.Context, view *fsm.View) (done bool) {
 	if ctx.Err() != nil {
 		return true
 	}
-	slow := errors.Is(err, context.DeadlineExceeded) // The machine may only be busy.
+	slow := errors.Is(err, context.DeadlineExceeded) // A timeout is worth a retry, since the machine may only be busy.
 	if err != nil {
 		rendered = fsm.FailedSegments(source, groups, err)
 		if !view.TemplateOutdated() && view.Rendered().GetError() == rendered.GetError() {

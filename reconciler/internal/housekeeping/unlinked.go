@@ -10,32 +10,32 @@ import (
 )
 
 const (
-	// makeLinksPause is between two entries that go on with links, so that other
-	// entries and the drivers' work on the links have their turn.
-	makeLinksPause = 10 * time.Millisecond
-	// makeLinksRetry is the pause after one that was not committed.
+	// makeLinksInterval is the wait between two MakeLinks commands, so that other commands and the
+	// drivers' work on the new links are not starved.
+	makeLinksInterval = 10 * time.Millisecond
+	// makeLinksRetry is the wait after a MakeLinks command that was not committed.
 	makeLinksRetry = time.Second
 )
 
-// Follow wakes makeLinks if links are left over.
+// Follow wakes makeLinks if the view has groups whose links have yet to be created.
 func (k *Keeper) Follow(view *fsm.View) {
 	if view.UnlinkedGroups() == 0 {
 		return
 	}
-	sleep.Wake(k.unlinked)
+	sleep.Wake(k.linksPending)
 }
 
-// makeLinks has the log go on with the links that its entries left over, one entry at a
-// time: what others propose meanwhile waits for one of them at most.
+// makeLinks proposes MakeLinks until all groups have their links. It proposes one entry at a time, so
+// other proposals wait for one such entry at most.
 func (k *Keeper) makeLinks(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-k.unlinked:
+		case <-k.linksPending:
 		}
 		for k.Store.View().UnlinkedGroups() > 0 {
-			pause := makeLinksPause
+			pause := makeLinksInterval
 			payload := &slimcppb.Command_MakeLinks{MakeLinks: &slimcppb.MakeLinks{}}
 			if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
 				k.Logger.Debug("could not make the remaining links", "error", err)

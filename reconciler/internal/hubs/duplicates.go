@@ -8,95 +8,104 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file tells two processes with one id from a node that has reconnected or rebooted (protocol S7).
+// This file distinguishes two processes with one id from a node that has reconnected or rebooted (protocol S7).
 //
-// Both leave a node with two sessions, and the address tells nothing. But the old session of a reconnect never
-// answers again. So the leader asks each older session, and after an answer the command session. If that answers
-// too, two processes run. Only answers count, so nothing ever waits for a half-open session to time out.
+// Both leave a node with two sessions, and the address proves nothing. But the old session of a
+// reconnect never answers again. So the leader probes each older session, and after an answer the
+// newest one, which gets the node's commands. If that answers too, two processes run. Only answers
+// count, so nothing ever waits for a half-open session to time out.
 
 const (
-	// AskTimeout bounds the wait for an answer on a session.
-	AskTimeout = 10 * time.Second
-	// sessionPause is the least time between two comparisons of the same sessions.
-	sessionPause = time.Second
-	// halfOpenAfter is how long a session may fail to answer before it is marked. That outlasts an election.
+	// SessionProbeTimeout bounds the wait for an answer on a session.
+	SessionProbeTimeout = 10 * time.Second
+	// sessionCheckInterval is the least time between two checks of the same pair of sessions.
+	sessionCheckInterval = time.Second
+	// halfOpenAfter is how long one of a node's sessions may fail to answer before it is marked as half
+	// open. It is longer than an election takes.
 	halfOpenAfter = 15 * time.Second
 )
 
-// overlap has the comparisons of a node's older sessions with its command session. Watcher.mu guards it.
-type overlap map[sessionPair]*comparison
+// sessionChecks has the state of the probes for each pair of a node's newest session and one of its
+// older sessions. Watcher.mu guards it.
+type sessionChecks map[sessionPair]*sessionCheck
 
-type sessionPair struct{ older, command fsm.SessionName }
+type sessionPair struct{ older, newest fsm.SessionName }
 
-// comparison is what a leader has asked of a pair of sessions.
-type comparison struct {
-	underWay bool
-	askedAt  time.Time
-	// answeredAt is when both have last answered, or when the leader first saw the pair.
+// sessionCheck is the state of the probes that find out whether both sessions of a pair answer.
+type sessionCheck struct {
+	inFlight bool
+	probedAt time.Time
+	// answeredAt is when both sessions last answered, or when the leader first saw the pair.
 	answeredAt time.Time
 }
 
-// askSessions compares a node's sessions, and has the node checked again for as long as it has several.
-func (w *Watcher) askSessions(view *fsm.View, nodeID string) {
+// checkSessions probes the sessions of a node that has several, and schedules the next Check for as
+// long as it does.
+func (w *Watcher) checkSessions(view *fsm.View, nodeID string) {
 	node, ok := view.Node(nodeID)
 	if !ok || len(node.Sessions) < 2 {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.overlaps, nodeID)
+		delete(w.sessionChecks, nodeID)
 		return
 	}
 	if view.ActiveSchema() >= fsm.DuplicateSchema {
 		command, _ := node.CommandSession()
-		for older, c := range w.beginComparisons(node, command) {
-			w.compare(nodeID, node.Sessions[older], command, c)
+		for older, c := range w.beginSessionChecks(node, command) {
+			w.probeSessionPair(nodeID, node.Sessions[older], command, c)
 		}
 	}
-	w.CheckAfter(nodeID, sessionPause)
+	w.CheckAfter(nodeID, sessionCheckInterval)
 }
 
-// beginComparisons returns those that are due, by the place of the older session. It forgets the pairs that are gone.
-func (w *Watcher) beginComparisons(node *fsm.Node, command fsm.Session) map[int]*comparison {
+// beginSessionChecks finds the older sessions of a node that are due to be probed. It marks their
+// checks as in flight, and returns them by the session's index in node.Sessions. It forgets the checks
+// of sessions that are gone.
+func (w *Watcher) beginSessionChecks(node *fsm.Node, command fsm.Session) map[int]*sessionCheck {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	present, due := overlap{}, map[int]*comparison{}
+	present, due := sessionChecks{}, map[int]*sessionCheck{}
 	for at, older := range node.Sessions[:len(node.Sessions)-1] {
 		if !older.Excludes(command) {
 			continue
 		}
 		pair := sessionPair{older.Name, command.Name}
-		c := cmp.Or(w.overlaps[node.ID][pair], &comparison{answeredAt: time.Now()})
-		if present[pair] = c; !c.underWay && time.Since(c.askedAt) >= sessionPause {
-			c.underWay, c.askedAt, due[at] = true, time.Now(), c
+		c := cmp.Or(w.sessionChecks[node.ID][pair], &sessionCheck{answeredAt: time.Now()})
+		if present[pair] = c; !c.inFlight && time.Since(c.probedAt) >= sessionCheckInterval {
+			c.inFlight, c.probedAt, due[at] = true, time.Now(), c
 		}
 	}
-	w.overlaps[node.ID] = present
+	w.sessionChecks[node.ID] = present
 	return due
 }
 
-// compare asks the older session first. So a fleet that moves to other replicas gets no question on its new sessions.
-func (w *Watcher) compare(nodeID string, older, command fsm.Session, c *comparison) {
+// probeSessionPair finds out whether two processes use one node id. It probes the older session, and
+// the newest one only if the older has answered. So a fleet that moves to other replicas gets no probe
+// on its new sessions.
+func (w *Watcher) probeSessionPair(nodeID string, older, command fsm.Session, c *sessionCheck) {
 	ask := func(session fsm.Session, then func()) {
-		w.Ask(nodeID, session, func(answered bool) {
+		w.ProbeSession(nodeID, session, func(answered bool) {
 			if answered {
 				then()
-			} else if w.endComparison(c, false) >= halfOpenAfter && !session.HalfOpen {
-				w.markSessions(nodeID, false, session)
+			} else if w.endSessionCheck(c, false) >= halfOpenAfter && !session.HalfOpen {
+				w.proposeSessionStatus(nodeID, false, session)
 			}
 		})
 	}
 	ask(older, func() {
 		ask(command, func() {
-			w.endComparison(c, true)
+			w.endSessionCheck(c, true)
 			w.markDuplicates(nodeID, older, command)
 		})
 	})
 }
 
-// endComparison returns for how long the pair has not answered.
-func (w *Watcher) endComparison(c *comparison, answered bool) time.Duration {
+// endSessionCheck records whether both sessions of a pair have answered, and returns the time since
+// they last did.
+func (w *Watcher) endSessionCheck(c *sessionCheck, answered bool) time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if c.underWay = false; answered {
+	if c.inFlight = false; answered {
 		c.answeredAt = time.Now()
 	}
 	return time.Since(c.answeredAt)
@@ -105,11 +114,11 @@ func (w *Watcher) endComparison(c *comparison, answered bool) time.Duration {
 func (w *Watcher) markDuplicates(nodeID string, older, command fsm.Session) {
 	if !older.Duplicate || !command.Duplicate {
 		w.Logger.Warn("two processes use one node id", "node", nodeID, "from", older.PeerAddress, "and", command.PeerAddress)
-		w.markSessions(nodeID, true, older, command)
+		w.proposeSessionStatus(nodeID, true, older, command)
 	}
 }
 
-func (w *Watcher) markSessions(nodeID string, duplicate bool, sessions ...fsm.Session) {
+func (w *Watcher) proposeSessionStatus(nodeID string, duplicate bool, sessions ...fsm.Session) {
 	mark := &slimcppb.MarkSessions{NodeId: nodeID, Duplicate: duplicate}
 	for _, session := range sessions {
 		mark.Sessions = append(mark.Sessions, session.Name.Proto())

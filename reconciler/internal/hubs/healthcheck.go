@@ -14,57 +14,61 @@ import (
 )
 
 const (
-	callPause = 500 * time.Millisecond
-	// A hub is suspected from suspectAfter to suspectUntil after its last yes. By then the keepalives of its
-	// links have decided.
+	healthCheckInterval = 500 * time.Millisecond
+	// A hub is suspected, and probed through its neighbours, from suspectAfter to suspectUntil after
+	// its last successful health check. After suspectUntil, the keepalives of its links have detected
+	// any failure.
 	suspectAfter, suspectUntil = 1250 * time.Millisecond, 15 * time.Second
-	// pingSlackMs is what an idle link gets beyond the time between two pings, before it counts as silent.
+	// pingSlackMs is added to a link's keepalive interval, before an idle link counts as silent.
 	pingSlackMs = 500
 )
 
-// hub is what a leader knows of a group that relays and has a spare, or had one. Watcher.mu guards it.
+// hub has the health of a group that relays messages and has a spare, or had one. Watcher.mu guards it.
 type hub struct {
-	// question is nil while the group has no spare.
-	question *slimcppb.LinkProbe
-	// wellAt is when any of its nodes has last said yes.
-	wellAt time.Time
-	// asked are the sessions that owe an answer, and unwell those that have said no since wellAt.
-	asked, unwell map[fsm.SessionName]bool
-	// rounds counts the inquiries.
-	rounds   int
-	failures failures
+	// healthProbe is the health check that the hub's sidecars get. It is nil while the group has no spare.
+	healthProbe *slimcppb.LinkProbe
+	// healthyAt is when any of the hub's nodes last passed a health check.
+	healthyAt time.Time
+	// probesInFlight has the sessions with an unanswered health check, and unhealthy those that have
+	// reported a failure since healthyAt.
+	probesInFlight, unhealthySessions map[fsm.SessionName]bool
+	// indirectProbeRounds counts how often the hub's neighbours were asked to probe it. It selects
+	// other neighbours each time.
+	indirectProbeRounds int
+	failures            failureHistory
 }
 
-// Run calls the roll until the context ends.
+// Run checks the health of the hubs until the context ends.
 func (w *Watcher) Run(ctx context.Context) {
-	w.outdated.Store(true)
-	w.callRoll()
-	sleep.Every(ctx, callPause, w.callRoll)
+	w.hubsStale.Store(true)
+	w.checkHealth()
+	sleep.Every(ctx, healthCheckInterval, w.checkHealth)
 }
 
-func (w *Watcher) callRoll() {
-	if w.outdated.Swap(false) {
-		w.enrol(w.View())
+func (w *Watcher) checkHealth() {
+	if w.hubsStale.Swap(false) {
+		w.refreshHubs(w.View())
 	}
 	w.mu.Lock()
 	all := maps.Clone(w.hubs)
 	w.mu.Unlock()
 	view := w.View()
 	for group, h := range all {
-		nodes := inService(view, group)
+		nodes := nodesInService(view, group)
 		for _, node := range nodes {
-			w.call(h, node)
+			w.probeHealth(h, node)
 		}
-		w.inquireIfSuspect(view, h, nodes)
+		w.probeIfSuspect(view, h, nodes)
 	}
 }
 
-// enrol finds the hubs. One without a connected node stays as it was, so that its return counts as a failure.
-func (w *Watcher) enrol(view *fsm.View) {
-	questions := map[string]*slimcppb.LinkProbe{}
+// refreshHubs updates the set of groups that get health checks. A hub without a connected node stays in
+// it, so that its return counts as a failure.
+func (w *Watcher) refreshHubs(view *fsm.View) {
+	probes := map[string]*slimcppb.LinkProbe{}
 	for group := range view.Groups() {
 		if view.ActiveSchema() >= fsm.BypassSchema && group.Dialable > 0 && view.Relays(group.Name) && hasSpare(view, group.Name) {
-			questions[group.Name] = &slimcppb.LinkProbe{SilentMs: silentAfter(view, group.Name)}
+			probes[group.Name] = &slimcppb.LinkProbe{SilentMs: silenceThresholdMs(view, group.Name)}
 		}
 	}
 	w.mu.Lock()
@@ -72,29 +76,29 @@ func (w *Watcher) enrol(view *fsm.View) {
 	for group, h := range w.hubs {
 		if record, ok := view.Group(group); !ok {
 			delete(w.hubs, group)
-		} else if record.Connected > 0 && questions[group] == nil {
-			h.question = nil
+		} else if record.Connected > 0 && probes[group] == nil {
+			h.healthProbe = nil
 		}
 	}
-	for group, question := range questions {
-		h := w.hubOf(group)
-		if h.question == nil { // It gets only one pause for its answer, since it may have failed with the last leader.
-			h.wellAt = time.Now().Add(callPause/2 - suspectAfter)
+	for group, probe := range probes {
+		h := w.getOrAddHubLocked(group)
+		if h.healthProbe == nil { // A hub that was not checked before gets only one interval to answer, since it may have failed together with the last leader.
+			h.healthyAt = time.Now().Add(healthCheckInterval/2 - suspectAfter)
 		}
-		h.question = question
+		h.healthProbe = probe
 	}
 }
 
-// hubOf needs w.mu.
-func (w *Watcher) hubOf(group string) *hub {
+// getOrAddHubLocked returns the health state of a group, which it creates if need be. w.mu is held.
+func (w *Watcher) getOrAddHubLocked(group string) *hub {
 	if w.hubs[group] == nil {
-		w.hubs[group] = &hub{asked: map[fsm.SessionName]bool{}, unwell: map[fsm.SessionName]bool{}}
+		w.hubs[group] = &hub{probesInFlight: map[fsm.SessionName]bool{}, unhealthySessions: map[fsm.SessionName]bool{}}
 	}
 	return w.hubs[group]
 }
 
-// dialsTo returns the links that others have dialled to a group.
-func dialsTo(view *fsm.View, group string) (links []*fsm.Link) {
+// inboundLinks returns the links that others have dialled to a group.
+func inboundLinks(view *fsm.View, group string) (links []*fsm.Link) {
 	for peer := range view.LinkedGroups(group) {
 		if link, ok := view.LinkBetween(group, peer); ok && link.DestGroup == group {
 			links = append(links, link)
@@ -105,30 +109,30 @@ func dialsTo(view *fsm.View, group string) (links []*fsm.Link) {
 
 // hasSpare reports whether a site that dials a group has a working link with another hub.
 func hasSpare(view *fsm.View, group string) bool {
-	return slices.ContainsFunc(dialsTo(view, group), func(link *fsm.Link) bool { return len(controlsOf(view, link, 0)) > 0 })
+	return slices.ContainsFunc(inboundLinks(view, group), func(link *fsm.Link) bool { return len(linksToOtherHubs(view, link, 0)) > 0 })
 }
 
-// silentAfter returns the milliseconds in which at least half of a hub's links are heard even if they are
-// idle, or 0 if there is no such time.
-func silentAfter(view *fsm.View, group string) uint64 {
+// silenceThresholdMs returns the milliseconds within which a hub receives traffic on at least half of
+// its links even if they are idle, or 0 if there is no such time.
+func silenceThresholdMs(view *fsm.View, group string) uint64 {
 	const never = math.MaxUint64
-	var pauses []uint64
-	for _, link := range dialsTo(view, group) {
+	var intervals []uint64
+	for _, link := range inboundLinks(view, group) {
 		if pings := push.Enforced(view, link).GetKeepalive(); pings.GetHttp2KeepaliveMs() > 0 {
-			pauses = append(pauses, pings.GetHttp2KeepaliveMs())
+			intervals = append(intervals, pings.GetHttp2KeepaliveMs())
 		} else {
-			pauses = append(pauses, never)
+			intervals = append(intervals, never)
 		}
 	}
-	slices.Sort(pauses)
-	if median := (len(pauses) - 1) / 2; len(pauses) > 0 && pauses[median] != never {
-		return pauses[median] + pingSlackMs
+	slices.Sort(intervals)
+	if median := (len(intervals) - 1) / 2; len(intervals) > 0 && intervals[median] != never {
+		return intervals[median] + pingSlackMs
 	}
 	return 0
 }
 
-// inService returns the nodes of a group that may be passing messages on, as far as the state knows.
-func inService(view *fsm.View, group string) (nodes []*fsm.Node) {
+// nodesInService returns the nodes of a group that may be passing messages on, as far as the state knows.
+func nodesInService(view *fsm.View, group string) (nodes []*fsm.Node) {
 	for id := range view.Members(group) {
 		if node, _ := view.Node(id); isInService(node) {
 			nodes = append(nodes, node)
@@ -141,67 +145,70 @@ func isInService(node *fsm.Node) bool {
 	return node.State == fsm.NodePresent && !node.GoesDown() && (node.Connected() || node.HasSidecar())
 }
 
-// call asks a node's sidecar, unless that owes an answer. A node without a sidecar counts as well.
-func (w *Watcher) call(h *hub, node *fsm.Node) {
+// probeHealth sends a node's sidecar a health check, unless the last one is unanswered. A node without
+// a sidecar counts as healthy.
+func (w *Watcher) probeHealth(h *hub, node *fsm.Node) {
 	session, connected := node.CommandSession()
 	w.mu.Lock()
-	question := h.question
-	isDue := question != nil && connected && node.HasSidecar() && !h.asked[session.Name]
+	probe := h.healthProbe
+	isDue := probe != nil && connected && node.HasSidecar() && !h.probesInFlight[session.Name]
 	if isDue {
-		h.asked[session.Name] = true
+		h.probesInFlight[session.Name] = true
 	} else if !node.HasSidecar() {
-		h.wellAt = time.Now()
+		h.healthyAt = time.Now()
 	}
 	w.mu.Unlock()
 	if !isDue {
 		return
 	}
-	w.Probe(node, question, func(result *slimcppb.LinkProbeResult) {
-		if w.takeAnswer(h, session.Name, result) {
+	w.Probe(node, probe, func(result *slimcppb.LinkProbeResult) {
+		if w.recordHealth(h, session.Name, result) {
 			view := w.View()
-			w.inquireIfSuspect(view, h, inService(view, node.Group))
+			w.probeIfSuspect(view, h, nodesInService(view, node.Group))
 		}
 	})
 }
 
-// takeAnswer reports whether the answer is a first no, which need not wait for the next call.
-func (w *Watcher) takeAnswer(h *hub, session fsm.SessionName, result *slimcppb.LinkProbeResult) (isNews bool) {
+// recordHealth records the result of a health check. It reports whether the session has just become
+// unhealthy, so that the hub's neighbours can be asked to probe it at once.
+func (w *Watcher) recordHealth(h *hub, session fsm.SessionName, result *slimcppb.LinkProbeResult) (newlyUnhealthy bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	delete(h.asked, session)
+	delete(h.probesInFlight, session)
 	switch {
 	case result.GetFailed():
-		isNews, h.unwell[session] = !h.unwell[session], true
+		newlyUnhealthy, h.unhealthySessions[session] = !h.unhealthySessions[session], true
 	case result != nil:
-		h.wellAt = time.Now()
-		clear(h.unwell)
+		h.healthyAt = time.Now()
+		clear(h.unhealthySessions)
 	}
-	return isNews
+	return newlyUnhealthy
 }
 
-// inquireIfSuspect begins a round of the witnesses if none of a hub's nodes is well. Rounds overlap, since a
-// witness may have lost its replica together with the hub.
-func (w *Watcher) inquireIfSuspect(view *fsm.View, h *hub, nodes []*fsm.Node) {
+// probeIfSuspect asks a hub's neighbours to probe it, if none of its nodes is healthy. It does not wait
+// for an earlier round of probes to end, since a probing neighbour may have lost its replica together
+// with the hub.
+func (w *Watcher) probeIfSuspect(view *fsm.View, h *hub, nodes []*fsm.Node) {
 	w.mu.Lock()
-	if len(nodes) == 0 { // The time of a node that returns begins anew.
-		h.wellAt = time.Now()
-		clear(h.unwell)
+	if len(nodes) == 0 { // The hub has no node in service. Reset its health, so that a node that returns gets the full time to answer.
+		h.healthyAt = time.Now()
+		clear(h.unhealthySessions)
 	}
-	wellAt, allSayNo := h.wellAt, !slices.ContainsFunc(nodes, func(node *fsm.Node) bool { return !h.unwell[latestSession(node)] })
-	isWatched := len(nodes) > 0 && h.question != nil
-	seemsUnwell := allSayNo || time.Since(wellAt) >= suspectAfter
-	isSuspect := isWatched && seemsUnwell && time.Since(wellAt) < suspectUntil
+	healthyAt, allUnhealthy := h.healthyAt, !slices.ContainsFunc(nodes, func(node *fsm.Node) bool { return !h.unhealthySessions[latestSession(node)] })
+	isWatched := len(nodes) > 0 && h.healthProbe != nil
+	seemsUnhealthy := allUnhealthy || time.Since(healthyAt) >= suspectAfter
+	isSuspect := isWatched && seemsUnhealthy && time.Since(healthyAt) < suspectUntil
 	if isSuspect {
-		h.rounds++
+		h.indirectProbeRounds++
 	}
-	round := h.rounds
+	round := h.indirectProbeRounds
 	w.mu.Unlock()
 	if !isSuspect {
 		return
 	}
-	w.inquire(view, nodes[0].Group, round, func() {
+	w.probeIndirectly(view, nodes[0].Group, round, func() {
 		w.mu.Lock()
-		hasRecovered := h.wellAt.After(wellAt)
+		hasRecovered := h.healthyAt.After(healthyAt)
 		w.mu.Unlock()
 		if !hasRecovered {
 			w.setUnreachable(nodes)
@@ -209,12 +216,14 @@ func (w *Watcher) inquireIfSuspect(view *fsm.View, h *hub, nodes []*fsm.Node) {
 	})
 }
 
-// setUnreachable leaves out the nodes that an earlier round has marked, or that have ended meanwhile.
+// setUnreachable proposes to mark a hub's nodes as unreachable, so that routes lead around them. It
+// skips the nodes that have ended, or whose mark has changed meanwhile, as by an earlier round of
+// probes.
 func (w *Watcher) setUnreachable(nodes []*fsm.Node) {
 	view := w.View()
 	for _, node := range nodes {
 		if now, ok := view.Node(node.ID); ok && now.Aside == node.Aside && now.HasSidecar() {
-			w.set(node, fsm.Unreachable, "routes lead around a hub that is not well, and that its neighbours do not reach")
+			w.setAsideState(node, fsm.Unreachable, "routes lead around a hub that is not well, and that its neighbours do not reach")
 		}
 	}
 }

@@ -54,8 +54,8 @@ func run(t *testing.T, play func(*testing.T, *rig)) {
 		}
 		for link := range r.View().Links() {
 			dialled := []*slimcppb.LinkAck{{LinkId: link.ID, Revision: link.SourceRevision, Success: true}}
-			r.Do(&slimcppb.NodeReconciled{NodeId: link.SourceNode, Session: statetest.Session(link.SourceNode), Links: dialled})
-			r.Do(&slimcppb.ClaimLink{Session: statetest.Session(link.DestGroup + "/n"), Sequence: r.View().Index(), LinkId: link.ID, MessageId: "m"})
+			r.MustApply(&slimcppb.NodeReconciled{NodeId: link.SourceNode, Session: statetest.Session(link.SourceNode), Links: dialled})
+			r.MustApply(&slimcppb.ClaimLink{Session: statetest.Session(link.DestGroup + "/n"), Sequence: r.View().Index(), LinkId: link.ID, MessageId: "m"})
 		}
 		r.watch()
 		pass(time.Minute)
@@ -69,7 +69,7 @@ func pass(d time.Duration) {
 }
 
 func (r *rig) register(group string, session *slimcppb.SessionName, details ...*slimcppb.ConnectionDetail) {
-	r.Do(&slimcppb.RegisterNode{Session: session, Group: group, Node: "n", Details: details, Held: true})
+	r.MustApply(&slimcppb.RegisterNode{Session: session, Group: group, Node: "n", Details: details, Held: true})
 }
 
 // watch runs a Watcher until the test ends.
@@ -77,7 +77,7 @@ func (r *rig) watch() {
 	ctx, feed, due := r.t.Context(), r.Subscribe(), workqueue.NewTypedDelayingQueue[string]()
 	r.t.Cleanup(due.ShutDown)
 	watcher := hubs.New(hubs.Options{
-		View: r.View, Logger: hclog.NewNullLogger(), CheckAfter: due.AddAfter, Probe: r.probe, Ask: r.ask,
+		View: r.View, Logger: hclog.NewNullLogger(), CheckAfter: due.AddAfter, Probe: r.probe, ProbeSession: r.ask,
 		Propose: func(_ string, command *slimcppb.Command) { _, _ = r.Propose(ctx, command) }, // Apply refuses an outdated one.
 	})
 	go watcher.Run(ctx)
@@ -112,7 +112,7 @@ func (r *rig) ask(_ string, session fsm.Session, done func(bool)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if session.Name == r.halfOpen {
-		time.AfterFunc(hubs.AskTimeout, func() { done(false) })
+		time.AfterFunc(hubs.SessionProbeTimeout, func() { done(false) })
 	} else {
 		go done(true)
 	}
@@ -147,5 +147,5 @@ func (r *rig) failBriefly() {
 }
 
 func (r *rig) confirmRoutes() {
-	r.Do(&slimcppb.NodeReconciled{NodeId: hub, Session: statetest.Session(hub), Index: r.View().Index()})
+	r.MustApply(&slimcppb.NodeReconciled{NodeId: hub, Session: statetest.Session(hub), Index: r.View().Index()})
 }

@@ -10,57 +10,63 @@ import (
 )
 
 const (
-	// ProbeTimeout bounds the wait for a sidecar's answer. It is above the time that a sidecar takes at most.
+	// ProbeTimeout bounds the wait for a sidecar's answer to a probe. It is longer than a sidecar's own
+	// limit for the probe.
 	ProbeTimeout = 12 * time.Second
-	// maxWitnesses bounds the questions of one round, and maxControls those to one neighbour.
-	maxWitnesses, maxControls = 5, 2
-	// objectionTime is how long the other witnesses have to reach a hub, if one fails at once.
-	objectionTime = 1500 * time.Millisecond
+	// maxIndirectProbes bounds the probes of a suspected hub in one round. maxComparisonHubs bounds the
+	// probes through one neighbour, each of which compares the suspect with another hub.
+	maxIndirectProbes, maxComparisonHubs = 5, 2
+	// probeGrace is how long the other probes of a round have to reach a hub, if one probe fails at once.
+	probeGrace = 1500 * time.Millisecond
 )
 
-// witness is a neighbour that dials a suspect, and whose group dials another hub too.
-type witness struct {
+// indirectProbe is a probe of a suspected hub through a neighbour that dials it, and whose group dials
+// another hub too.
+type indirectProbe struct {
 	node  *fsm.Node
 	probe *slimcppb.LinkProbe
 }
 
-// inquire asks the neighbours of a hub, and calls unreachable if that is what they find.
-func (w *Watcher) inquire(view *fsm.View, group string, round int, unreachable func()) {
-	witnesses := witnessesOf(view, group, round)
-	inquiry := newInquiry(len(witnesses), unreachable)
-	for _, asked := range witnesses {
-		w.Probe(asked.node, asked.probe, inquiry.take)
+// probeIndirectly runs one round of probes through a hub's neighbours, and calls unreachable if they
+// cannot reach the hub.
+func (w *Watcher) probeIndirectly(view *fsm.View, group string, round int, unreachable func()) {
+	probes := selectProbes(view, group, round)
+	results := newProbeRound(len(probes), unreachable)
+	for _, selected := range probes {
+		w.Probe(selected.node, selected.probe, results.record)
 	}
 }
 
-// witnessesOf returns other witnesses in each round, since some may be too old to answer. A neighbour
-// counts once for each of its controls, since one of those may have died with the suspect.
-func witnessesOf(view *fsm.View, suspect string, round int) (asked []witness) {
-	var all []witness
-	for _, link := range dialsTo(view, suspect) {
+// selectProbes returns the probes of a suspected hub for one round. It picks other neighbours in each
+// round, since some sidecars may be too old to answer. A neighbour may probe once for each other hub
+// that it compares with, since such a hub may have died together with the suspect.
+func selectProbes(view *fsm.View, suspect string, round int) (selected []indirectProbe) {
+	var all []indirectProbe
+	for _, link := range inboundLinks(view, suspect) {
 		source, ok := view.Node(link.SourceNode)
 		canBeAsked := ok && source.Connected() && source.HasSidecar()
 		if !canBeAsked || link.Status != fsm.LinkApplied {
 			continue
 		}
-		for _, control := range controlsOf(view, link, round) {
-			all = append(all, witness{source, &slimcppb.LinkProbe{Endpoint: push.EndpointURL(link), Control: push.EndpointURL(control)}})
+		for _, control := range linksToOtherHubs(view, link, round) {
+			all = append(all, indirectProbe{source, &slimcppb.LinkProbe{Endpoint: push.EndpointURL(link), Control: push.EndpointURL(control)}})
 		}
 	}
-	return inTurn(all, maxWitnesses, round)
+	return roundRobin(all, maxIndirectProbes, round)
 }
 
-// inTurn returns so many items at most. Each round goes on where the one before has ended.
-func inTurn[T any](items []T, limit, round int) (taken []T) {
+// roundRobin returns at most limit items. Each round continues where the previous one has ended.
+func roundRobin[T any](items []T, limit, round int) (taken []T) {
 	for i := range min(len(items), limit) {
 		taken = append(taken, items[(round*limit+i)%len(items)])
 	}
 	return taken
 }
 
-// controlsOf returns some other links that the source's group has dialled, and that should work. In a pair of
-// pods the link with the other hub may be at the source's sibling (protocol B6).
-func controlsOf(view *fsm.View, link *fsm.Link, round int) []*fsm.Link {
+// linksToOtherHubs returns some other links that the group of a link's source has dialled, and that
+// should work. A probe tests them too, to rule out a fault at the prober. It searches the whole group,
+// since the link with the other hub may be at the source's sibling (protocol B6).
+func linksToOtherHubs(view *fsm.View, link *fsm.Link, round int) []*fsm.Link {
 	var controls []*fsm.Link
 	for peer := range view.LinkedGroups(link.SourceGroup) {
 		other, _ := view.LinkBetween(link.SourceGroup, peer)
@@ -71,41 +77,44 @@ func controlsOf(view *fsm.View, link *fsm.Link, round int) []*fsm.Link {
 			controls = append(controls, other)
 		}
 	}
-	return inTurn(controls, maxControls, round)
+	return roundRobin(controls, maxComparisonHubs, round)
 }
 
-// inquiry gathers the answers of one round. A hub is unreachable if one witness fails, and none reaches it.
-type inquiry struct {
-	unreachable func()
+// probeRound gathers the results of one round in which neighbours probe a hub. The hub is unreachable
+// if one probe fails, and none reaches it.
+type probeRound struct {
+	onUnreachable func()
 
-	mu      sync.Mutex
-	waiting int
-	failed  bool
-	// objections says that the time for objections is still running.
-	objections bool
-	decided    bool
+	mu              sync.Mutex
+	unansweredCount int
+	anyFailed       bool
+	// awaitsOtherProbes is true until probeGrace has passed. In that time one failed probe does not
+	// decide the round while others are unanswered.
+	awaitsOtherProbes bool
+	decided           bool
 }
 
-// newInquiry calls unreachable once at most. It does not wait for every witness, since one may have lost power too.
-func newInquiry(witnesses int, unreachable func()) *inquiry {
-	q := &inquiry{unreachable: unreachable, waiting: witnesses, objections: true}
-	time.AfterFunc(objectionTime, func() { q.update(false, func() { q.objections = false }) })
+// newProbeRound returns a round that calls unreachable once at most. It does not wait for every probe,
+// since a neighbour may have lost power too.
+func newProbeRound(probes int, unreachable func()) *probeRound {
+	q := &probeRound{onUnreachable: unreachable, unansweredCount: probes, awaitsOtherProbes: true}
+	time.AfterFunc(probeGrace, func() { q.applyAndDecide(false, func() { q.awaitsOtherProbes = false }) })
 	return q
 }
 
-func (q *inquiry) take(result *slimcppb.LinkProbeResult) {
-	q.update(result.GetReached(), func() { q.waiting, q.failed = q.waiting-1, q.failed || result.GetFailed() })
+func (q *probeRound) record(result *slimcppb.LinkProbeResult) {
+	q.applyAndDecide(result.GetReached(), func() { q.unansweredCount, q.anyFailed = q.unansweredCount-1, q.anyFailed || result.GetFailed() })
 }
 
-func (q *inquiry) update(reached bool, change func()) {
+func (q *probeRound) applyAndDecide(reached bool, change func()) {
 	q.mu.Lock()
 	change()
-	failureStands := q.failed && !q.objections
-	due := !q.decided && (reached || q.waiting == 0 || failureStands)
-	unreachable := q.failed && !reached
+	failureStands := q.anyFailed && !q.awaitsOtherProbes
+	due := !q.decided && (reached || q.unansweredCount == 0 || failureStands)
+	unreachable := q.anyFailed && !reached
 	q.decided = q.decided || due
 	q.mu.Unlock()
 	if due && unreachable {
-		q.unreachable()
+		q.onUnreachable()
 	}
 }

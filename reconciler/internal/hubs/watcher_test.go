@@ -44,7 +44,7 @@ func TestUnreachableHubStaysAsideForTenSeconds(t *testing.T) {
 
 func TestReturningHubWaitsAMinuteForItsRoutes(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
-		r.Do(&slimcppb.Announce{Session: statetest.Session("x/n"), Sequence: 1, Changes: []*slimcppb.NameChange{{Name: statetest.Name.Proto()}}})
+		r.MustApply(&slimcppb.Announce{Session: statetest.Session("x/n"), Sequence: 1, Changes: []*slimcppb.NameChange{{Name: statetest.Name.Proto()}}})
 		r.failBriefly()
 		r.expectAfter(58*time.Second, fsm.Returning)
 		r.expectAfter(3*time.Second, 0)
@@ -70,7 +70,7 @@ func TestHoldDownGrowsWithEachFailureOfASeries(t *testing.T) {
 
 func TestHubThatStepsAsideAndDoesNotStopReturns(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
-		r.Do(&slimcppb.StepAside{Session: statetest.Session(hub)})
+		r.MustApply(&slimcppb.StepAside{Session: statetest.Session(hub)})
 		r.expectAfter(119*time.Second, fsm.Stopping)
 		pass(2 * time.Second)
 		r.confirmRoutes()

@@ -12,62 +12,66 @@ import (
 const (
 	// ReturnTime is how long the announcement of a client that has returned may take to get into the log.
 	ReturnTime = 500 * time.Millisecond
-	// maxLinger bounds the wait for the hubs. It outlasts a long route list, during which a node takes no command.
+	// maxLinger bounds how long a withdrawn name's routes wait for the hubs to delete theirs. It is
+	// longer than a node takes for a long route list, during which it takes no command.
 	maxLinger = 3 * time.Second
-	// maxNames bounds the withdrawals on the board. The routes of further ones are deleted at once.
+	// maxNames bounds the tracked withdrawals. The routes of further withdrawn names are deleted at once.
 	maxNames = 2048
 )
 
-// Board has the recent withdrawals of one leadership. Its methods may be called with a driver's lock held. Create it
-// with New.
-type Board struct {
+// Tracker has the recently withdrawn names whose routes are not deleted yet, for one leadership. Its
+// methods may be called with a driver's lock held. Create it with New.
+type Tracker struct {
 	wake func(nodeID string)
 
 	mu          sync.Mutex
 	withdrawals map[fsm.NameKey]*withdrawal
-	// owed has the withdrawals whose route a hub has yet to delete, by the hub's node id.
-	owed map[string][]*withdrawal
-	// waiting has the ids of the nodes that are woken when a wait ends early.
-	waiting map[string]struct{}
+	// pendingByHub has the withdrawals whose route a hub has yet to delete, by the hub's node id.
+	pendingByHub map[string][]*withdrawal
+	// nodesToWake has the ids of the nodes that are woken when some withdrawn name's routes may be
+	// deleted earlier than planned.
+	nodesToWake map[string]struct{}
 	// prunedAt is when expired withdrawals were last removed.
 	prunedAt time.Time
 }
 
-// withdrawal is that of a name's last announcer.
+// withdrawal tracks a name whose last announcer has withdrawn it.
 type withdrawal struct {
 	name     fsm.NameKey
 	revision uint64
-	// hubs counts the hubs that have yet to delete their route.
-	hubs int
-	// earliest and latest bound the time at which the other nodes delete theirs.
-	earliest, latest time.Time
+	// pendingHubCount counts the hubs that have yet to delete their route.
+	pendingHubCount int
+	// earliestDeletionAt and latest bound the time at which the nodes other than hubs delete their routes.
+	earliestDeletionAt, latestDeletionAt time.Time
 }
 
-// end returns when the routes stop lingering, unless a hub answers first.
-func (w *withdrawal) end() time.Time {
-	if w.hubs > 0 {
-		return w.latest
+// lingerUntil returns when the name's routes are deleted, unless the hubs delete theirs before then.
+func (w *withdrawal) lingerUntil() time.Time {
+	if w.pendingHubCount > 0 {
+		return w.latestDeletionAt
 	}
-	return w.earliest
+	return w.earliestDeletionAt
 }
 
-// New returns an empty board. It calls wake, which must not block, for a node whose routes may go earlier than
-// Lookup has said.
-func New(wake func(nodeID string)) *Board {
-	return &Board{wake: wake, withdrawals: map[fsm.NameKey]*withdrawal{}, owed: map[string][]*withdrawal{}, waiting: map[string]struct{}{}}
+// New returns an empty tracker. It calls wake, which must not block, for a node whose routes may be
+// deleted earlier than Lookup has reported.
+func New(wake func(nodeID string)) *Tracker {
+	return &Tracker{wake: wake, withdrawals: map[fsm.NameKey]*withdrawal{}, pendingByHub: map[string][]*withdrawal{}, nodesToWake: map[string]struct{}{}}
 }
 
-// Options say what the board needs to know of a withdrawn name.
+// Options give the tracker what it needs to know about a withdrawn name.
 type Options struct {
-	// Forwarders returns the ids of the nodes that have routed it before these changes.
+	// Forwarders returns the ids of the nodes that routed a name before these changes.
 	Forwarders func(fsm.Name) []string
-	// IsChannel reports whether it is a channel's name. Such routes never linger, since they take other calls.
+	// IsChannel reports whether a name is a channel's. A withdrawn channel's routes are deleted without
+	// delay, since they would take the requests of other calls.
 	IsChannel func(fsm.Name) bool
 }
 
-// Follow takes a batch of changes. Call it when the drivers have been marked for them, and before they get the view:
-// a driver with the view before would otherwise delete the route of a name that is back.
-func (b *Board) Follow(changes fsm.Changes, view *fsm.View, options Options) {
+// Follow updates the tracker from a batch of state changes. Call it after the changed names were marked
+// dirty in the drivers, and before the drivers get the view: a driver with the previous view would
+// otherwise delete the route of a name that is back.
+func (b *Tracker) Follow(changes fsm.Changes, view *fsm.View, options Options) {
 	if view.ActiveSchema() < fsm.RouteWaitSchema {
 		return
 	}
@@ -77,8 +81,8 @@ func (b *Board) Follow(changes fsm.Changes, view *fsm.View, options Options) {
 	switch {
 	case changes.All:
 		b.clear()
-		b.inherit(view, options)
-	case changes.Trees: // The nodes of a failover wait for each other's confirmations, which a lingering route delays.
+		b.addFromTombstones(view, options)
+	case changes.Trees: // Paths have changed, so stop delaying deletions. In a failover nodes wait for each other to confirm their routes, and a kept route would delay that.
 		b.clear()
 	default:
 		for _, change := range changes.Names {
@@ -87,7 +91,7 @@ func (b *Board) Follow(changes fsm.Changes, view *fsm.View, options Options) {
 	}
 }
 
-func (b *Board) followName(view *fsm.View, name fsm.Name, options Options) {
+func (b *Tracker) followName(view *fsm.View, name fsm.Name, options Options) {
 	if record, isAnnounced := view.NameRecord(name); isAnnounced {
 		if b.withdrawals[record.Key] != nil {
 			delete(b.withdrawals, record.Key)
@@ -98,8 +102,8 @@ func (b *Board) followName(view *fsm.View, name fsm.Name, options Options) {
 	}
 }
 
-// inherit adds the withdrawals that an earlier leader has not finished.
-func (b *Board) inherit(view *fsm.View, options Options) {
+// addFromTombstones tracks the withdrawn names whose routes an earlier leader has not finished deleting.
+func (b *Tracker) addFromTombstones(view *fsm.View, options Options) {
 	for tombstone := range view.Tombstones() {
 		if _, isAnnounced := view.NameRecord(tombstone.Name); isAnnounced || options.IsChannel(tombstone.Name) {
 			continue
@@ -114,25 +118,28 @@ func (b *Board) inherit(view *fsm.View, options Options) {
 	}
 }
 
-// add puts a withdrawal on the board, if a sidecar could hold up its client's next request.
-func (b *Board) add(view *fsm.View, tombstone *fsm.Tombstone, forwarders []string) {
+// add delays the deletion of a withdrawn name's routes, if a hub with a sidecar forwarded or announced
+// the name. Only such a sidecar can hold back the request of a client that returns.
+func (b *Tracker) add(view *fsm.View, tombstone *fsm.Tombstone, forwarders []string) {
 	if len(forwarders) == 0 || len(b.withdrawals) == maxNames {
 		return
 	}
 	now := time.Now()
-	w := &withdrawal{name: view.NameKey(tombstone.Name), revision: tombstone.Revision, latest: now.Add(maxLinger)}
+	w := &withdrawal{name: view.NameKey(tombstone.Name), revision: tombstone.Revision, latestDeletionAt: now.Add(maxLinger)}
 	for _, id := range forwarders {
 		if isHub(view, id) {
-			w.hubs++
-			b.owed[id] = append(b.owed[id], w)
+			w.pendingHubCount++
+			b.pendingByHub[id] = append(b.pendingByHub[id], w)
 		}
 	}
-	// The hub of a client's own node has no route to delete. It asks about the new announcement, but the query does
-	// not pass the log, and may be confirmed for the old one. The new one is then about to be committed.
+	// If the client's own node is a hub, that hub has no route to delete, so the other routes wait for
+	// a fixed time instead. They must wait: when the client returns, the hub's sidecar asks the leader
+	// whether its routes are set. That query bypasses the log, and may get a yes for the old
+	// announcement just before the new one is committed.
 	if isHub(view, tombstone.Announcer.NodeID) {
-		w.earliest = now.Add(ReturnTime)
+		w.earliestDeletionAt = now.Add(ReturnTime)
 	}
-	if w.end().After(now) {
+	if w.lingerUntil().After(now) {
 		b.withdrawals[w.name] = w
 	}
 }
@@ -155,48 +162,51 @@ func isHub(view *fsm.View, nodeID string) bool {
 	return false
 }
 
-// Withdrawal is what a driver needs to know of one.
+// Withdrawal describes a withdrawn name whose routes are kept for a moment, in case its client returns.
 type Withdrawal struct {
-	// Revision is its index in the log. A node whose route lingers must not confirm that index.
+	// Revision is the withdrawal's index in the log. A node that still has the name's route must not be
+	// recorded as having applied that index.
 	Revision uint64
-	// Left is how long the routes linger at most. It is positive.
+	// Left is how much longer the name's routes are kept at most. It is positive.
 	Left time.Duration
 }
 
-// Lookup returns the withdrawal of a name whose routes linger.
-func (b *Board) Lookup(name fsm.NameKey) (Withdrawal, bool) {
+// Lookup returns the withdrawal of a name, if the deletion of its routes is still delayed.
+func (b *Tracker) Lookup(name fsm.NameKey) (Withdrawal, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	w := b.withdrawals[name]
 	if w == nil {
 		return Withdrawal{}, false
 	}
-	left := time.Until(w.end())
+	left := time.Until(w.lingerUntil())
 	return Withdrawal{Revision: w.revision, Left: left}, left > 0
 }
 
-// Watch has a node woken once, when some routes stop lingering early. Call Lookup afterwards.
-func (b *Board) Watch(nodeID string) {
+// WakeOnEarlyEnd makes the tracker wake a node once, when some routes may be deleted earlier than
+// Lookup has reported. Call it before Lookup.
+func (b *Tracker) WakeOnEarlyEnd(nodeID string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.waiting[nodeID] = struct{}{}
+	b.nodesToWake[nodeID] = struct{}{}
 }
 
-// OnCompared says that a node has compared its routes with the view of an index. stillRoutes reports whether the
-// node has a route of a name over a link that it has accepted.
-func (b *Board) OnCompared(nodeID string, index uint64, stillRoutes func(fsm.NameKey) bool) {
+// OnRoutesCompared records that a node has compared its routes with the state at a log index. If it is
+// a hub, the withdrawals whose routes it has deleted stop waiting for it. stillRoutes reports whether
+// the node has a route of a name over a link that it has accepted.
+func (b *Tracker) OnRoutesCompared(nodeID string, index uint64, stillRoutes func(fsm.NameKey) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if len(b.owed[nodeID]) == 0 {
+	if len(b.pendingByHub[nodeID]) == 0 {
 		return
 	}
 	isAnyOver := false
-	b.owed[nodeID] = slices.DeleteFunc(b.owed[nodeID], func(w *withdrawal) bool {
+	b.pendingByHub[nodeID] = slices.DeleteFunc(b.pendingByHub[nodeID], func(w *withdrawal) bool {
 		if w.revision > index || stillRoutes(w.name) {
 			return false
 		}
-		w.hubs--
-		isAnyOver = isAnyOver || w.hubs == 0
+		w.pendingHubCount--
+		isAnyOver = isAnyOver || w.pendingHubCount == 0
 		return true
 	})
 	if isAnyOver {
@@ -204,31 +214,31 @@ func (b *Board) OnCompared(nodeID string, index uint64, stillRoutes func(fsm.Nam
 	}
 }
 
-func (b *Board) wakeAll() {
-	for id := range b.waiting {
+func (b *Tracker) wakeAll() {
+	for id := range b.nodesToWake {
 		b.wake(id)
 	}
-	clear(b.waiting)
+	clear(b.nodesToWake)
 }
 
-func (b *Board) clear() {
+func (b *Tracker) clear() {
 	clear(b.withdrawals)
-	clear(b.owed)
+	clear(b.pendingByHub)
 	b.wakeAll()
 }
 
-// prune removes the withdrawals that are over, at most once in ReturnTime.
-func (b *Board) prune() {
+// prune removes the withdrawals whose routes are no longer kept. It runs at most once per ReturnTime.
+func (b *Tracker) prune() {
 	now := time.Now()
 	if now.Sub(b.prunedAt) < ReturnTime {
 		return
 	}
 	b.prunedAt = now
-	maps.DeleteFunc(b.withdrawals, func(_ fsm.NameKey, w *withdrawal) bool { return !w.end().After(now) })
-	for id, owed := range b.owed {
-		b.owed[id] = slices.DeleteFunc(owed, func(w *withdrawal) bool { return b.withdrawals[w.name] != w })
-		if len(b.owed[id]) == 0 {
-			delete(b.owed, id)
+	maps.DeleteFunc(b.withdrawals, func(_ fsm.NameKey, w *withdrawal) bool { return !w.lingerUntil().After(now) })
+	for id, pending := range b.pendingByHub {
+		b.pendingByHub[id] = slices.DeleteFunc(pending, func(w *withdrawal) bool { return b.withdrawals[w.name] != w })
+		if len(b.pendingByHub[id]) == 0 {
+			delete(b.pendingByHub, id)
 		}
 	}
 }

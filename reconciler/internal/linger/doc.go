@@ -1,8 +1,9 @@
 // Package linger orders the deletion of a withdrawn name's routes (protocol H15).
 //
-// A client with a JWT returns with the same id. Its request may pass a hub that still has the old route, so that
-// nothing waits (protocol H14). If the routes were deleted then, the reply would be lost. So the hub's sidecar
-// refuses that deletion if the name has just called, and the other nodes delete their routes only after the hub:
+// A client with a JWT returns with the same id. Its request may pass a hub that still has the old
+// route, so the hub's sidecar does not hold the request back for new routes (protocol H14). If the
+// routes were deleted then, the reply would be lost. So the hub's sidecar refuses that deletion if the
+// name has just sent a request, and the other nodes delete their routes only after the hub:
 //
 //	 0 ms  A client in Berlin ends.
 //	20 ms  It starts again, and its request passes the hub.

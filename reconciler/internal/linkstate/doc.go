@@ -1,3 +1,3 @@
-// Package linkstate has what a driver remembers of each link of its node: back-offs, test dials, and
-// since when it has waited for something. Unlike a mirror, none of this can be read from the node.
+// Package linkstate has a driver's own state for each link of its node: back-offs, results of test
+// dials, and timers. Unlike a mirror, none of this can be read from the node.
 package linkstate

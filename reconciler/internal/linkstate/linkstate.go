@@ -10,45 +10,48 @@ import (
 type Record struct {
 	// Retry is the back-off of a dial or a deletion that has failed (protocol C11).
 	Retry Retry
-	// Missing counts how often in a row the node has answered "connection not found", and RouteBackoff
+	// ConnectionNotFoundCount counts how often in a row the node has answered "connection not found", and RouteBackoff
 	// delays the next routes over the link (protocol C10).
-	Missing      int
-	RouteBackoff RouteBackoff
-	// Tested says that the node has made a test dial, and Answered is the endpoint that has answered one.
-	Tested   bool
-	Answered string
-	// Slow says that the last test has passed, but has taken long, as behind a slow name server.
-	Slow bool
-	// Ended is nil unless the node has lost the connection and has not reported that. It outlives the link.
-	Ended *Ended
-	// RefusedDeletion says that the node has refused to delete a route over the link. The clock Stuck
-	// starts only when another route first waits for that one.
-	RefusedDeletion bool
-	Stuck           Clock
+	ConnectionNotFoundCount int
+	RouteBackoff            RouteBackoff
+	// TestDialMade is true once the node has made a test dial. EndpointThatPassedTest is the endpoint that has answered one.
+	TestDialMade           bool
+	EndpointThatPassedTest string
+	// SlowTestDial is true if the last test dial has passed but taken long, as behind a slow name server.
+	SlowTestDial bool
+	// UnreportedLoss is set if the node has lost the link's connection and has not reported that yet.
+	// It is kept even after the link is removed.
+	UnreportedLoss *LostConnection
+	// RefusedRouteDeletion is true if the node has refused to delete a route over the link.
+	// UndeletableRouteWait measures how long other routes have waited for that route to go.
+	RefusedRouteDeletion bool
+	UndeletableRouteWait WaitTimer
 
-	Releasing Clock // The node has names over the link, which it uses no longer.
-	Closing   Clock // The node keeps the removed link for the group at its other end.
-	Moved     Clock // The moved link waits for the end of the connection that it replaces.
-	Passed    Clock // It has passed a test dial during that wait, and the result holds for a moment.
+	OldRoutesWait     WaitTimer // runs while the node has routes over a link that it no longer uses
+	RemoteEndWait     WaitTimer // runs while the node keeps a removed link until the group at its other end has deleted its routes
+	OldConnectionWait WaitTimer // runs while a moved link waits for the end of the connection that it replaces
+	SinceTestPassed   WaitTimer // runs since a test dial passed while the link waited for its old connection to end; the result is valid for a moment
 }
 
-// Retry says when the next attempt is due after so many failures.
+// Retry has the number of failed attempts, and the time of the next one.
 type Retry struct {
 	Failures uint32
-	Due      time.Time
-	// Repeated is when a dial ahead of that time has last failed, which is not counted.
-	Repeated time.Time
+	DueAt    time.Time
+	// EarlyRedialFailedAt is when a dial last failed that was made before DueAt, because the node had
+	// no working link. Such failures are not counted.
+	EarlyRedialFailedAt time.Time
 }
 
-// RouteBackoff delays the routes over a link, but only while the same session of its source has dialled
-// it. After the end of a replica, the delay would otherwise be the longest part of the outage.
+// RouteBackoff delays the routes over a link whose connection the node could not find. It ends early
+// when the link's source gets a new session. Otherwise this delay would be the longest part of the
+// outage after a replica is lost.
 type RouteBackoff struct {
-	Since, Until time.Time
-	Dialled      fsm.SessionName
+	Since, Until  time.Time
+	SourceSession fsm.SessionName
 }
 
-// DialledBy returns the newest session of a link's source, or the zero value if there is none.
-func DialledBy(view *fsm.View, linkID string) fsm.SessionName {
+// SourceSession returns the newest session of a link's source, or the zero value if there is none.
+func SourceSession(view *fsm.View, linkID string) fsm.SessionName {
 	if link, ok := view.Link(linkID); ok {
 		if source, ok := view.Node(link.SourceNode); ok {
 			session, _ := source.CommandSession()
@@ -58,15 +61,15 @@ func DialledBy(view *fsm.View, linkID string) fsm.SessionName {
 	return fsm.SessionName{}
 }
 
-// Ended has the names that a node routed over a connection which it has lost. A node reports a lost link
-// only after it has told its siblings of each name, which can take seconds.
-type Ended struct {
+// LostConnection has the names that a node routed over a connection which it has lost. A node reports a lost link
+// only after it has withdrawn each name from its siblings, which can take seconds.
+type LostConnection struct {
 	Names map[fsm.NameKey]struct{}
 	Since time.Time
 }
 
-// Has reports whether the connection carried a name. The receiver may be nil.
-func (e *Ended) Has(name fsm.NameKey) bool {
+// CarriedName reports whether the connection carried a name. The receiver may be nil.
+func (e *LostConnection) CarriedName(name fsm.NameKey) bool {
 	if e == nil {
 		return false
 	}
@@ -74,11 +77,11 @@ func (e *Ended) Has(name fsm.NameKey) bool {
 	return had
 }
 
-// Clock is when a bounded wait began.
-type Clock struct{ since time.Time }
+// WaitTimer records when a bounded wait began.
+type WaitTimer struct{ since time.Time }
 
 // Start returns when the wait began, which is now if the clock was not running.
-func (c *Clock) Start() time.Time {
+func (c *WaitTimer) Start() time.Time {
 	if !c.Running() {
 		c.since = time.Now()
 	}
@@ -86,31 +89,32 @@ func (c *Clock) Start() time.Time {
 }
 
 // Running reports whether the wait has begun.
-func (c *Clock) Running() bool { return !c.since.IsZero() }
+func (c *WaitTimer) Running() bool { return !c.since.IsZero() }
 
-// Stop gives the next wait its whole time.
-func (c *Clock) Stop() { c.since = time.Time{} }
+// Stop resets the clock, so that the next wait gets its whole time.
+func (c *WaitTimer) Stop() { c.since = time.Time{} }
 
-// Table has the records by link id.
+// Table has a driver's state for each link, by link id.
 type Table map[string]*Record
 
-// Of returns a link's record, which it adds if need be.
-func (t Table) Of(linkID string) *Record {
+// GetOrAdd returns the driver's state for a link, which it creates if need be.
+func (t Table) GetOrAdd(linkID string) *Record {
 	if t[linkID] == nil {
 		t[linkID] = &Record{}
 	}
 	return t[linkID]
 }
 
-// Forget drops the records of links that are gone, but for a loss that the node has yet to report.
+// Forget drops the state of the links for which gone returns true. It keeps only the names of a lost
+// connection that the node has yet to report.
 func (t Table) Forget(gone func(linkID string) bool) {
 	for id, record := range t {
 		switch {
 		case !gone(id):
-		case record.Ended == nil:
+		case record.UnreportedLoss == nil:
 			delete(t, id)
 		default:
-			*record = Record{Ended: record.Ended}
+			*record = Record{UnreportedLoss: record.UnreportedLoss}
 		}
 	}
 }

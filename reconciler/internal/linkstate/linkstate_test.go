@@ -10,17 +10,17 @@ import (
 )
 
 func TestOnlyAnUnreportedLossOutlivesItsLink(t *testing.T) {
-	ended := &Ended{}
-	table := Table{"stays": {Missing: 1}, "gone": {Missing: 1}, "lost": {Missing: 1, Ended: ended}}
+	ended := &LostConnection{}
+	table := Table{"stays": {ConnectionNotFoundCount: 1}, "gone": {ConnectionNotFoundCount: 1}, "lost": {ConnectionNotFoundCount: 1, UnreportedLoss: ended}}
 	table.Forget(func(id string) bool { return id != "stays" })
-	if len(table) != 2 || table["stays"].Missing != 1 || *table["lost"] != (Record{Ended: ended}) {
+	if len(table) != 2 || table["stays"].ConnectionNotFoundCount != 1 || *table["lost"] != (Record{UnreportedLoss: ended}) {
 		t.Errorf("the table has %v", table)
 	}
 }
 
 func TestAClockRunsFromItsFirstStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var clock Clock
+		var clock WaitTimer
 		clock.Start()
 		<-time.After(time.Second)
 		if got := time.Since(clock.Start()); got != time.Second {
@@ -35,16 +35,16 @@ func TestAClockRunsFromItsFirstStart(t *testing.T) {
 
 func TestALostConnectionHasOnlyTheNamesThatItCarried(t *testing.T) {
 	carried, other := fsm.Name{C0: "carried"}.Key(), fsm.Name{C0: "other"}.Key()
-	ended := &Ended{Names: map[fsm.NameKey]struct{}{carried: {}}}
-	if !ended.Has(carried) || ended.Has(other) {
-		t.Errorf("it has its own name: %v; another: %v", ended.Has(carried), ended.Has(other))
+	ended := &LostConnection{Names: map[fsm.NameKey]struct{}{carried: {}}}
+	if !ended.CarriedName(carried) || ended.CarriedName(other) {
+		t.Errorf("it has its own name: %v; another: %v", ended.CarriedName(carried), ended.CarriedName(other))
 	}
 }
 
 func TestALinkIsDialledByTheSessionOfItsSource(t *testing.T) {
-	log, link := statetest.Linked(t, nil)
+	log, link := statetest.NewLinked(t, nil)
 	source, _ := log.View().Node(link.SourceNode)
-	if got, want := DialledBy(log.View(), link.ID), source.Sessions[0].Name; got != want {
+	if got, want := SourceSession(log.View(), link.ID), source.Sessions[0].Name; got != want {
 		t.Errorf("it is dialled by %v, want %v", got, want)
 	}
 }

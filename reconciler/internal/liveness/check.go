@@ -7,27 +7,28 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Check carries out what is due for a node, and has itself called again for what is not.
+// Check decides whether a node that has no session, or is leaving, departs or loses links. It proposes
+// what is due, and schedules itself again for what is not due yet.
 func (t *Tracker) Check(nodeID string) {
 	view := t.View()
 	node, ok := view.Node(nodeID)
 	if !ok || !isTracked(node) {
-		return // Only Follow ends an absence. It may just have begun one, by a newer view.
+		return // Do not forget the node's absence here. Follow may just have begun it from a newer view, and only Follow ends it.
 	}
 	away, known := t.absenceOf(nodeID)
 	if !known {
 		return
 	}
-	evidence := t.gather(view, node, away)
+	evidence := t.gatherEvidence(view, node, away)
 	decision := decide(node, gracesOf(view), evidence)
-	if decision.askSiblings {
-		t.askSibling(view, node, away, len(evidence.links.down) > 0)
+	if decision.pollSiblings {
+		t.pollSibling(view, node, away, len(evidence.links.down) > 0)
 	}
-	departs := t.dueAt(away, decision.grace)
-	if decision.witnessed {
+	departs := t.graceEndsAt(away, decision.grace)
+	if decision.failureCorroborated {
 		departs = away.since.Add(decision.grace)
 	}
-	switch due, leaving := t.isDue(nodeID, departs), node.State == fsm.NodeLeaving; {
+	switch due, leaving := t.elapsedOrRequeue(nodeID, departs), node.State == fsm.NodeLeaving; {
 	case due && leaving:
 		t.Propose(nodeID, &slimcppb.Command{Payload: &slimcppb.Command_NodeLeft{NodeLeft: &slimcppb.NodeLeft{NodeId: nodeID}}})
 	case due:
@@ -35,24 +36,25 @@ func (t *Tracker) Check(nodeID string) {
 		depart := &slimcppb.DepartNode{NodeId: nodeID, LastSession: node.LastSession.Name.Proto()}
 		t.Propose(nodeID, &slimcppb.Command{Payload: &slimcppb.Command_DepartNode{DepartNode: depart}})
 	case !leaving:
-		t.avoid(view, node, away, evidence)
-		t.markAway(view, node, away)
-		t.moveLinks(view, node, away, decision.moves)
+		t.proposeAvoidLinks(view, node, away, evidence)
+		t.proposeMarkAway(view, node, away)
+		t.moveLinks(view, node, away, decision.linksToMove)
 	}
 }
 
-// avoid leads the names of other groups around a node that has been away for the failover grace
-// (protocol N4). If only its replica was lost, its links may still work, so only those that are down
-// are avoided.
-func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, e evidence) {
+// proposeAvoidLinks makes the routes of other groups avoid a node that has been away for the failover
+// grace (protocol N4). If only its replica was lost, its links may still work, so only the links that
+// are down are avoided.
+func (t *Tracker) proposeAvoidLinks(view *fsm.View, node *fsm.Node, away absence, e evidence) {
 	down := e.links.down
-	// A node without a sidecar drops its links when it loses its replica, and dials them again when it returns.
-	witnessed := len(down) > 0 && (node.HasSidecar() || e.ownEnd)
-	if view.ActiveSchema() < fsm.FlowSchema || !t.awayForFailover(view, node, away, witnessed) {
+	// Links that are down confirm the node's failure only if it has a sidecar or is known to have
+	// ended. A node without a sidecar also drops its links when it only loses its replica.
+	corroborated := len(down) > 0 && (node.HasSidecar() || e.nodeEnded)
+	if view.ActiveSchema() < fsm.FlowSchema || !t.failoverGraceElapsed(view, node, away, corroborated) {
 		return
 	}
 	links := view.LinksOf(node.ID)
-	if away.replicaLost {
+	if away.mayBeOnlyDisconnected {
 		links = slices.Values(down)
 	}
 	avoid := &slimcppb.AvoidLinks{NodeId: node.ID, LastSession: node.LastSession.Name.Proto()}
@@ -61,16 +63,16 @@ func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, e evidence
 			avoid.LinkIds = append(avoid.LinkIds, link.ID)
 		}
 	}
-	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) && !anchorsName(view, node) {
+	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) && !attractsMessages(view, node) {
 		return
 	}
 	t.Logger.Info("routes avoid a node that is not connected where they can", "node", node.ID, "links", len(avoid.LinkIds))
 	t.Propose(node.ID, &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_AvoidLinks{AvoidLinks: avoid}})
 }
 
-// anchorsName reports whether messages that could go elsewhere come to a node's group because of
-// one of the node's names (protocol N3, N10).
-func anchorsName(view *fsm.View, node *fsm.Node) bool {
+// attractsMessages reports whether one of a node's names draws messages to its group that could
+// otherwise go elsewhere, as the root of a routing tree does (protocol N3, N10).
+func attractsMessages(view *fsm.View, node *fsm.Node) bool {
 	for name := range view.NamesOf(node.ID) {
 		if record, ok := view.NameRecord(name); ok && view.Anchors(node.Group, record) {
 			return true
@@ -79,21 +81,23 @@ func anchorsName(view *fsm.View, node *fsm.Node) bool {
 	return false
 }
 
-// markAway ends the time in which the instances of an absent node count as the nearest (protocol
-// N11). The node may be dead or only cut off, so it keeps its names and its links.
-func (t *Tracker) markAway(view *fsm.View, node *fsm.Node, away absence) {
+// proposeMarkAway proposes to mark a node that has had no session for the departure grace, so that its
+// instances no longer count as the nearest for callers (protocol N11). The node may be dead or only cut
+// off, so it keeps its names and its links.
+func (t *Tracker) proposeMarkAway(view *fsm.View, node *fsm.Node, away absence) {
 	if view.ActiveSchema() < fsm.WitnessSchema || node.LastSession.Away {
 		return
 	}
-	if t.isDue(node.ID, t.dueAt(away, gracesOf(view).departure)) {
+	if t.elapsedOrRequeue(node.ID, t.graceEndsAt(away, gracesOf(view).departure)) {
 		mark := &slimcppb.MarkAway{NodeId: node.ID, LastSession: node.LastSession.Name.Proto()}
 		t.Propose(node.ID, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_MarkAway{MarkAway: mark}})
 	}
 }
 
-// moveLinks gives siblings the links of a node that stays, since it can be given no routes.
+// moveLinks replaces links of an absent node that does not depart yet, so that siblings take them. The
+// node itself can be given no routes.
 func (t *Tracker) moveLinks(view *fsm.View, node *fsm.Node, away absence, links []*fsm.Link) {
-	if len(links) == 0 || !t.awayForFailover(view, node, away, false) {
+	if len(links) == 0 || !t.failoverGraceElapsed(view, node, away, false) {
 		return
 	}
 	for _, link := range links {
@@ -101,15 +105,15 @@ func (t *Tracker) moveLinks(view *fsm.View, node *fsm.Node, away absence, links 
 	}
 }
 
-// awayForFailover reports whether a node has been away for the failover grace. If not, it has the
-// node checked then.
-func (t *Tracker) awayForFailover(view *fsm.View, node *fsm.Node, away absence, witnessed bool) bool {
+// failoverGraceElapsed reports whether a node has been away for the failover grace. If not, it
+// schedules Check for the end of that grace.
+func (t *Tracker) failoverGraceElapsed(view *fsm.View, node *fsm.Node, away absence, corroborated bool) bool {
 	grace := gracesOf(view).failover
 	due := away.since.Add(grace)
-	// A detour takes nothing from a node that returns. So the late start of protocol D3 is only for
-	// nodes that may all be away for the same reason.
-	if (away.replicaLost || away.inherited) && !witnessed {
-		due = t.dueAt(away, grace)
+	// Routing around a node costs nothing if it returns. So the grace is postponed (protocol D3) only
+	// if a lost replica or an election may explain the absence, and nobody has seen the node fail.
+	if (away.mayBeOnlyDisconnected || away.beganBeforeElection) && !corroborated {
+		due = t.graceEndsAt(away, grace)
 	}
-	return t.isDue(node.ID, due)
+	return t.elapsedOrRequeue(node.ID, due)
 }

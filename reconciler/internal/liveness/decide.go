@@ -12,143 +12,154 @@ import (
 const (
 	// leavingTimeout bounds how long the streams of a leaving node may take to end (protocol D5).
 	leavingTimeout = 5 * time.Second
-	// noLimit stands for a hold without an end, and can still be added to a time.
+	// noLimit stands for a sessions.hold without limit, with which a cut-off node never departs. It is
+	// small enough to be added to a time.
 	noLimit = time.Duration(math.MaxInt64 / 2)
 )
 
-// graces are the settings under "sessions" in the fleet configuration. A hold of 0 has no limit.
-type graces struct{ failover, departure, detached, hold time.Duration }
+// gracePeriods are how long a node without a session is waited for in different cases, from "sessions"
+// in the fleet configuration. replicaUnreachable is detached_grace, not replica_grace. A holdTime of 0
+// has no limit.
+type gracePeriods struct{ failover, departure, replicaUnreachable, holdTime time.Duration }
 
-func gracesOf(view *fsm.View) graces {
+func gracesOf(view *fsm.View) gracePeriods {
 	set := view.Fleet().GetGraces()
-	return graces{
-		failover:  time.Duration(set.GetFailoverMs()) * time.Millisecond,
-		departure: time.Duration(set.GetDepartureMs()) * time.Millisecond,
-		detached:  time.Duration(set.GetDetachedMs()) * time.Millisecond,
-		hold:      view.Hold(),
+	return gracePeriods{
+		failover:           time.Duration(set.GetFailoverMs()) * time.Millisecond,
+		departure:          time.Duration(set.GetDepartureMs()) * time.Millisecond,
+		replicaUnreachable: time.Duration(set.GetDetachedMs()) * time.Millisecond,
+		holdTime:           view.Hold(),
 	}
 }
 
 // evidence is what the leader knows of a node without a session.
 type evidence struct {
 	links linkReport
-	// hasSibling says that the node has links, and its group another node that could hold some.
+	// hasSibling is true if the node has links, and its group has another node that could take some.
 	hasSibling bool
 	// lacksRoutes reports whether the state wants a route that the node has not confirmed. It is a
 	// function since it reads all names, and few decisions need it.
 	lacksRoutes func() bool
-	// ownEnd says that the node's sidecar has reported its end, or that a replica has seen the sidecar's stream end.
-	ownEnd bool
+	// nodeEnded is true if the node's sidecar has reported the node's end, or a replica has seen the
+	// sidecar's stream end.
+	nodeEnded bool
 
-	// The other fields are only for a node with a sidecar.
+	// siblingReport is what a sibling's connections show about the node. It and the following fields
+	// are used only for a node with a sidecar.
 
-	sibling siblingReport
-	// outlived says that a link was still up some seconds after the node's stream had ended.
-	outlived bool
-	// awayBefore is how long the node had been away when this leader found it so.
-	awayBefore time.Duration
-	// outdatedLinks returns the ids of the links over which the node has wrong routes. It reads all names too.
-	outdatedLinks func() map[string]bool
+	siblingReport siblingReport
+	// linkOutlivedStream is true if a link was still up some seconds after the node's stream had ended.
+	linkOutlivedStream bool
+	// awayBeforeElection is how long the node had already been away when this leadership began.
+	awayBeforeElection time.Duration
+	// linksWithWrongRoutes returns the ids of the links over which the node lacks a route or has a
+	// harmful one. It is a function since it reads all names.
+	linksWithWrongRoutes func() map[string]bool
 }
 
-// linkReport is what the other ends say of the node's links.
+// linkReport sums up the state of an absent node's links, as their other ends see it.
 type linkReport struct {
-	count         int
-	someUp        bool        // The other end of some link has its connection.
-	someWork      bool        // Some link is known to work.
-	irreplaceable bool        // Some link is known to work, and no sibling can take it.
-	movable       []*fsm.Link // A connected sibling could take these.
-	down          []*fsm.Link // These are known to be down.
+	count                     int
+	someLinkIsUp              bool        // The other end of some link has its connection.
+	someLinkWorks             bool        // Some link is up, and its other end would report its loss within seconds.
+	someWorkingLinkCannotMove bool        // Some link is known to work, and no sibling can take it.
+	movable                   []*fsm.Link // the links that a connected sibling could take
+	down                      []*fsm.Link // the links that are known to be down
 }
 
 func (r linkReport) allDown() bool { return r.count > 0 && len(r.down) == r.count }
 
-// siblingReport is the answer of the sibling that was asked last.
+// siblingReport is what the last polled sibling's connections show about an absent node.
 type siblingReport struct {
-	answered bool // So the sibling is not cut off too.
-	lost     bool // It has no connection to the node.
-	// accepted says that it has a connection which the node has dialled. Only that shows that the node
-	// lives: a static peer goes on listing a dead sibling that it has dialled itself.
-	accepted bool
+	answered              bool // The sibling has answered, so it is not cut off too.
+	hasNoConnectionToNode bool // The sibling has no connection to the node.
+	// hasInboundFromNode is true if the sibling has a connection which the node has dialled. Only that
+	// shows that the node lives: a static peer goes on listing a dead sibling that it has dialled
+	// itself.
+	hasInboundFromNode bool
 }
 
-// decision holds until the evidence or the state changes. A sibling may come or go meanwhile.
+// decision is what becomes of an absent node. It is valid until the evidence or the state changes, as
+// when a sibling comes or goes.
 type decision struct {
 	// grace is how long the node may be away before it departs.
 	grace time.Duration
-	// moves are the links that go to a sibling after the failover grace, although the node stays.
-	moves []*fsm.Link
-	// askSiblings says that their next answer could change the decision.
-	askSiblings bool
-	// witnessed says that others have seen the node fail, so its grace need not wait for returning nodes (protocol D3).
-	witnessed bool
+	// linksToMove are the links that go to a sibling after the failover grace, although the node stays.
+	linksToMove []*fsm.Link
+	// pollSiblings is true if the siblings' next answer could change the decision.
+	pollSiblings bool
+	// failureCorroborated is true if others have seen the node fail. Its grace then starts at once,
+	// even after an election or while a lost replica's nodes reconnect (protocol D3).
+	failureCorroborated bool
 }
 
-func decide(node *fsm.Node, g graces, e evidence) decision {
+func decide(node *fsm.Node, g gracePeriods, e evidence) decision {
 	switch {
 	case node.State == fsm.NodeLeaving && node.Connected():
 		return decision{grace: leavingTimeout}
 	case node.State == fsm.NodeLeaving:
 		return decision{}
 	case node.HasSidecar():
-		return decideHeld(g, e)
+		return decideWithSidecar(g, e)
 	}
-	return decidePlain(node.LastSession.Reason, g, e)
+	return decideWithoutSidecar(node.LastSession.Reason, g, e)
 }
 
-// decidePlain is for a node without a sidecar, which drops the links that it has dialled when its stream
-// ends (protocol D2). If the leader has only lost sight of the node's replica, that stream may live on.
-func decidePlain(reason slimcppb.LossReason, g graces, e evidence) decision {
+// decideWithoutSidecar decides when an absent node without a sidecar departs, and which of its links
+// move before that (protocol D2). Such a node drops the links that it has dialled when its stream ends.
+// But if the leader merely cannot reach the node's replica, that stream may live on.
+func decideWithoutSidecar(reason slimcppb.LossReason, g gracePeriods, e evidence) decision {
 	replicaUnreachable := reason == slimcppb.LossReason_LOSS_REASON_UNREACHABLE
-	linksWork := e.links.someWork && len(e.links.down) == 0
+	linksWork := e.links.someLinkWorks && len(e.links.down) == 0
 	switch {
 	case replicaUnreachable && linksWork && !e.lacksRoutes():
-		return decision{grace: g.detached} // All is well, and a move would cost messages.
-	case e.links.irreplaceable, replicaUnreachable && (linksWork || !e.hasSibling):
-		return decision{grace: g.detached, moves: e.links.movable}
+		return decision{grace: g.replicaUnreachable} // The node's links and routes work, and moving the links would cost messages.
+	case e.links.someWorkingLinkCannotMove, replicaUnreachable && (linksWork || !e.hasSibling):
+		return decision{grace: g.replicaUnreachable, linksToMove: e.links.movable}
 	case replicaUnreachable:
-		return decision{} // Its links are in doubt, and a sibling can take them at once.
+		return decision{} // The node's links may be down, and a sibling can take them at once.
 	case e.hasSibling && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
-		return decision{grace: g.failover, witnessed: e.ownEnd && e.links.allDown()}
+		return decision{grace: g.failover, failureCorroborated: e.nodeEnded && e.links.allDown()}
 	}
 	return decision{grace: g.departure}
 }
 
-// decideHeld is for a node with a sidecar, which keeps its links when its stream ends (protocol H3). It
-// stays for the whole hold, unless the witnesses show that it is dead.
+// decideWithSidecar decides when an absent node with a sidecar departs, and which of its links move
+// before that (protocol H3). Such a node keeps its links when its stream ends. It stays for all of
+// sessions.hold, unless the evidence shows that it is dead.
 //
 // Say that the gateway a1 is cut off, and that a2 still has a session. If the whole site is cut off,
-// a2's session ends up to 10 s later. A link that moved to a2 meanwhile could never be dialled. So
-// only a sibling that answers counts.
-func decideHeld(g graces, e evidence) decision {
+// a2's session ends up to 10 s later. A link that moved to a2 meanwhile could never be dialled. So only
+// a sibling that answers counts.
+func decideWithSidecar(g gracePeriods, e evidence) decision {
 	noLinkUp := len(e.links.down) == e.links.count
 	lostAllLinks := e.links.allDown()
-	seenAlive := e.sibling.accepted || e.outlived
-	d := decision{askSiblings: true}
+	seenAlive := e.siblingReport.hasInboundFromNode || e.linkOutlivedStream
+	d := decision{pollSiblings: true}
 	switch {
-	case lostAllLinks && !e.sibling.answered:
+	case lostAllLinks && !e.siblingReport.answered:
 		d.grace = g.departure
-	case noLinkUp && e.sibling.lost, lostAllLinks && !seenAlive:
-		return decision{grace: g.failover, witnessed: lostAllLinks && (e.ownEnd || e.sibling.lost)}
-	case g.hold == 0:
+	case noLinkUp && e.siblingReport.hasNoConnectionToNode, lostAllLinks && !seenAlive:
+		return decision{grace: g.failover, failureCorroborated: lostAllLinks && (e.nodeEnded || e.siblingReport.hasNoConnectionToNode)}
+	case g.holdTime == 0:
 		d.grace = noLimit
 	default:
-		d.grace = g.hold - e.awayBefore
+		d.grace = g.holdTime - e.awayBeforeElection
 	}
-	if e.sibling.answered {
-		d.moves = movesOfHeld(e)
+	if e.siblingReport.answered {
+		d.linksToMove = linksToMoveWhenCutOff(e)
 	}
 	return d
 }
 
-// movesOfHeld returns the links that a sibling takes from a node that is cut off. A move costs
+// linksToMoveWhenCutOff returns the links that a sibling takes from a node that is cut off. A move costs
 // messages, and leaves the node a connection that nobody can end. So a link stays unless it is down,
 // its routes are outdated, or the node seems to be dead.
-func movesOfHeld(e evidence) []*fsm.Link {
-	if e.sibling.lost && (!e.links.someWork || len(e.links.down) > 0) {
+func linksToMoveWhenCutOff(e evidence) []*fsm.Link {
+	if e.siblingReport.hasNoConnectionToNode && (!e.links.someLinkWorks || len(e.links.down) > 0) {
 		return e.links.movable
 	}
-	outdated := e.outdatedLinks()
+	outdated := e.linksWithWrongRoutes()
 	return slices.DeleteFunc(slices.Clone(e.links.movable), func(link *fsm.Link) bool {
 		return !outdated[link.ID] && !slices.Contains(e.links.down, link)
 	})

@@ -10,7 +10,7 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	g := graces{failover: time.Second, departure: 10 * time.Second, detached: 5 * time.Minute, hold: time.Hour}
+	g := gracePeriods{failover: time.Second, departure: 10 * time.Second, replicaUnreachable: 5 * time.Minute, holdTime: time.Hour}
 	absent := func(last fsm.LostSession) *fsm.Node { return &fsm.Node{State: fsm.NodePresent, LastSession: last} }
 	var (
 		ended       = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_ENDED})
@@ -19,13 +19,13 @@ func TestDecide(t *testing.T) {
 		held        = absent(fsm.LostSession{Held: true})
 
 		xy       = []*fsm.Link{{ID: "x"}, {ID: "y"}}
-		working  = linkReport{count: 2, someWork: true, movable: xy}
+		working  = linkReport{count: 2, someLinkWorks: true, movable: xy}
 		unknown  = linkReport{count: 2, movable: xy}
-		halfDown = linkReport{count: 2, someWork: true, movable: xy, down: xy[:1]}
+		halfDown = linkReport{count: 2, someLinkWorks: true, movable: xy, down: xy[:1]}
 		down     = linkReport{count: 2, movable: xy, down: xy}
-		needed   = linkReport{count: 2, someWork: true, irreplaceable: true, movable: xy[:1]}
+		needed   = linkReport{count: 2, someLinkWorks: true, someWorkingLinkCannotMove: true, movable: xy[:1]}
 
-		lists, sees, lost = siblingReport{answered: true}, siblingReport{answered: true, accepted: true}, siblingReport{answered: true, lost: true}
+		lists, sees, lost = siblingReport{answered: true}, siblingReport{answered: true, hasInboundFromNode: true}, siblingReport{answered: true, hasNoConnectionToNode: true}
 	)
 	for _, c := range []struct {
 		name string
@@ -40,38 +40,38 @@ func TestDecide(t *testing.T) {
 		{"ended alone", ended, evidence{links: down}, "", g.departure, ""},
 		{"ended beside a sibling", ended, evidence{links: down, hasSibling: true}, "", g.failover, ""},
 		{"its replica stops", draining, evidence{links: down, hasSibling: true}, "", g.departure, ""},
-		{"ended, with a link that only it can hold", ended, evidence{links: needed, hasSibling: true}, "", g.detached, "x"},
-		{"unreachable and well", unreachable, evidence{links: working, hasSibling: true}, "", g.detached, ""},
-		{"unreachable and outdated", unreachable, evidence{links: working, hasSibling: true}, "y", g.detached, "xy"},
+		{"ended, with a link that only it can hold", ended, evidence{links: needed, hasSibling: true}, "", g.replicaUnreachable, "x"},
+		{"unreachable and well", unreachable, evidence{links: working, hasSibling: true}, "", g.replicaUnreachable, ""},
+		{"unreachable and outdated", unreachable, evidence{links: working, hasSibling: true}, "y", g.replicaUnreachable, "xy"},
 		{"unreachable, a link down", unreachable, evidence{links: halfDown, hasSibling: true}, "", 0, ""},
-		{"unreachable alone", unreachable, evidence{}, "", g.detached, ""},
+		{"unreachable alone", unreachable, evidence{}, "", g.replicaUnreachable, ""},
 
-		{"cut off with its site", held, evidence{links: halfDown}, "y", g.hold, ""},
-		{"cut off under an earlier leader", held, evidence{awayBefore: time.Minute}, "", g.hold - time.Minute, ""},
-		{"cut off and well", held, evidence{links: working, sibling: sees}, "", g.hold, ""},
-		{"cut off and outdated", held, evidence{links: working, sibling: sees}, "y", g.hold, "y"},
-		{"cut off, a link down", held, evidence{links: halfDown, sibling: sees}, "", g.hold, "x"},
+		{"cut off with its site", held, evidence{links: halfDown}, "y", g.holdTime, ""},
+		{"cut off under an earlier leader", held, evidence{awayBeforeElection: time.Minute}, "", g.holdTime - time.Minute, ""},
+		{"cut off and well", held, evidence{links: working, siblingReport: sees}, "", g.holdTime, ""},
+		{"cut off and outdated", held, evidence{links: working, siblingReport: sees}, "y", g.holdTime, "y"},
+		{"cut off, a link down", held, evidence{links: halfDown, siblingReport: sees}, "", g.holdTime, "x"},
 		{"links down, no sibling answers", held, evidence{links: down}, "", g.departure, ""},
-		{"links down, a static peer lists it", held, evidence{links: down, sibling: lists}, "", g.failover, ""},
-		{"links down, but later than its stream", held, evidence{links: down, sibling: lists, outlived: true}, "", g.hold, "xy"},
-		{"links down, a sibling sees it", held, evidence{links: down, sibling: sees}, "", g.hold, "xy"},
-		{"no links, a sibling has lost it", held, evidence{sibling: lost}, "", g.failover, ""},
-		{"links work, a sibling has lost it", held, evidence{links: working, sibling: lost}, "", g.hold, ""},
-		{"links unknown, a sibling has lost it", held, evidence{links: unknown, sibling: lost}, "", g.hold, "xy"},
-		{"a link down, a sibling has lost it", held, evidence{links: halfDown, sibling: lost}, "", g.hold, "xy"},
+		{"links down, a static peer lists it", held, evidence{links: down, siblingReport: lists}, "", g.failover, ""},
+		{"links down, but later than its stream", held, evidence{links: down, siblingReport: lists, linkOutlivedStream: true}, "", g.holdTime, "xy"},
+		{"links down, a sibling sees it", held, evidence{links: down, siblingReport: sees}, "", g.holdTime, "xy"},
+		{"no links, a sibling has lost it", held, evidence{siblingReport: lost}, "", g.failover, ""},
+		{"links work, a sibling has lost it", held, evidence{links: working, siblingReport: lost}, "", g.holdTime, ""},
+		{"links unknown, a sibling has lost it", held, evidence{links: unknown, siblingReport: lost}, "", g.holdTime, "xy"},
+		{"a link down, a sibling has lost it", held, evidence{links: halfDown, siblingReport: lost}, "", g.holdTime, "xy"},
 	} {
 		c.lacksRoutes = func() bool { return c.outdated != "" }
-		c.outdatedLinks = func() map[string]bool { return map[string]bool{c.outdated: true} }
+		c.linksWithWrongRoutes = func() map[string]bool { return map[string]bool{c.outdated: true} }
 		got := decide(c.node, g, c.evidence)
 		var moves strings.Builder
-		for _, link := range got.moves {
+		for _, link := range got.linksToMove {
 			moves.WriteString(link.ID)
 		}
 		if got.grace != c.grace || moves.String() != c.moves {
 			t.Errorf("%s: it departs after %v, and %q move; want %v and %q", c.name, got.grace, &moves, c.grace, c.moves)
 		}
 	}
-	if got := decide(held, graces{}, evidence{}); got.grace != noLimit || !got.askSiblings {
+	if got := decide(held, gracePeriods{}, evidence{}); got.grace != noLimit || !got.pollSiblings {
 		t.Errorf("with a hold of 0: %+v", got)
 	}
 }
@@ -80,21 +80,21 @@ func TestDecide(t *testing.T) {
 func TestWhichFailuresOfAHeldNodeAreWitnessed(t *testing.T) {
 	const ended, unreachable = slimcppb.LossReason_LOSS_REASON_ENDED, slimcppb.LossReason_LOSS_REASON_UNREACHABLE
 	down := linkReport{count: 1, down: []*fsm.Link{{ID: "x"}}}
-	lists, lost := siblingReport{answered: true}, siblingReport{answered: true, lost: true}
+	lists, lost := siblingReport{answered: true}, siblingReport{answered: true, hasNoConnectionToNode: true}
 	for _, c := range []struct {
 		name   string
 		reason slimcppb.LossReason
 		evidence
 		want bool
 	}{
-		{"its stream has ended", ended, evidence{links: down, sibling: lists, ownEnd: true}, true},
-		{"the state was restored", ended, evidence{links: down, sibling: lists}, false},
-		{"its replica is lost", unreachable, evidence{links: down, sibling: lists}, false},
-		{"its replica is lost, and a sibling has lost it", unreachable, evidence{links: down, sibling: lost}, true},
-		{"it has no links", ended, evidence{sibling: lost}, false},
+		{"its stream has ended", ended, evidence{links: down, siblingReport: lists, nodeEnded: true}, true},
+		{"the state was restored", ended, evidence{links: down, siblingReport: lists}, false},
+		{"its replica is lost", unreachable, evidence{links: down, siblingReport: lists}, false},
+		{"its replica is lost, and a sibling has lost it", unreachable, evidence{links: down, siblingReport: lost}, true},
+		{"it has no links", ended, evidence{siblingReport: lost}, false},
 	} {
 		node := &fsm.Node{State: fsm.NodePresent, LastSession: fsm.LostSession{Held: true, Reason: c.reason}}
-		if got := decide(node, graces{}, c.evidence).witnessed; got != c.want {
+		if got := decide(node, gracePeriods{}, c.evidence).failureCorroborated; got != c.want {
 			t.Errorf("%s: witnessed is %t", c.name, got)
 		}
 	}

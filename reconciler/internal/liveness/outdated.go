@@ -6,8 +6,9 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
-// lacksRoutes reports whether the state wants a route at a node that the node has not confirmed. The
-// confirmation of a new name may have been waiting (protocol C8), so for that its last routes count too.
+// lacksRoutes reports whether an absent node should have a route that it has not confirmed. The rate
+// limit may have delayed the confirmation of a new name (protocol C8), so a route of such a name also
+// counts as set if it is in routes, the node's last known routes.
 func lacksRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{}) bool {
 	for link, record := range view.NodeRoutes(node.ID) {
 		_, had := routes[mirror.Key{LinkID: link.ID, Name: record.Key}]
@@ -21,15 +22,16 @@ func lacksRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{})
 	return false
 }
 
-// routesOf returns the routes that a node is known to have had when it was cut off (protocol H3).
+// lastKnownRoutes returns the routes that a node is known to have had when it was cut off (protocol H3).
 //
-// Its last mirror knows best, and also has the routes that it could not delete. The state has only the
-// index up to which the node has confirmed its routes. A new link anywhere in the fleet raises the revision
-// of all routes beyond that, though most of them stay as they are. So the first result is kept.
-func (t *Tracker) routesOf(view *fsm.View, node *fsm.Node, away absence) map[mirror.Key]struct{} {
-	routes := away.routes
-	if routes == nil && away.lastRoutes != nil {
-		routes = away.lastRoutes()
+// Its last mirror is the best source, and also has the routes that it could not delete. Without a
+// mirror, the routes are derived from the log index up to which the node has confirmed them. A new link
+// anywhere in the fleet makes all routes look newer than that index, though most of them stay as they
+// are. So the first result is cached.
+func (t *Tracker) lastKnownRoutes(view *fsm.View, node *fsm.Node, away absence) map[mirror.Key]struct{} {
+	routes := away.knownRoutes
+	if routes == nil && away.loadRoutes != nil {
+		routes = away.loadRoutes()
 	}
 	if routes == nil {
 		routes = map[mirror.Key]struct{}{}
@@ -39,13 +41,13 @@ func (t *Tracker) routesOf(view *fsm.View, node *fsm.Node, away absence) map[mir
 			}
 		}
 	}
-	t.update(node, func(a *absence) { a.routes, a.lastRoutes = routes, nil })
+	t.updateAbsence(node, func(a *absence) { a.knownRoutes, a.loadRoutes = routes, nil })
 	return routes
 }
 
-// outdatedLinks returns the ids of the links over which a node that is cut off lacks a route, or has
-// one that is worth a move.
-func (t *Tracker) outdatedLinks(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{}) map[string]bool {
+// linksWithWrongRoutes returns the ids of the links over which a node that is cut off lacks a route, or has an
+// unwanted route that justifies moving the link.
+func (t *Tracker) linksWithWrongRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{}) map[string]bool {
 	outdated := map[string]bool{}
 	for link, record := range view.NodeRoutes(node.ID) {
 		_, had := routes[mirror.Key{LinkID: link.ID, Name: record.Key}]
@@ -55,22 +57,23 @@ func (t *Tracker) outdatedLinks(view *fsm.View, node *fsm.Node, routes map[mirro
 	}
 	forwarding := view.ForwardingLinks(node.ID)
 	for route := range routes {
-		if t.worthAMove(view, node, forwarding, route) {
+		if t.isWorthMovingLink(view, node, forwarding, route) {
 			outdated[route.LinkID] = true
 		}
 	}
 	return outdated
 }
 
-// worthAMove treats an unwanted route of a node that is cut off like one that a node has refused to delete.
-func (t *Tracker) worthAMove(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, route mirror.Key) bool {
+// isWorthMovingLink reports whether a route of a cut-off node is unwanted and does enough harm to move
+// its link. It treats the route like one that a node has refused to delete.
+func (t *Tracker) isWorthMovingLink(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, route mirror.Key) bool {
 	name := desired.LookUp(view, route.Name)
 	link, ok := view.Link(route.LinkID)
-	if !ok || !link.UsedBy(node.ID) || desired.Over(forwarding, link.ID, name) {
+	if !ok || !link.UsedBy(node.ID) || desired.ShouldRouteOver(forwarding, link.ID, name) {
 		return false
 	}
 	if name.Record == nil && link.SourceNode == node.ID {
-		return false // The node would keep the connection that it has dialled, and the route with it.
+		return false // Moving the link would not help: the node would keep the connection that it has dialled, and the route with it.
 	}
-	return t.Witnesses.Harms(view, node, forwarding, link, name)
+	return t.Evidence.IsHarmfulRoute(view, node, forwarding, link, name)
 }

@@ -14,23 +14,26 @@ import (
 )
 
 const (
-	// The nodes of a lost replica do not depart while others of them have registered within
-	// returnGap, for returnLimit at most (protocol D3). Thousands need longer than any grace.
-	returnGap   = 3 * time.Second
-	returnLimit = 30 * time.Second
+	// When a replica is lost, its nodes do not depart as long as one of them has registered again
+	// within the last returnGap, for maxReturnWait at most (protocol D3). Thousands of nodes need
+	// longer to reconnect than any grace period.
+	returnGap     = 3 * time.Second
+	maxReturnWait = 30 * time.Second
 )
 
 // Options are what a Tracker needs. No function may block, and none is called with the tracker's lock held.
 type Options struct {
-	View      func() *fsm.View
-	Witnesses Witnesses
-	Logger    hclog.Logger
-	// DepartureHold is how long no grace starts after an election, or after Postpone.
-	DepartureHold time.Duration
+	View     func() *fsm.View
+	Evidence EvidenceSources
+	Logger   hclog.Logger
+	// ElectionGrace is how long the grace periods of all absent nodes are kept from starting after an
+	// election, or after PostponeGraces.
+	ElectionGrace time.Duration
 
-	// CheckAfter has Check called for a node.
+	// CheckAfter schedules a call of Check for a node.
 	CheckAfter func(nodeID string, delay time.Duration)
-	// Propose and ReplaceLink have Check called again if the log does not take their command.
+	// Propose proposes a command about a node, and ReplaceLink a successor for one of its links. Both
+	// schedule Check again if the command is not committed.
 	Propose     func(nodeID string, command *slimcppb.Command)
 	ReplaceLink func(nodeID string, link *fsm.Link, reason string)
 	EndSession  func(fsm.SessionName)
@@ -39,85 +42,90 @@ type Options struct {
 // Tracker follows the absent and leaving nodes of one leadership. Create it with New.
 type Tracker struct {
 	Options
-	// ended has the sessions that the present batch of changes has ended.
+	// endedSessions has the sessions that the present batch of changes has ended.
 	// Only the goroutine that follows the state uses it.
-	ended map[fsm.SessionName]endedSession
+	endedSessions map[fsm.SessionName]endedSession
 
 	mu       sync.Mutex
 	absences map[string]absence
-	// returned is when a node that had lost a replica last registered, by that replica's id.
-	returned map[string]time.Time
-	// graceStartsAt is the earliest start of any grace (protocol D3).
+	// lastReturnAtByReplica is when a node that had lost a replica last registered, by that replica's id.
+	lastReturnAtByReplica map[string]time.Time
+	// graceStartsAt is the time before which no absent node's grace period starts, as after an election
+	// (protocol D3).
 	graceStartsAt time.Time
 }
 
 type endedSession struct {
-	routes LastRoutes
-	held   bool
+	routes     LastRoutes
+	hadSidecar bool
 }
 
-// absence is the time that a node has been without a session, by this leader's own clock.
+// absence describes a period in which a node has no session. Its times are by this leader's own clock.
 type absence struct {
-	session fsm.SessionName // This was its last one.
+	session fsm.SessionName // the node's last session
 	since   time.Time
 	leaving bool
-	// replicaLost says that the session ended with its replica or was held, so its end says nothing about the node.
-	replicaLost bool
-	// inherited says that the leader found the node so, and did not see its session end.
-	inherited bool
-	// reportedGone says that the node's sidecar has told of its end.
-	reportedGone bool
+	// mayBeOnlyDisconnected is true if the session ended with its replica, or the node has a sidecar.
+	// The session's end then does not show that the node or its links have ended.
+	mayBeOnlyDisconnected bool
+	// beganBeforeElection is true if this leader found the node absent, and did not see its session end.
+	beganBeforeElection bool
+	// sidecarReportedEnd is true if the node's sidecar has reported the node's end.
+	sidecarReportedEnd bool
 
-	poll     siblingPoll
-	outlived bool
-	// routes is nil until a decision needs them, and lastRoutes knows them until
-	// then. Most nodes return before anybody needs a copy.
-	routes     map[mirror.Key]struct{}
-	lastRoutes LastRoutes
+	siblingPoll        siblingPoll
+	linkOutlivedStream bool
+	// knownRoutes caches the node's last known routes. It is nil until a decision needs them, and
+	// loadRoutes can fetch them then. They are copied that late because most nodes return before.
+	knownRoutes map[mirror.Key]struct{}
+	loadRoutes  LastRoutes
 }
 
 // New returns a tracker for a leadership that begins now.
 func New(options Options) *Tracker {
 	return &Tracker{
-		Options: options, graceStartsAt: time.Now().Add(options.DepartureHold),
-		ended: map[fsm.SessionName]endedSession{}, absences: map[string]absence{}, returned: map[string]time.Time{},
+		Options: options, graceStartsAt: time.Now().Add(options.ElectionGrace),
+		endedSessions: map[fsm.SessionName]endedSession{}, absences: map[string]absence{}, lastReturnAtByReplica: map[string]time.Time{},
 	}
 }
 
-// Absences counts the nodes that are tracked.
-func (t *Tracker) Absences() int {
+// AbsenceCount returns how many nodes are absent or leaving.
+func (t *Tracker) AbsenceCount() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.absences)
 }
 
-// OnSessionEnded takes what is known of a node's routes. The caller then calls Follow.
+// OnSessionEnded records the last routes of a session that has ended. The caller then calls Follow.
 func (t *Tracker) OnSessionEnded(session fsm.Session, routes LastRoutes) {
-	t.ended[session.Name] = endedSession{routes, session.Held}
+	t.endedSessions[session.Name] = endedSession{routes, session.Held}
 }
 
-// OnRegistered records that a node has a new session. The one that it replaces is zero if the node had none.
+// OnRegistered records that a node has a new session. replaced is the previous session, and zero if the
+// node had none.
 func (t *Tracker) OnRegistered(nodeID string, session, replaced fsm.SessionName) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if away := t.absences[nodeID]; replaced.IsZero() && away.replicaLost {
-		t.returned[away.session.ReplicaID] = time.Now()
+	if away := t.absences[nodeID]; replaced.IsZero() && away.mayBeOnlyDisconnected {
+		t.lastReturnAtByReplica[away.session.ReplicaID] = time.Now()
 	} else if !replaced.IsZero() && replaced.ReplicaID != session.ReplicaID {
-		t.returned[replaced.ReplicaID] = time.Now()
+		t.lastReturnAtByReplica[replaced.ReplicaID] = time.Now()
 	}
 }
 
-// Postpone is for a replica that has been reached, whose nodes may be about to come back. For a while
-// nobody departs, and then every grace runs in full (protocol D3).
-func (t *Tracker) Postpone() {
+// PostponeGraces delays all departures after a replica has connected to the leader, since that
+// replica's nodes may be about to come back. For ElectionGrace no node departs, and then every grace
+// period runs in full (protocol D3).
+func (t *Tracker) PostponeGraces() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.graceStartsAt = time.Now().Add(t.DepartureHold)
+	t.graceStartsAt = time.Now().Add(t.ElectionGrace)
 }
 
-// Follow begins and ends absences, and has those nodes checked whose decision the changes may alter.
+// Follow records which nodes have lost or regained their session in a batch of state changes. It
+// schedules Check for the absent nodes that the changes may affect.
 func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
-	defer clear(t.ended)
+	defer clear(t.endedSessions)
 	if changes.All {
 		t.forgetUnknown(view)
 		for node := range view.Nodes() {
@@ -125,7 +133,7 @@ func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 		}
 		return
 	}
-	var joined []string // These groups have a changed node that is connected.
+	var joined []string // the groups with a changed node that is connected
 	for _, id := range changes.Nodes {
 		node, ok := view.Node(id)
 		if !ok {
@@ -137,19 +145,19 @@ func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 			joined = append(joined, node.Group)
 		}
 	}
-	// Each group is read once for a batch. If it were read for each node, a large batch would take so
-	// long that the next one is larger still, and no route would be set meanwhile.
+	// Visit each group only once per batch of changes. With one visit per changed node, a large batch
+	// would take so long that the next one is larger still, and no route would be set meanwhile.
 	slices.Sort(joined)
 	for _, group := range slices.Compact(joined) {
 		t.checkAbsentMembers(group, view)
 	}
 	if changes.Trees || changes.Fleet { // A path may now lead through an absent node, or its grace be shorter.
-		t.checkAll()
+		t.checkAllAbsent()
 	}
 	for _, change := range changes.Links {
 		after, _ := view.Link(change.LinkID)
-		t.checkEnds(change.Before, view)
-		t.checkEnds(after, view)
+		t.checkAbsentLinkEnds(change.Before, view)
+		t.checkAbsentLinkEnds(after, view)
 	}
 }
 
@@ -162,23 +170,24 @@ func (t *Tracker) followNode(node *fsm.Node, inherited bool) {
 		t.forget(node.ID)
 		return
 	}
-	for _, session := range node.Sessions { // Only a leaving node has any.
+	for _, session := range node.Sessions { // End the sessions of a leaving node. No other node that gets here has any.
 		t.EndSession(session.Name)
 	}
 	last, leaving := node.LastSession, node.State == fsm.NodeLeaving
 	t.mu.Lock()
 	if known, ok := t.absences[node.ID]; !ok || known.session != last.Name || known.leaving != leaving {
 		t.absences[node.ID] = absence{
-			session: last.Name, leaving: leaving, inherited: inherited, since: time.Now(), lastRoutes: t.ended[last.Name].routes,
-			reportedGone: t.ended[last.Name].held && !last.Held,
-			replicaLost:  !leaving && (node.HasSidecar() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
+			session: last.Name, leaving: leaving, beganBeforeElection: inherited, since: time.Now(), loadRoutes: t.endedSessions[last.Name].routes,
+			sidecarReportedEnd:    t.endedSessions[last.Name].hadSidecar && !last.Held,
+			mayBeOnlyDisconnected: !leaving && (node.HasSidecar() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
 		}
 	}
 	t.mu.Unlock()
 	t.CheckAfter(node.ID, 0)
 }
 
-// checkAbsentMembers is for a group in which a node has connected, which may be able to take links over.
+// checkAbsentMembers schedules Check for the absent nodes of a group in which a node has connected,
+// since that node may be able to take their links over.
 func (t *Tracker) checkAbsentMembers(name string, view *fsm.View) {
 	if group, ok := view.Group(name); !ok || group.Present == group.Connected {
 		return
@@ -190,7 +199,7 @@ func (t *Tracker) checkAbsentMembers(name string, view *fsm.View) {
 	}
 }
 
-func (t *Tracker) checkAll() {
+func (t *Tracker) checkAllAbsent() {
 	t.mu.Lock()
 	ids := slices.Collect(maps.Keys(t.absences))
 	t.mu.Unlock()
@@ -199,7 +208,7 @@ func (t *Tracker) checkAll() {
 	}
 }
 
-func (t *Tracker) checkEnds(link *fsm.Link, view *fsm.View) {
+func (t *Tracker) checkAbsentLinkEnds(link *fsm.Link, view *fsm.View) {
 	if link == nil {
 		return
 	}
@@ -217,8 +226,8 @@ func (t *Tracker) absenceOf(nodeID string) (absence, bool) {
 	return away, ok
 }
 
-// update changes the absence of a node, unless that absence has ended.
-func (t *Tracker) update(node *fsm.Node, change func(*absence)) {
+// updateAbsence applies change to what is recorded about an absent node, unless the node has returned meanwhile.
+func (t *Tracker) updateAbsence(node *fsm.Node, change func(*absence)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if away, ok := t.absences[node.ID]; ok && away.session == node.LastSession.Name {
@@ -243,22 +252,23 @@ func (t *Tracker) forgetUnknown(view *fsm.View) {
 	}
 }
 
-// dueAt is when an absence has lasted for a grace.
-func (t *Tracker) dueAt(away absence, grace time.Duration) time.Time {
+// graceEndsAt returns when an absent node's grace period ends. The period starts late after an
+// election, and is extended while other nodes of the same lost replica are reconnecting.
+func (t *Tracker) graceEndsAt(away absence, grace time.Duration) time.Time {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	since := away.since
 	if since.Before(t.graceStartsAt) && !away.leaving {
 		since = t.graceStartsAt
 	}
-	if returned, ok := t.returned[away.session.ReplicaID]; ok && away.replicaLost {
-		grace = max(grace, min(returned.Sub(since)+returnGap, returnLimit))
+	if returned, ok := t.lastReturnAtByReplica[away.session.ReplicaID]; ok && away.mayBeOnlyDisconnected {
+		grace = max(grace, min(returned.Sub(since)+returnGap, maxReturnWait))
 	}
 	return since.Add(grace)
 }
 
-// isDue reports whether a time has come. If not, it has the node checked then.
-func (t *Tracker) isDue(nodeID string, due time.Time) bool {
+// elapsedOrRequeue reports whether a time has come. If not, it schedules Check for that time.
+func (t *Tracker) elapsedOrRequeue(nodeID string, due time.Time) bool {
 	wait := time.Until(due)
 	if wait > 0 {
 		t.CheckAfter(nodeID, wait)

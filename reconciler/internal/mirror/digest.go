@@ -8,25 +8,26 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// TakesDigest reports whether a digest is likely to save the reading of the node's routes.
-func (m *Mirror) TakesDigest() bool { return !m.Mismatched && m.RouteCount() > 0 }
+// CanUseDigest reports whether it is worth requesting a digest, a checksum of the node's routes for
+// each link, instead of the routes themselves.
+func (m *Mirror) CanUseDigest() bool { return !m.DigestMismatched && m.RouteCount() > 0 }
 
-// DigestRequest returns the request for a digest in place of the node's routes (protocol
-// C15), nil if there is nothing to compare it with. Each has a new seed, so that two lists
-// do not collide twice.
+// DigestRequest returns the request for checksums (a digest) in place of the node's routes (protocol
+// C15), or nil if the mirror has nothing to compare them with. Each request has a new seed, so that two
+// different route lists do not collide twice.
 func (m *Mirror) DigestRequest() *slimcppb.DigestRequest {
-	if !m.TakesDigest() {
+	if !m.CanUseDigest() {
 		return nil
 	}
-	return &slimcppb.DigestRequest{Seed: rand.Uint64(), Names: m.UnconfirmedNames()}
+	return &slimcppb.DigestRequest{Seed: rand.Uint64(), Names: m.EncodedUncertainNames()}
 }
 
-// Matches reports whether a digest is that of the mirror's routes and of those that came
-// with it.
-func (m *Mirror) Matches(fresh map[string]*Link, digest *slimcppb.Digest, seed uint64) bool {
+// MatchesDigest reports whether the checksums that a node's route list was reduced to match the
+// mirror's routes, together with the routes that were still listed one by one, which are in fresh.
+func (m *Mirror) MatchesDigest(fresh map[string]*Link, digest *slimcppb.Digest, seed uint64) bool {
 	for id, link := range fresh {
 		sum, routed := brief.Sum(digest, link.Number)
-		if link.Duplicate || routed && sum == 0 {
+		if link.HasTwoConnections || routed && sum == 0 {
 			return false
 		}
 		if before, ok := m.links[id]; ok && routed {
@@ -46,9 +47,9 @@ func (m *Mirror) Matches(fresh map[string]*Link, digest *slimcppb.Digest, seed u
 	return true
 }
 
-// Complete moves the routes for which a matching digest stands from the mirror to the fresh
-// links.
-func (m *Mirror) Complete(fresh map[string]*Link, digest *slimcppb.Digest) {
+// MoveRoutesTo moves the mirror's routes to the freshly listed links. The caller has verified by
+// MatchesDigest that the node has these routes, although its list left them out.
+func (m *Mirror) MoveRoutesTo(fresh map[string]*Link, digest *slimcppb.Digest) {
 	for id, link := range fresh {
 		_, routed := brief.Sum(digest, link.Number)
 		if before, ok := m.links[id]; ok && routed {

@@ -12,33 +12,35 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// A guess is a mirror that a new driver makes before it has heard from its node (protocol C15). It has no
-// route of an unconfirmed name. It is used up by one of three ways to the driver's first mirror: Recalled,
-// Assume, or a list with its digest.
+// A guess is a mirror that a new driver builds before its node has answered (protocol C15). It leaves
+// out the names whose routes are uncertain, and lists them in UncertainNames. One of three things turns
+// it into the driver's first mirror, and consumes it: MatchLedger, AssumeGuessIsRight, or a route list
+// whose checksums match.
 
-// NewGuess returns a guess without routes.
+// NewGuess returns an empty mirror, to be filled with the routes that a node probably has.
 func NewGuess() *Mirror {
-	return &Mirror{Unconfirmed: map[fsm.NameKey]struct{}{}, links: map[string]*Link{}}
+	return &Mirror{UncertainNames: map[fsm.NameKey]struct{}{}, links: map[string]*Link{}}
 }
 
-// HandOn returns the guess for the session that continues this mirror's. The node may or may not have
-// carried out the last command about some routes. It changes nothing.
-func (m *Mirror) HandOn(unanswered []Key) *Mirror {
+// GuessForNextSession returns a copy of the mirror, as a guess of the node's routes in its next
+// session. unanswered are the routes of the last command, which the node may or may not have carried
+// out, so their names count as uncertain. The mirror is not changed.
+func (m *Mirror) GuessForNextSession(unanswered []Key) *Mirror {
 	guess := NewGuess()
-	guess.Unproven = maps.Clone(m.Unproven)
-	for name := range m.Unconfirmed {
-		guess.Unconfirmed[name] = struct{}{}
+	guess.UnprovenDeletions = maps.Clone(m.UnprovenDeletions)
+	for name := range m.UncertainNames {
+		guess.UncertainNames[name] = struct{}{}
 	}
 	for _, route := range unanswered {
-		guess.Unconfirmed[route.Name] = struct{}{}
+		guess.UncertainNames[route.Name] = struct{}{}
 	}
 	for id, link := range m.links {
 		routes := make(map[fsm.NameKey]Route, len(link.Routes))
 		for name, route := range link.Routes {
-			route.Found = true // The node may have withdrawn the name while no driver heard of it.
+			route.Preexisting = true // Treat the route as inherited: the node may have withdrawn the name while it had no driver.
 			routes[name] = route
 		}
-		for name := range guess.Unconfirmed {
+		for name := range guess.UncertainNames {
 			delete(routes, name)
 		}
 		guess.links[id] = &Link{Connection: link.Connection, Routes: routes}
@@ -46,21 +48,23 @@ func (m *Mirror) HandOn(unanswered []Key) *Mirror {
 	return guess
 }
 
-// UnconfirmedNames returns those, encoded.
-func (m *Mirror) UnconfirmedNames() (names [][]byte) {
-	for name := range m.Unconfirmed {
+// EncodedUncertainNames returns, in their wire encoding, the names of which the mirror does not know the routes.
+func (m *Mirror) EncodedUncertainNames() (names [][]byte) {
+	for name := range m.UncertainNames {
 		names = append(names, []byte(name.Encoded()))
 	}
 	return names
 }
 
-// Assume returns the mirror of a node that has the listed connections, and the guessed routes over them.
-func (m *Mirror) Assume(connections []*controllerpb.ConnectionEntry, known Knowledge) *Mirror {
-	return &Mirror{Assumed: true, Unconfirmed: m.Unconfirmed, links: m.over(readConnections(connections, known))}
+// AssumeGuessIsRight returns a mirror with the node's listed connections, and over them the routes that
+// m has guessed, without verifying these.
+func (m *Mirror) AssumeGuessIsRight(connections []*controllerpb.ConnectionEntry, known StateLookups) *Mirror {
+	return &Mirror{RoutesAreGuessed: true, UncertainNames: m.UncertainNames, links: m.withGuessedRoutes(readConnections(connections, known))}
 }
 
-// over gives listed links the routes of the guess, which they then share with it.
-func (m *Mirror) over(fresh map[string]*Link) map[string]*Link {
+// withGuessedRoutes gives freshly listed links the routes of the guess. The maps of routes are shared,
+// not copied.
+func (m *Mirror) withGuessedRoutes(fresh map[string]*Link) map[string]*Link {
 	for id, link := range fresh {
 		if guessed, ok := m.links[id]; ok {
 			link.Routes = guessed.Routes
@@ -69,45 +73,46 @@ func (m *Mirror) over(fresh map[string]*Link) map[string]*Link {
 	return fresh
 }
 
-// Recalled returns the node's links, as Read does, if a sidecar's ledger has exactly the guessed routes and
-// those that it tells (protocol H10). Otherwise it is false, and the guess stays as it was.
-func (m *Mirror) Recalled(connections []*controllerpb.ConnectionEntry, recalled *slimcppb.RecalledRoutes, known Knowledge) (map[string]*Link, bool) {
+// MatchLedger checks the guessed routes against the ledger of the node's sidecar (protocol H10). If the
+// ledger's checksum covers exactly these routes and those that its answer lists one by one, it returns
+// the node's links with their routes. Otherwise it returns false, and leaves the guess unchanged.
+func (m *Mirror) MatchLedger(connections []*controllerpb.ConnectionEntry, recalled *slimcppb.RecalledRoutes, known StateLookups) (map[string]*Link, bool) {
 	if recalled == nil {
 		return nil, false
 	}
-	fresh, sum := m.over(readConnections(connections, known)), recalled.GetSum()
+	fresh, sum := m.withGuessedRoutes(readConnections(connections, known)), recalled.GetSum()
 	for id, link := range fresh {
 		guessed, ok := m.links[id]
 		hadRoutes := ok && len(guessed.Routes) > 0
 		redialled := hadRoutes && guessed.Number != 0 && guessed.Number != link.Number
-		if link.Duplicate || redialled {
+		if link.HasTwoConnections || redialled {
 			return nil, false
 		}
 		for name := range link.Routes {
 			sum -= brief.Hash(recalled.GetSeed(), name.Encoded(), id)
 		}
 	}
-	told := map[Key]Route{}
+	itemized := map[Key]Route{}
 	for _, entry := range recalled.GetTold() {
 		name, ok := decodeName(entry.GetName())
 		link, listed := fresh[entry.GetLinkId()]
 		if !ok || !listed {
 			return nil, false
 		}
-		key := Key{LinkID: entry.GetLinkId(), Name: known.Key(name)}
-		route, counted := told[key]
+		key := Key{LinkID: entry.GetLinkId(), Name: known.NameKey(name)}
+		route, counted := itemized[key]
 		if _, guessed := link.Routes[key.Name]; !counted && !guessed {
 			sum -= brief.Hash(recalled.GetSeed(), key.Name.Encoded(), key.LinkID)
 		}
-		told[key] = Route{
-			Found: true, Undeletable: route.Undeletable || entry.GetRefused(),
-			Doubtful: !link.Outgoing && known.Forgotten(key.LinkID, name),
+		itemized[key] = Route{
+			Preexisting: true, Undeletable: route.Undeletable || entry.GetRefused(),
+			MaybeUndeletable: !link.Outgoing && known.RoutePredatesStream(key.LinkID, name),
 		}
 	}
 	if sum != 0 {
 		return nil, false
 	}
-	for key, route := range told {
+	for key, route := range itemized {
 		fresh[key.LinkID].Routes[key.Name] = route
 	}
 	return fresh, true

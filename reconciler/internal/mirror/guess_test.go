@@ -13,7 +13,7 @@ func TestARecallMatchesOnlyTheGuessedRoutesOverTheSameConnection(t *testing.T) {
 	const seed = 7
 	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
 	m := New()
-	m.Load(m.Read(connections, []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: connections}}, knows("n1")))
+	m.Load(m.ParseLists(connections, []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: connections}}, knows("n1")))
 	held, other := brief.Hash(seed, statetest.Name.Key().Encoded(), "x"), brief.Hash(seed, "other", "x")
 	for name, c := range map[string]struct {
 		connection, sum uint64
@@ -25,7 +25,7 @@ func TestARecallMatchesOnlyTheGuessedRoutesOverTheSameConnection(t *testing.T) {
 		"another connection": {2, held, false},
 	} {
 		listed := []*controllerpb.ConnectionEntry{dialled(c.connection, "x", "n1")}
-		if _, got := m.HandOn(nil).Recalled(listed, &slimcppb.RecalledRoutes{Seed: seed, Sum: c.sum}, knows("n1")); got != c.want {
+		if _, got := m.GuessForNextSession(nil).MatchLedger(listed, &slimcppb.RecalledRoutes{Seed: seed, Sum: c.sum}, knows("n1")); got != c.want {
 			t.Errorf("%s matches: %t", name, got)
 		}
 	}

@@ -8,45 +8,46 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// Knowledge is what the state says of the links in a node's lists.
-type Knowledge struct {
-	Key func(fsm.Name) fsm.NameKey
-	// Revision returns that of a link at the node's end.
-	Revision func(linkID string) uint64
-	// Peer is the own id of the node that should be at the other end, empty if
-	// that is not known.
-	Peer func(linkID string) string
-	// Keepalive reports whether a link is dialled with one now. It stands in for settings that an
-	// older follower has left out of a list.
-	Keepalive func(linkID string) bool
-	// Forgotten reports whether a route over an incoming connection that is there
-	// when the node is first listed seems to be from before its stream began.
-	Forgotten func(linkID string, name fsm.Name) bool
+// StateLookups are the functions by which a mirror consults the replicated state while it parses a
+// node's lists of connections and routes.
+type StateLookups struct {
+	NameKey func(fsm.Name) fsm.NameKey
+	// LinkRevision returns a link's revision at the node's end.
+	LinkRevision func(linkID string) uint64
+	// ExpectedPeer returns the id, without its group, of the node that should be at a link's other end,
+	// or "" if that is not known.
+	ExpectedPeer func(linkID string) string
+	// HasKeepalive reports whether a link would be dialled with a keepalive now. It is used if a
+	// replica of an older version has left the connection's settings out of a list.
+	HasKeepalive func(linkID string) bool
+	// RoutePredatesStream reports whether a route over an incoming connection, found in the node's first
+	// list, seems to be older than the node's stream. The node can then no longer delete it.
+	RoutePredatesStream func(linkID string, name fsm.Name) bool
 }
 
-// Read returns the links in the node's own lists.
-func (m *Mirror) Read(connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry, known Knowledge) map[string]*Link {
+// ParseLists returns the links and routes in a node's lists, by link id. Known routes keep their flags.
+func (m *Mirror) ParseLists(connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry, known StateLookups) map[string]*Link {
 	fresh := readConnections(connections, known)
 	for _, entry := range routes {
 		name, err := fsm.ParseName(entry.GetName())
 		if err != nil {
 			continue
 		}
-		key := known.Key(name)
+		key := known.NameKey(name)
 		for _, over := range entry.GetConnections() {
 			link, ok := fresh[over.GetLinkId()]
-			if !ok || link.Number != over.GetId() && !link.Duplicate {
+			if !ok || link.Number != over.GetId() && !link.HasTwoConnections {
 				continue
 			}
 			var route Route
 			if before, ok := m.links[over.GetLinkId()]; ok {
 				route, ok = before.Routes[key]
-				route.Found = route.Found || !ok && before.Number != 0 // The number is 0 after a dial.
+				route.Preexisting = route.Preexisting || !ok && before.Number != 0 // A listed route that the mirror lacks counts as preexisting, unless this driver has just dialled the connection, whose number is then still 0.
 				route.Pinned = route.Pinned || !ok && m.IsSettingPinned(Key{over.GetLinkId(), key})
 			}
-			if !m.Listed {
-				route.Found = true
-				route.Doubtful = route.Doubtful || !link.Outgoing && known.Forgotten(over.GetLinkId(), name)
+			if !m.ListsWereRead {
+				route.Preexisting = true
+				route.MaybeUndeletable = route.MaybeUndeletable || !link.Outgoing && known.RoutePredatesStream(over.GetLinkId(), name)
 			}
 			link.Routes[key] = route
 		}
@@ -54,14 +55,14 @@ func (m *Mirror) Read(connections []*controllerpb.ConnectionEntry, routes []*con
 	return fresh
 }
 
-// Load replaces the mirror by what was read.
+// Load replaces the mirror's links by freshly listed ones.
 //
-// It returns the ids of links over which routes have gone that the mirror knew,
-// though the connection is the same.
+// It returns the ids of the links that have lost routes which the mirror had, although their connection
+// is the same.
 func (m *Mirror) Load(fresh map[string]*Link) (drifted []string) {
 	for id, before := range m.links {
 		after, ok := fresh[id]
-		if !ok || before.Duplicate || after.Connection != before.Connection || after.Revision != before.Revision {
+		if !ok || before.HasTwoConnections || after.Connection != before.Connection || after.Revision != before.Revision {
 			continue
 		}
 		for name := range before.Routes {
@@ -71,18 +72,18 @@ func (m *Mirror) Load(fresh map[string]*Link) (drifted []string) {
 			}
 		}
 	}
-	*m = Mirror{links: fresh, Listed: true}
+	*m = Mirror{links: fresh, ListsWereRead: true}
 	return drifted
 }
 
-// Differs reports whether a connection list shows other links than the mirror.
-func (m *Mirror) Differs(connections []*controllerpb.ConnectionEntry, known Knowledge) bool {
+// ConnectionsDiffer reports whether a connection list shows other links than the mirror.
+func (m *Mirror) ConnectionsDiffer(connections []*controllerpb.ConnectionEntry, known StateLookups) bool {
 	return !maps.EqualFunc(readConnections(connections, known), m.links, func(fresh, before *Link) bool {
-		return fresh.Connection == before.Connection && fresh.Duplicate == before.Duplicate
+		return fresh.Connection == before.Connection && fresh.HasTwoConnections == before.HasTwoConnections
 	})
 }
 
-func readConnections(connections []*controllerpb.ConnectionEntry, known Knowledge) map[string]*Link {
+func readConnections(connections []*controllerpb.ConnectionEntry, known StateLookups) map[string]*Link {
 	fresh := map[string]*Link{}
 	for _, entry := range connections {
 		id := entry.GetLinkId()
@@ -90,17 +91,17 @@ func readConnections(connections []*controllerpb.ConnectionEntry, known Knowledg
 			continue
 		}
 		other, twice := fresh[id]
-		if twice && other.Peer == known.Peer(id) {
-			other.Duplicate = true
-			continue // Of two connections with one id, the present source's counts (protocol C12).
+		if twice && other.Peer == known.ExpectedPeer(id) {
+			other.HasTwoConnections = true
+			continue // Of two connections with one link id, the one from the present source counts (protocol C12).
 		}
 		outgoing, config := entry.GetDirection() == controllerpb.ConnectionDirection_CONNECTION_DIRECTION_OUTGOING, entry.GetConfigData()
 		fresh[id] = &Link{
-			Connection: Connection{Number: entry.GetId(), Outgoing: outgoing, Peer: entry.GetPeerNodeId()},
-			Duplicate:  twice,
-			Keepalive:  push.HasKeepalive(config) || config == "" && outgoing && known.Keepalive(id),
-			Revision:   known.Revision(id),
-			Routes:     map[fsm.NameKey]Route{},
+			Connection:        Connection{Number: entry.GetId(), Outgoing: outgoing, Peer: entry.GetPeerNodeId()},
+			HasTwoConnections: twice,
+			HasKeepalive:      push.HasKeepalive(config) || config == "" && outgoing && known.HasKeepalive(id),
+			Revision:          known.LinkRevision(id),
+			Routes:            map[fsm.NameKey]Route{},
 		}
 	}
 	return fresh

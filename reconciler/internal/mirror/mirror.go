@@ -8,90 +8,102 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Mirror is what a node holds in one session, from its lists and from what it
-// acknowledged since (protocol C2).
+// Mirror has the links and routes that a node has installed in one session, according to its lists and
+// its later acknowledgements (protocol C2).
 type Mirror struct {
-	// Listed says that the node's lists were read in this session.
-	Listed bool
-	links  map[string]*Link
-	// Assumed says that the routes are those that the node confirmed to an earlier leader, and no list
-	// has shown them yet. Of the unconfirmed names nothing is known until then.
-	Assumed     bool
-	Unconfirmed map[fsm.NameKey]struct{}
-	// Mismatched says that the last digest differed, so the next list is read in full.
-	Mismatched bool
-	// Unproven has the routes that the node has deleted since its last list but may have had twice, each with
-	// the service of its name.
-	Unproven map[Key]string
-	// settingPinned are the new routes that the last request has set with the pinned text.
-	settingPinned map[Key]bool
+	// ListsWereRead is true once the node's connections and routes were read in this session. The
+	// sidecar's ledger may have stood in for the route list.
+	ListsWereRead bool
+	links         map[string]*Link
+	// RoutesAreGuessed is true if the routes are those that the node confirmed to an earlier leader,
+	// and no route list has verified them yet. Until then, the routes of the names in UncertainNames
+	// are unknown.
+	RoutesAreGuessed bool
+	UncertainNames   map[fsm.NameKey]struct{}
+	// DigestMismatched is true if the checksums of the node's last route list did not match the mirror,
+	// so the next list is read in full.
+	DigestMismatched bool
+	// UnprovenDeletions has the routes that the node has deleted since its last route list, but may
+	// still have because they were set twice. The value is the service of the route's name.
+	UnprovenDeletions map[Key]string
+	// routesBeingSetPinned are the new routes that the last request has set as pinned from the start.
+	routesBeingSetPinned map[Key]bool
 }
 
 // Connection is a remote connection as the node's own list shows it.
 type Connection struct {
-	// Number is the node's own for it.
+	// Number is the node's own id of the connection.
 	Number   uint64
 	Outgoing bool
-	// Peer is the other end's own id, as the connection's negotiation told it.
+	// Peer is the node id of the other end, without its group, from the connection's negotiation.
 	Peer string
 }
 
-// Link is a remote connection that the node holds.
+// Link is a remote connection of the node, with the routes over it.
 type Link struct {
 	Connection
-	// Keepalive says that the node dialled with one, so it notices in seconds if the connection dies.
-	Keepalive bool
-	// Revision is that of the link at this end when the routes were last known. A raised
-	// one means another connection: its routes are listed before they are set.
+	// HasKeepalive is true if the node dialled with a keepalive, so it notices within seconds if the
+	// connection dies.
+	HasKeepalive bool
+	// Revision is the link's revision at this end when the routes were last known. A higher revision in
+	// the state means that the connection may be a new one, so the node's routes must be read before
+	// any is set.
 	Revision uint64
 	Routes   map[fsm.NameKey]Route
-	// Duplicate says that the node has two connections with this link's id. Routes are those over
-	// both, and none of them counts as held (protocol C12).
-	Duplicate bool
-	// DuplicateSince is when a list first showed both.
+	// HasTwoConnections is true if the node has two connections with this link's id. Routes then has the routes
+	// over both, and none of them counts as installed (protocol C12).
+	HasTwoConnections bool
+	// DuplicateSince is when a list first showed both connections.
 	DuplicateSince time.Time
-	// Reported is when the node last withdrew a name that it routed over the link; zero if it has
-	// not since its last list was asked for.
-	Reported time.Time
+	// LossReportedAt is when the node last withdrew a name that it routed over the link, which is how
+	// it reports a lost link. It is zero if that has not happened since its last list was requested.
+	LossReportedAt time.Time
 }
 
-// Key names a route of the node.
+// Key identifies a route of the node.
 type Key struct {
 	LinkID string
 	Name   fsm.NameKey
 }
 
-// Route is a route that the node holds.
+// Route has the flags of an installed route. They mostly concern whether the node can delete it.
 type Route struct {
-	// Doubtful says that the node may have forgotten it, and could not delete it then. Only its
-	// answer to a deletion tells: what it says of itself comes through the log, and
-	// may be older than what it acknowledged since.
-	Doubtful bool
-	// Withdrawn says that nothing but such a withdrawal has caused the doubt.
-	Withdrawn bool
-	// Undeletable says that the node has refused to delete it (protocol N6).
+	// MaybeUndeletable is true if the node may have forgotten how to delete the route, as it does when
+	// it withdraws the name. Only its answer to a deletion is certain: a withdrawal reaches the driver
+	// through the log, and may be older than the route.
+	MaybeUndeletable bool
+	// WithdrawalIsOnlyCause is true if MaybeUndeletable is set only because the node has withdrawn the route's name.
+	WithdrawalIsOnlyCause bool
+	// Undeletable is true if the node has refused to delete the route (protocol N6).
 	Undeletable bool
-	// Found says that it was there before the driver was, or has outlived its deletion. The driver
-	// does not know whether the node can still delete it.
-	Found bool
-	// Repeated says that a full state set it although the node may have forgotten it, or that its pin is not
-	// acknowledged. There may be two, so an acknowledged deletion proves nothing.
-	Repeated bool
-	// SetUnread says that it was set before any list was read, or before one had proven its last deletion.
-	// There are two only if an earlier leader has left a route of that name behind.
-	SetUnread bool
-	// Pinned says that the node knows it by another text (protocol N14). A found route may be pinned without that.
+	// Preexisting is true if this driver has not set the route but found it, or if the route was still
+	// there after its deletion. The driver does not know whether the node can still delete it.
+	Preexisting bool
+	// MaybeSetTwice is true if a full state set the route although the node may have forgotten it, or
+	// if its pin is not acknowledged. The node may have two copies, so an acknowledged deletion proves
+	// nothing.
+	MaybeSetTwice bool
+	// SetBeforeListWasRead is true if the route was set while the mirror was only a guess, or before a
+	// route list had shown that its last deletion worked. The node then has two copies only if an
+	// earlier leader has left the same route behind.
+	SetBeforeListWasRead bool
+	// Pinned is true if the node has the route with the pin's suffix on its name (protocol N14). A
+	// route that an earlier driver has set may be pinned although this is false.
 	Pinned bool
-	// Plain says that the node has shown a found route not to be pinned.
-	Plain bool
+	// KnownUnpinned is true if the node's answer has shown that a preexisting route is not pinned.
+	KnownUnpinned bool
 }
 
-// IsForgotten reports whether the node is taken to have forgotten the route. A mere withdrawal may be older than that.
-// The node does know a pin that this driver has set, even if it has forgotten the plain route.
-func (r Route) IsForgotten() bool { return r.Undeletable || r.Doubtful && !r.Withdrawn && !r.Pinned }
+// IsPresumedUndeletable reports whether the node is presumed unable to delete the route. A withdrawal alone does
+// not count, since it may be older than the route. The node can delete a pin that this driver has set,
+// even if it has forgotten the plain route.
+func (r Route) IsPresumedUndeletable() bool {
+	return r.Undeletable || r.MaybeUndeletable && !r.WithdrawalIsOnlyCause && !r.Pinned
+}
 
-// Names yields the names whose routes the node has refused to delete, or all others.
-func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
+// RoutedNames yields the names of the link's undeletable routes if undeletable is true, and otherwise
+// the names of its other routes.
+func (h *Link) RoutedNames(undeletable bool) iter.Seq[fsm.NameKey] {
 	return func(yield func(fsm.NameKey) bool) {
 		for name, route := range h.Routes {
 			if route.Undeletable == undeletable && !yield(name) {
@@ -101,9 +113,9 @@ func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
 	}
 }
 
-// Remove forgets a route. A map never shrinks, so the last route takes it along: after a move to another hub
-// each site would otherwise take twice the memory.
-func (h *Link) Remove(name fsm.NameKey) {
+// RemoveRoute forgets a route. A map never shrinks, so the map is replaced when it becomes empty: after a
+// move to another hub each site would otherwise take twice the memory.
+func (h *Link) RemoveRoute(name fsm.NameKey) {
 	if delete(h.Routes, name); len(h.Routes) == 0 {
 		h.Routes = map[fsm.NameKey]Route{}
 	}
@@ -112,7 +124,7 @@ func (h *Link) Remove(name fsm.NameKey) {
 // New returns the mirror of a node of which nothing is known.
 func New() *Mirror { return &Mirror{links: map[string]*Link{}} }
 
-// Link returns what the node holds of a link.
+// Link returns the node's connection of a link, if it has one.
 func (m *Mirror) Link(id string) (*Link, bool) {
 	link, ok := m.links[id]
 	return link, ok
@@ -121,11 +133,11 @@ func (m *Mirror) Link(id string) (*Link, bool) {
 // Links yields the node's links with their ids, in no order.
 func (m *Mirror) Links() iter.Seq2[string, *Link] { return maps.All(m.links) }
 
-// LinkCount counts them.
+// LinkCount returns the number of the node's links.
 func (m *Mirror) LinkCount() int { return len(m.links) }
 
-// LinksWith yields the links as they will be if the node sets some routes. It changes nothing.
-func (m *Mirror) LinksWith(setting []Key) iter.Seq2[string, *Link] {
+// LinksAfterSetting yields the links as they will be if the node sets some routes. It changes nothing.
+func (m *Mirror) LinksAfterSetting(setting []Key) iter.Seq2[string, *Link] {
 	if len(setting) == 0 {
 		return m.Links()
 	}
@@ -143,9 +155,9 @@ func (m *Mirror) LinksWith(setting []Key) iter.Seq2[string, *Link] {
 	return maps.All(links)
 }
 
-// KnownRoutes returns a copy of all routes, or nil if they are neither listed nor assumed.
+// KnownRoutes returns a copy of all routes, or nil if the node's routes have been neither read nor guessed.
 func (m *Mirror) KnownRoutes() map[Key]struct{} {
-	if !m.Listed && !m.Assumed {
+	if !m.ListsWereRead && !m.RoutesAreGuessed {
 		return nil
 	}
 	routes := map[Key]struct{}{}
@@ -157,11 +169,11 @@ func (m *Mirror) KnownRoutes() map[Key]struct{} {
 	return routes
 }
 
-// Drop records that the node no longer has a link.
-func (m *Mirror) Drop(id string) { delete(m.links, id) }
+// RemoveLink records that the node no longer has a link.
+func (m *Mirror) RemoveLink(id string) { delete(m.links, id) }
 
-// Add returns what the node holds of a link, adding it if need be.
-func (m *Mirror) Add(id string) *Link {
+// GetOrAddLink returns the node's connection of a link, and adds an empty one if need be.
+func (m *Mirror) GetOrAddLink(id string) *Link {
 	link, ok := m.links[id]
 	if !ok {
 		link = &Link{Routes: map[fsm.NameKey]Route{}}
@@ -170,21 +182,21 @@ func (m *Mirror) Add(id string) *Link {
 	return link
 }
 
-// RoutesOver returns nil for a link that the node does not hold, or holds twice.
+// RoutesOver returns the routes over a link, or nil if the node has no connection of that link, or two.
 func (m *Mirror) RoutesOver(linkID string) map[fsm.NameKey]Route {
-	if link, ok := m.links[linkID]; ok && !link.Duplicate {
+	if link, ok := m.links[linkID]; ok && !link.HasTwoConnections {
 		return link.Routes
 	}
 	return nil
 }
 
-// Holds reports whether the node has a route.
-func (m *Mirror) Holds(linkID string, name fsm.NameKey) bool {
+// HasRoute reports whether the node has a route.
+func (m *Mirror) HasRoute(linkID string, name fsm.NameKey) bool {
 	_, ok := m.RoutesOver(linkID)[name]
 	return ok
 }
 
-// Route returns what is known of a route, which is nothing if the node does not have it.
+// Route returns the flags of a route, or the zero value if the node does not have it.
 func (m *Mirror) Route(key Key) Route {
 	if link, ok := m.links[key.LinkID]; ok {
 		return link.Routes[key.Name]
@@ -192,49 +204,50 @@ func (m *Mirror) Route(key Key) Route {
 	return Route{}
 }
 
-// AddUnproven records a route that the node has deleted, but may have had twice.
-func (m *Mirror) AddUnproven(route Key, service string) {
-	if m.Unproven == nil {
-		m.Unproven = map[Key]string{}
+// AddUnprovenDeletion records a route that the node has deleted, but may have had twice.
+func (m *Mirror) AddUnprovenDeletion(route Key, service string) {
+	if m.UnprovenDeletions == nil {
+		m.UnprovenDeletions = map[Key]string{}
 	}
-	m.Unproven[route] = service
+	m.UnprovenDeletions[route] = service
 }
 
-// NotePin notes that a route is pinned, if the node has it. Until that is proven, the plain one may be there too.
-func (m *Mirror) NotePin(key Key, proven bool) {
+// RecordPin records that a route is pinned, if the node has it. Unless proven is true, the node may
+// still have the unpinned route as well.
+func (m *Mirror) RecordPin(key Key, proven bool) {
 	routes := m.RoutesOver(key.LinkID)
 	if route, ok := routes[key.Name]; ok {
-		route.Pinned, route.Repeated = true, !proven
+		route.Pinned, route.MaybeSetTwice = true, !proven
 		routes[key.Name] = route
 	}
 }
 
-// NotePlain notes that a found route is not pinned, if the node has it.
-func (m *Mirror) NotePlain(key Key) {
+// RecordUnpinned records that a preexisting route is not pinned, if the node has it.
+func (m *Mirror) RecordUnpinned(key Key) {
 	routes := m.RoutesOver(key.LinkID)
 	if route, ok := routes[key.Name]; ok {
-		route.Plain = true
+		route.KnownUnpinned = true
 		routes[key.Name] = route
 	}
 }
 
-// SettingPinned notes which new routes a request sets with the pinned text. If its answer is lost, the next list
-// shows these routes, but not their text.
-func (m *Mirror) SettingPinned(routes []Key) {
-	m.settingPinned = nil
+// RecordPinnedSets records which new routes a request sets as pinned. If its answer is lost, the next
+// route list shows these routes, but not that they are pinned.
+func (m *Mirror) RecordPinnedSets(routes []Key) {
+	m.routesBeingSetPinned = nil
 	if len(routes) > 0 {
-		m.settingPinned = make(map[Key]bool, len(routes))
+		m.routesBeingSetPinned = make(map[Key]bool, len(routes))
 	}
 	for _, route := range routes {
-		m.settingPinned[route] = true
+		m.routesBeingSetPinned[route] = true
 	}
 }
 
-// IsSettingPinned reports whether a route is one of those.
-func (m *Mirror) IsSettingPinned(route Key) bool { return m.settingPinned[route] }
+// IsSettingPinned reports whether the last request has set a new route as pinned from the start.
+func (m *Mirror) IsSettingPinned(route Key) bool { return m.routesBeingSetPinned[route] }
 
-// CanDelete reports whether the node holds a route of a name that it has not refused to delete.
-func (m *Mirror) CanDelete(name fsm.NameKey) bool {
+// HasDeletableRoute reports whether the node has a route of a name that it has not refused to delete.
+func (m *Mirror) HasDeletableRoute(name fsm.NameKey) bool {
 	for _, link := range m.links {
 		if route, ok := link.Routes[name]; ok && !route.Undeletable {
 			return true
@@ -243,8 +256,8 @@ func (m *Mirror) CanDelete(name fsm.NameKey) bool {
 	return false
 }
 
-// RoutesName reports whether the node holds any route of a name.
-func (m *Mirror) RoutesName(name fsm.NameKey) bool {
+// HasRouteOfName reports whether the node has any route of a name.
+func (m *Mirror) HasRouteOfName(name fsm.NameKey) bool {
 	for _, link := range m.links {
 		if _, ok := link.Routes[name]; ok {
 			return true
@@ -253,45 +266,46 @@ func (m *Mirror) RoutesName(name fsm.NameKey) bool {
 	return false
 }
 
-// MayRefuse reports whether the node may have forgotten how to delete a route (protocol N6).
-func (m *Mirror) MayRefuse(key Key) bool {
-	link := m.Add(key.LinkID)
-	return link.Routes[key.Name].Doubtful || link.Routes[key.Name].Found && !link.Outgoing
+// MayRefuseDeletion reports whether the node may have forgotten how to delete a route (protocol N6).
+func (m *Mirror) MayRefuseDeletion(key Key) bool {
+	link := m.GetOrAddLink(key.LinkID)
+	return link.Routes[key.Name].MaybeUndeletable || link.Routes[key.Name].Preexisting && !link.Outgoing
 }
 
-// Repeat notes that a full state is about to set a route, and reports whether it
-// may. A route that the node has forgotten it would set a second time, and then
-// could delete only one of the two. But a withdrawal may be older than the route, and then a full state
-// without the route would delete it. So that route is set, and a list has to prove its deletion.
-func (m *Mirror) Repeat(linkID string, name fsm.NameKey) bool {
+// IncludeInFullState reports whether a full state may name a route, and marks the route if that may set
+// it twice. A route that is presumed undeletable is left out: the node would set it a second time, and
+// could then delete only one copy. A route whose name was merely withdrawn is included, since the
+// withdrawal may be older than the route, and a full state deletes what it omits. A route list then has
+// to prove its later deletion.
+func (m *Mirror) IncludeInFullState(linkID string, name fsm.NameKey) bool {
 	link, ok := m.links[linkID]
 	if !ok {
 		return true
 	}
 	route, ok := link.Routes[name]
-	if ok && (route.Found || route.Pinned && route.Doubtful) { // SLIM does not promise that a pin outlasts a withdrawal.
-		route.Repeated = true
+	if ok && (route.Preexisting || route.Pinned && route.MaybeUndeletable) { // A pinned route counts too, since SLIM does not promise that it stays deletable after a withdrawal.
+		route.MaybeSetTwice = true
 		link.Routes[name] = route
 	}
-	return !route.IsForgotten()
+	return !route.IsPresumedUndeletable()
 }
 
-// OnWithdrawal notes that the node sent a withdrawal of a name: what it held of that name
-// then it can no longer delete, on any link (protocol N6).
+// OnWithdrawal records that the node has withdrawn a name. It can no longer delete the routes that it
+// had of that name at that time, on any link (protocol N6).
 func (m *Mirror) OnWithdrawal(name fsm.NameKey) {
 	for _, link := range m.links {
 		if route, ok := link.Routes[name]; ok {
-			route.Withdrawn = route.Withdrawn || !route.Doubtful
-			route.Doubtful, link.Reported = true, time.Now()
+			route.WithdrawalIsOnlyCause = route.WithdrawalIsOnlyCause || !route.MaybeUndeletable
+			route.MaybeUndeletable, link.LossReportedAt = true, time.Now()
 			link.Routes[name] = route
 		}
 	}
 }
 
-// NoteReported notes that the node has reported the loss of a link, if the mirror still has that.
-func (m *Mirror) NoteReported(linkID string) {
+// RecordLossReport records that the node has reported the loss of a link, if the mirror still has that link.
+func (m *Mirror) RecordLossReport(linkID string) {
 	if link, ok := m.links[linkID]; ok {
-		link.Reported = time.Now()
+		link.LossReportedAt = time.Now()
 	}
 }
 

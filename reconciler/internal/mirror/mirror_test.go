@@ -32,13 +32,13 @@ func dialled(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
 }
 
 // knows says that each link's present source has an own id.
-func knows(peer string) Knowledge {
-	return Knowledge{
-		Keepalive: func(string) bool { return false },
-		Key:       fsm.Name.Key,
-		Revision:  func(string) uint64 { return 1 },
-		Peer:      func(string) string { return peer },
-		Forgotten: func(string, fsm.Name) bool { return false },
+func knows(peer string) StateLookups {
+	return StateLookups{
+		HasKeepalive:        func(string) bool { return false },
+		NameKey:             fsm.Name.Key,
+		LinkRevision:        func(string) uint64 { return 1 },
+		ExpectedPeer:        func(string) string { return peer },
+		RoutePredatesStream: func(string, fsm.Name) bool { return false },
 	}
 }
 
@@ -75,8 +75,8 @@ func TestConnectionsThatAreNotAsBefore(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := New()
-			m.Load(m.Read(before, nil, known))
-			if got := m.Differs(test.now, known); got != test.want {
+			m.Load(m.ParseLists(before, nil, known))
+			if got := m.ConnectionsDiffer(test.now, known); got != test.want {
 				t.Errorf("they differ: %v", got)
 			}
 		})
@@ -97,11 +97,11 @@ func TestOfTwoConnectionsThePresentSourcesCounts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := New()
-			m.Load(m.Read(connections, routes, knows("n2")))
-			if held := m.links["l"]; held.Number != 2 || held.Peer != "n2" || !held.Duplicate {
+			m.Load(m.ParseLists(connections, routes, knows("n2")))
+			if held := m.links["l"]; held.Number != 2 || held.Peer != "n2" || !held.HasTwoConnections {
 				t.Errorf("the mirror has %+v", held)
 			}
-			if m.Holds("l", x.Key()) || m.Holds("l", y.Key()) || m.RouteCount() != 2 {
+			if m.HasRoute("l", x.Key()) || m.HasRoute("l", y.Key()) || m.RouteCount() != 2 {
 				t.Errorf("held are %v", m.links["l"].Routes)
 			}
 		})
@@ -114,11 +114,11 @@ func TestRoutesThatGoWithoutAWord(t *testing.T) {
 	first := incoming(1, "l", "n1")
 	routes := []*controllerpb.RouteEntry{{Name: name.Wire(), Connections: []*controllerpb.ConnectionEntry{first}}}
 	later := knows("n1")
-	later.Revision = func(string) uint64 { return 2 }
+	later.LinkRevision = func(string) uint64 { return 2 }
 	for what, test := range map[string]struct {
 		now    []*controllerpb.ConnectionEntry
 		routes []*controllerpb.RouteEntry
-		known  Knowledge
+		known  StateLookups
 		want   int
 	}{
 		"the route is there":         {[]*controllerpb.ConnectionEntry{first}, routes, knows("n1"), 0},
@@ -130,8 +130,8 @@ func TestRoutesThatGoWithoutAWord(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			m := New()
-			m.Load(m.Read([]*controllerpb.ConnectionEntry{first}, routes, knows("n1")))
-			if drifted := m.Load(m.Read(test.now, test.routes, test.known)); len(drifted) != test.want {
+			m.Load(m.ParseLists([]*controllerpb.ConnectionEntry{first}, routes, knows("n1")))
+			if drifted := m.Load(m.ParseLists(test.now, test.routes, test.known)); len(drifted) != test.want {
 				t.Errorf("drifted: %v", drifted)
 			}
 		})
@@ -144,15 +144,15 @@ func TestARouteThatOutlivesItsDeletionIsNotTrusted(t *testing.T) {
 	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
 	routes := []*controllerpb.RouteEntry{{Name: push.Route(statetest.Name, "").GetName(), Connections: connections}}
 	m := New()
-	m.Load(m.Read(nil, nil, knows("n1")))
-	m.Add("x") // It was dialled, together with its route.
+	m.Load(m.ParseLists(nil, nil, knows("n1")))
+	m.GetOrAddLink("x") // It was dialled, together with its route.
 	for _, deleted := range []bool{false, true} {
 		if deleted {
-			delete(m.Add("x").Routes, statetest.Name.Key())
+			delete(m.GetOrAddLink("x").Routes, statetest.Name.Key())
 		}
-		m.Load(m.Read(connections, routes, knows("n1")))
-		if m.Repeat("x", statetest.Name.Key()); m.Add("x").Routes[statetest.Name.Key()].Repeated != deleted {
-			t.Errorf("after a deletion: %v; the route is %+v", deleted, m.Add("x").Routes[statetest.Name.Key()])
+		m.Load(m.ParseLists(connections, routes, knows("n1")))
+		if m.IncludeInFullState("x", statetest.Name.Key()); m.GetOrAddLink("x").Routes[statetest.Name.Key()].MaybeSetTwice != deleted {
+			t.Errorf("after a deletion: %v; the route is %+v", deleted, m.GetOrAddLink("x").Routes[statetest.Name.Key()])
 		}
 	}
 }
@@ -163,8 +163,8 @@ func TestARouteOverAnotherConnectionOfItsLinkIsNotHeld(t *testing.T) {
 	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: over}}
 	for number, want := range map[uint64]bool{1: true, 2: false} {
 		m := New()
-		m.Load(m.Read([]*controllerpb.ConnectionEntry{dialled(number, "x", "n1")}, routes, knows("n1")))
-		if got := m.Holds("x", statetest.Name.Key()); got != want {
+		m.Load(m.ParseLists([]*controllerpb.ConnectionEntry{dialled(number, "x", "n1")}, routes, knows("n1")))
+		if got := m.HasRoute("x", statetest.Name.Key()); got != want {
 			t.Errorf("with the connection %d the route is held: %t", number, got)
 		}
 	}
@@ -175,11 +175,11 @@ func TestADigestMatchesOnlyTheMirrorsRoutes(t *testing.T) {
 	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
 	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: connections}}
 	m := New()
-	m.Load(m.Read(connections, routes, knows("n1")))
+	m.Load(m.ParseLists(connections, routes, knows("n1")))
 	held, other := brief.Hash(seed, statetest.Name.Key().Encoded(), "x"), brief.Hash(seed, "other", "x")
 	for name, sum := range map[string]uint64{"the same route": held, "another": other, "one more": held + other} {
 		digest := &slimcppb.Digest{Connections: []uint64{1}, Sums: []uint64{sum}}
-		if got := m.Matches(m.Read(connections, nil, knows("n1")), digest, seed); got != (sum == held) {
+		if got := m.MatchesDigest(m.ParseLists(connections, nil, knows("n1")), digest, seed); got != (sum == held) {
 			t.Errorf("%s matches: %t", name, got)
 		}
 	}
@@ -201,13 +201,13 @@ func TestAMatchingDigestLeavesTheRoutesThatTheNodeHas(t *testing.T) {
 		"lost":              {&slimcppb.Digest{}, nil, false},
 	} {
 		m := New()
-		m.Load(m.Read(connections, routes, knows("n1")))
-		fresh := m.Read(connections, test.listed, knows("n1"))
-		if !m.Matches(fresh, test.digest, seed) {
+		m.Load(m.ParseLists(connections, routes, knows("n1")))
+		fresh := m.ParseLists(connections, test.listed, knows("n1"))
+		if !m.MatchesDigest(fresh, test.digest, seed) {
 			t.Errorf("a route that is %s costs a full list", what)
 		}
-		m.Complete(fresh, test.digest)
-		if m.Load(fresh); m.Holds("x", name) != test.held {
+		m.MoveRoutesTo(fresh, test.digest)
+		if m.Load(fresh); m.HasRoute("x", name) != test.held {
 			t.Errorf("a route that is %s is held: %t", what, !test.held)
 		}
 	}
@@ -215,24 +215,24 @@ func TestAMatchingDigestLeavesTheRoutesThatTheNodeHas(t *testing.T) {
 
 func TestARouteThatIsBeingSetIsNotHeldYet(t *testing.T) {
 	m, name := New(), statetest.Name.Key()
-	m.Add("x")
-	links := maps.Collect(m.LinksWith([]Key{{LinkID: "x", Name: name}}))
-	if _, expected := links["x"].Routes[name]; !expected || m.Holds("x", name) {
-		t.Errorf("the route is expected: %v; it is held: %v", expected, m.Holds("x", name))
+	m.GetOrAddLink("x")
+	links := maps.Collect(m.LinksAfterSetting([]Key{{LinkID: "x", Name: name}}))
+	if _, expected := links["x"].Routes[name]; !expected || m.HasRoute("x", name) {
+		t.Errorf("the route is expected: %v; it is held: %v", expected, m.HasRoute("x", name))
 	}
 }
 
 func TestAFullStateRepeatsOnlyTheRoutesThatTheNodeMayKnow(t *testing.T) {
 	for route, want := range map[Route]bool{
-		{}:                                true,
-		{Doubtful: true}:                  false,
-		{Doubtful: true, Withdrawn: true}: true,
-		{Doubtful: true, Pinned: true}:    true,
-		{Undeletable: true, Pinned: true}: false,
+		{}:                       true,
+		{MaybeUndeletable: true}: false,
+		{MaybeUndeletable: true, WithdrawalIsOnlyCause: true}: true,
+		{MaybeUndeletable: true, Pinned: true}:                true,
+		{Undeletable: true, Pinned: true}:                     false,
 	} {
 		m, name := New(), statetest.Name.Key()
-		m.Add("x").Routes[name] = route
-		if got := m.Repeat("x", name); got != want {
+		m.GetOrAddLink("x").Routes[name] = route
+		if got := m.IncludeInFullState("x", name); got != want {
 			t.Errorf("%+v is repeated: %v, want %v", route, got, want)
 		}
 	}

@@ -10,67 +10,74 @@ import (
 )
 
 const (
-	// reviewPause is the longest time between two reviews of a group that waits for something.
-	reviewPause = time.Second
+	// replanInterval is the longest time between two calls of Replan for a group in which some node
+	// still has old routes to delete.
+	replanInterval = time.Second
 	// closeTime is how long a node without a stream may take to drop the links that it dialled.
 	closeTime = 2 * time.Second
 )
 
-// BoardOptions are what a Board needs. No function may block.
-type BoardOptions struct {
-	// Member returns a node that has a session.
-	Member func(nodeID string) (Member, bool)
-	// Wake makes a node compare its routes, and ReviewAfter has Review called for a group.
-	Wake        func(nodeID string)
-	ReviewAfter func(group string, delay time.Duration)
-	// Released proposes to take a node's mark away. The group's next review does so again if need be.
-	Released func(nodeID string, index uint64)
+// CoordinatorOptions are what a Coordinator needs. No function may block.
+type CoordinatorOptions struct {
+	// LookUpMember returns the driver of a node. The result is false if the node has no session.
+	LookUpMember func(nodeID string) (Member, bool)
+	// WakeDriver makes a node's driver compare its routes, and ReplanAfter schedules a call of Replan for a group.
+	WakeDriver  func(nodeID string)
+	ReplanAfter func(group string, delay time.Duration)
+	// ProposeReleased proposes to record that a node has no old routes left, which clears its Releasing
+	// flag. The group's next Replan repeats that if need be.
+	ProposeReleased func(nodeID string, index uint64)
 }
 
-// Board keeps the plan of each group current (protocol C16). All that it remembers beside
-// the plans is when waits end, and a new leader begins these waits again.
-type Board struct {
-	BoardOptions
+// Coordinator keeps a Plan for each group, which says what old routes must go before names may move
+// between the group's nodes (protocol C16). Beside the plans it remembers only when waits end, and a
+// new leader restarts these waits.
+type Coordinator struct {
+	CoordinatorOptions
 
-	// plans has each Plan that waits, by group. Drivers read it with their own lock held.
+	// plans has the Plan of each group in which some node still has old routes to delete, by group
+	// name. Drivers read it with their own lock held.
 	plans sync.Map
 
 	// mu guards the following fields. It is taken before the leadership's lock and any driver's.
 	mu   sync.Mutex
-	view *fsm.View // the newest, which the drivers may not have yet
-	// ends is when the last connection that a node has lost will have ended there, by node id.
-	ends   map[string]time.Time
-	marked map[string]*markedNode // by node id
+	view *fsm.View // the newest view, which the drivers may not have yet
+	// closeDeadlines has, by node id, the time by which the node's last lost connection will have
+	// closed at that node.
+	closeDeadlines map[string]time.Time
+	releasingNodes map[string]*releasingNode // by node id
 }
 
-// markedNode is what is known of a node that may hold old routes, since its last mark.
-type markedNode struct {
-	index    uint64 // Node.Releasing
-	proposed time.Time
-	query    *peerQuery // nil while the node's mirror tells enough
+// releasingNode tracks a node that the state has flagged as releasing: it may still have old routes,
+// for which its siblings must wait.
+type releasingNode struct {
+	releasingIndex uint64 // the node's value of fsm.Node.Releasing
+	proposedAt     time.Time
+	query          *siblingQuery // asks a sibling for the node's routes; nil while the node's own mirror is enough
 }
 
-// NewBoard returns a board on which no group waits.
-func NewBoard(view *fsm.View, options BoardOptions) *Board {
-	return &Board{BoardOptions: options, view: view, ends: map[string]time.Time{}, marked: map[string]*markedNode{}}
+// NewCoordinator returns a coordinator that delays no route yet.
+func NewCoordinator(view *fsm.View, options CoordinatorOptions) *Coordinator {
+	return &Coordinator{CoordinatorOptions: options, view: view, closeDeadlines: map[string]time.Time{}, releasingNodes: map[string]*releasingNode{}}
 }
 
-// Plan returns the plan of a group.
-func (b *Board) Plan(group string) Plan {
+// Plan returns which old routes the nodes of a group currently wait for.
+func (b *Coordinator) Plan(group string) Plan {
 	stored, _ := b.plans.Load(group)
 	plan, _ := stored.(Plan)
 	return plan
 }
 
-// Follow reviews the groups that changes concern. It runs before any driver sees the view.
-func (b *Board) Follow(changes fsm.Changes, view *fsm.View) {
+// Follow recomputes the Plan of each group that a batch of state changes concerns. It runs before any
+// driver sees the view.
+func (b *Coordinator) Follow(changes fsm.Changes, view *fsm.View) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.view = view
 	groups := map[string]bool{}
 	for _, change := range changes.Links {
 		link, _ := view.Link(change.LinkID)
-		b.noteEnds(change.Before, link)
+		b.recordCloseDeadlines(change.Before, link)
 		for _, id := range fsm.FormerUsers(change.Before, link) {
 			if node, ok := view.Node(id); ok {
 				groups[node.Group] = true
@@ -79,9 +86,9 @@ func (b *Board) Follow(changes fsm.Changes, view *fsm.View) {
 	}
 	for _, id := range changes.Nodes {
 		if node, ok := view.Node(id); !ok {
-			delete(b.ends, id)
-			delete(b.marked, id)
-		} else if node.MayHoldOldRoutes() || b.Plan(node.Group).Waits() {
+			delete(b.closeDeadlines, id)
+			delete(b.releasingNodes, id)
+		} else if node.MayHoldOldRoutes() || b.Plan(node.Group).HasPendingReleases() {
 			groups[node.Group] = true
 		}
 	}
@@ -91,50 +98,50 @@ func (b *Board) Follow(changes fsm.Changes, view *fsm.View) {
 		}
 	}
 	for group := range groups {
-		b.reviewLocked(group)
+		b.replanLocked(group)
 	}
 }
 
-// noteEnds notes when a link that has stopped working will be gone at its two ends.
-func (b *Board) noteEnds(before, after *fsm.Link) {
+// recordCloseDeadlines records by when a link that has stopped working will be closed at its two ends.
+func (b *Coordinator) recordCloseDeadlines(before, after *fsm.Link) {
 	if before == nil || before.Status != fsm.LinkApplied {
 		return
 	}
 	if after != nil && after.Status == fsm.LinkApplied && len(fsm.FormerUsers(before, after)) == 0 {
 		return
 	}
-	b.ends[before.DestNode] = time.Now().Add(KeepaliveLimit)
-	if end := time.Now().Add(closeTime); end.After(b.ends[before.SourceNode]) {
-		b.ends[before.SourceNode] = end
+	b.closeDeadlines[before.DestNode] = time.Now().Add(KeepaliveTimeout)
+	if end := time.Now().Add(closeTime); end.After(b.closeDeadlines[before.SourceNode]) {
+		b.closeDeadlines[before.SourceNode] = end
 	}
 }
 
-// Review makes the plan of a group anew, and wakes its nodes if that has changed anything.
-func (b *Board) Review(group string) {
+// Replan recomputes which old routes the nodes of a group wait for, and wakes their drivers if that has changed.
+func (b *Coordinator) Replan(group string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.reviewLocked(group)
+	b.replanLocked(group)
 }
 
-func (b *Board) reviewLocked(group string) {
+func (b *Coordinator) replanLocked(group string) {
 	members := map[string]Member{}
 	for id := range b.view.ConnectedMembers(group) {
-		if h, ok := b.Member(id); ok {
+		if h, ok := b.LookUpMember(id); ok {
 			members[id] = h
 		}
 	}
 	var releases []Pending
-	pause, again := reviewPause, false
+	delay, again := replanInterval, false
 	for id := range b.view.Members(group) {
 		node, _ := b.view.Node(id)
-		releases = append(releases, b.releasesOf(node, members)...)
+		releases = append(releases, b.pendingReleases(node, members)...)
 		again = again || node.Releasing > 0
 	}
 	for _, r := range releases {
-		pause, again = min(pause, time.Until(r.until)), true
+		delay, again = min(delay, time.Until(r.deadline)), true
 	}
 	if again {
-		b.ReviewAfter(group, pause)
+		b.ReplanAfter(group, delay)
 	}
 	before := b.Plan(group)
 	if len(releases) == 0 {
@@ -142,12 +149,12 @@ func (b *Board) reviewLocked(group string) {
 	} else {
 		b.plans.Store(group, planGroup(b.view, releases, members))
 	}
-	if slices.EqualFunc(before.releases, releases, sameRelease) {
+	if slices.EqualFunc(before.pendingReleases, releases, sameRelease) {
 		return
 	}
 	for id := range members {
 		if !b.view.ForwardingLinks(id).Empty() {
-			b.Wake(id)
+			b.WakeDriver(id)
 		}
 	}
 }
@@ -156,38 +163,39 @@ func sameRelease(a, b Pending) bool {
 	return a.RouteWait == b.RouteWait && (a.names == nil) == (b.names == nil) && maps.Equal(a.names, b.names)
 }
 
-// releasesOf returns what the siblings of a node wait for, and has its mark taken away if that is nothing.
-func (b *Board) releasesOf(node *fsm.Node, members map[string]Member) (found []Pending) {
-	read := false
+// pendingReleases returns the old routes of a node that must go before its siblings may route their
+// names. If there are none, it proposes to clear the node's Releasing flag.
+func (b *Coordinator) pendingReleases(node *fsm.Node, members map[string]Member) (found []Pending) {
+	routesKnown := false
 	if h, ok := members[node.ID]; ok {
-		found, read = h.Pending(b.view)
+		found, routesKnown = h.Pending(b.view)
 	}
 	if !node.MayHoldOldRoutes() {
-		delete(b.marked, node.ID)
+		delete(b.releasingNodes, node.ID)
 		return found
 	}
-	marked := b.marked[node.ID]
-	if marked == nil {
-		marked = &markedNode{index: node.Releasing}
-		b.marked[node.ID] = marked
+	releasing := b.releasingNodes[node.ID]
+	if releasing == nil {
+		releasing = &releasingNode{releasingIndex: node.Releasing}
+		b.releasingNodes[node.ID] = releasing
 	}
-	if old := marked.query; old != nil && (marked.index != node.Releasing || old.read != read) {
-		marked.query = newPeerQuery(node, read, old.blind || old.last.Load().listed != nil)
-	} else if old == nil && (!read || slices.ContainsFunc(found, awaitsReport)) {
-		marked.query = newPeerQuery(node, read, false)
+	if old := releasing.query; old != nil && (releasing.releasingIndex != node.Releasing || old.routesKnown != routesKnown) {
+		releasing.query = newSiblingQuery(node, routesKnown, old.delaysAllNames || old.lastResult.Load().namesRoutedToNode != nil)
+	} else if old == nil && (!routesKnown || slices.ContainsFunc(found, awaitsLossReport)) {
+		releasing.query = newSiblingQuery(node, routesKnown, false)
 	}
-	if marked.index != node.Releasing {
-		marked.index, marked.proposed = node.Releasing, time.Time{}
+	if releasing.releasingIndex != node.Releasing {
+		releasing.releasingIndex, releasing.proposedAt = node.Releasing, time.Time{}
 	}
-	if marked.query != nil {
+	if releasing.query != nil {
 		var open bool
-		if found, open = b.correctByPeer(node, marked.query, found, members); read && !open {
-			marked.query = nil
+		if found, open = b.applySiblingQuery(node, releasing.query, found, members); routesKnown && !open {
+			releasing.query = nil
 		}
 	}
-	if len(found) == 0 && node.Releasing > 0 && time.Since(marked.proposed) >= reviewPause {
-		marked.proposed = time.Now()
-		b.Released(node.ID, b.view.Index())
+	if len(found) == 0 && node.Releasing > 0 && time.Since(releasing.proposedAt) >= replanInterval {
+		releasing.proposedAt = time.Now()
+		b.ProposeReleased(node.ID, b.view.Index())
 	}
 	return found
 }

@@ -7,16 +7,18 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// handoverPause is the least time between two looks at the other gateway. The feed does not tell of confirmations.
-const handoverPause = 50 * time.Millisecond
+// handoverPollInterval is the least time between two checks whether a site's other gateway has set its
+// routes. That must be polled, since the change feed does not report it.
+const handoverPollInterval = 50 * time.Millisecond
 
-// handover returns the wait before one of a site's two gateways deletes the working routes of names that move to
-// the other (protocol B6). A turn alone is too short for that on a slow line, or with thousands of names. And there
-// are no turns for some seconds after a link has ended, as when a hub returns at once.
-func (n Node) handover(view *fsm.View, turns Turns) Wait {
-	elapsed := min(turns.elapsed, turns.led) // The leader before may have begun the handover.
+// handoverWait returns how long one of a site's two gateways keeps the working routes of names that
+// move to the other gateway, so that the other can set its routes first (protocol B6). The fixed delay
+// of staggered moves is not enough. It is too short on a slow network or with thousands of names, and
+// is off for some seconds after a link has ended, as when a hub returns at once.
+func (n Node) handoverWait(view *fsm.View, stagger Stagger) Wait {
+	elapsed := min(stagger.sincePathChange, stagger.sinceElection) // Count from the election too, since the previous leader may have begun the handover.
 	links, isSite := view.HubLinks(n.Group)
-	if !isSite || links[0].SourceNode == links[1].SourceNode || elapsed >= KeepaliveLimit {
+	if !isSite || links[0].SourceNode == links[1].SourceNode || elapsed >= KeepaliveTimeout {
 		return Wait{}
 	}
 	own, other := links[0], links[1]
@@ -24,14 +26,15 @@ func (n Node) handover(view *fsm.View, turns Turns) Wait {
 		own, other = other, own
 	}
 	if hub, ok := view.Node(own.DestNode); !ok || hub.Aside.State == fsm.Unreachable {
-		return Wait{} // The old routes lead nowhere, and the node would prefer them to its sibling's.
+		return Wait{} // Do not wait if this node's hub is unreachable: the old routes lead nowhere, and the node would prefer them to its sibling's.
 	}
-	// If names move both ways at once, each of the two would wait for the other.
+	// Do not wait for a sibling that waits for this node: if names move in both directions, the two
+	// would deadlock.
 	sibling, ok := view.Node(other.SourceNode)
 	if !ok || !sibling.Connected() || sibling.Wait.NodeID == n.ID || view.FollowsPaths(sibling) {
 		return Wait{}
 	}
-	pause := max(handoverPause, elapsed/4) // Each look compares all names.
+	delay := max(handoverPollInterval, elapsed/4) // The interval grows, since each poll compares all names.
 	cause := fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_TURN, NodeID: sibling.ID}
-	return Wait{cause, min(pause, KeepaliveLimit-elapsed)}
+	return Wait{cause, min(delay, KeepaliveTimeout-elapsed)}
 }

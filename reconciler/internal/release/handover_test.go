@@ -13,28 +13,28 @@ import (
 
 // twoGateways adds the hub c to statetest.Linked. Its link is at a/x, which has yet to confirm a route over it.
 func twoGateways(t *testing.T) *statetest.Log {
-	log, _ := statetest.Linked(t, nil)
+	log, _ := statetest.NewLinked(t, nil)
 	segment := &slimcppb.Segment{Name: "default", Links: []*slimcppb.Adjacency{
 		{Group: "a", Neighbors: []string{"b", "c"}}, {Group: "b", Neighbors: []string{"c"}},
 	}}
-	log.Do(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{segment}}}})
+	log.MustApply(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{segment}}}})
 	for _, id := range []string{"a/n1", "a/y"} {
-		log.Do(&slimcppb.DrainNode{NodeId: id, Drained: true})
+		log.MustApply(&slimcppb.DrainNode{NodeId: id, Drained: true})
 	}
 	hub := statetest.Session("c/n")
-	log.Do(&slimcppb.RegisterNode{Session: hub, Group: "c", Node: "n", Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: new("c:1")}}})
+	log.MustApply(&slimcppb.RegisterNode{Session: hub, Group: "c", Node: "n", Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: new("c:1")}}})
 	link, _ := log.View().LinkBetween("a", "c")
 	dialled := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: true}
-	log.Do(&slimcppb.NodeReconciled{NodeId: "a/x", Session: statetest.Session("a/x"), Links: []*slimcppb.LinkAck{dialled}})
-	log.Do(&slimcppb.ClaimLink{Session: hub, Sequence: 1, LinkId: link.ID, MessageId: "m"})
+	log.MustApply(&slimcppb.NodeReconciled{NodeId: "a/x", Session: statetest.Session("a/x"), Links: []*slimcppb.LinkAck{dialled}})
+	log.MustApply(&slimcppb.ClaimLink{Session: hub, Sequence: 1, LinkId: link.ID, MessageId: "m"})
 	name := fsm.Name{C0: "org", C1: "ns", C2: "other", ID: fsm.NoInstance}
-	log.Do(&slimcppb.Announce{Session: hub, Sequence: 2, Changes: []*slimcppb.NameChange{{Name: name.Proto()}}})
+	log.MustApply(&slimcppb.Announce{Session: hub, Sequence: 2, Changes: []*slimcppb.NameChange{{Name: name.Proto()}}})
 	return log
 }
 
 func (n Node) waitToMove(view *fsm.View, sets bool) Wait {
-	waits := n.Waits(view, view.ForwardingLinks(n.ID), Plan{}, Turns{})
-	return waits.ToMove(desired.LookUp(view, statetest.Name.Key()), sets)
+	waits := n.Waits(view, view.ForwardingLinks(n.ID), Plan{}, Stagger{})
+	return waits.BeforeMoving(desired.LookUp(view, statetest.Name.Key()), sets)
 }
 
 func TestOnlyTheGatewayThatGivesANameUpWaitsForTheOther(t *testing.T) {
@@ -55,7 +55,7 @@ func TestAGatewayDoesNotWaitForTheOtherInVain(t *testing.T) {
 		"the other waits for it":        &slimcppb.NodeReconciled{NodeId: "a/x", Session: other, Wait: forFirst.Proto()},
 	} {
 		log := twoGateways(t)
-		log.Do(event)
+		log.MustApply(event)
 		if got := nodeOfA("a/n1").waitToMove(log.View(), false); got.Left > 0 {
 			t.Errorf("the node waits for %s although %s", got.NodeID, name)
 		}

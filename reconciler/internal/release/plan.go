@@ -13,7 +13,8 @@ import (
 // can still reach. Say n1 routes x over link L, and n2 now routes x too. If L ends now, n1 reaches x
 // through n2 and stays quiet. So n3 keeps its route to n1, and loses half of x's messages for good.
 //
-// Therefore a node releases a name before another one gets it (protocol C16):
+// Therefore a node releases a name, by deleting its route or reporting the link as lost, before another
+// node gets it (protocol C16):
 //
 //  1. No node sets a name that a node of its group has yet to release.
 //  2. If that node cannot delete its route, its siblings give the name up until the connection ends.
@@ -22,22 +23,26 @@ import (
 // This file has these decisions. They follow from the state and the mirrors, and remember nothing.
 
 const (
-	// releaseLimit bounds a wait for a connection that its node cannot end. Without a keepalive on
-	// its server, a node gives a silent connection up after 140 s.
-	releaseLimit = 150 * time.Second
-	// KeepaliveLimit bounds most other waits. The recommended keepalives end a silent connection in 10 s.
-	KeepaliveLimit = 12 * time.Second
-	// briefLimit bounds a wait for a few round trips. It is also the bound in a group of two, where
-	// a stale route misleads nothing until a third node comes, or its name connects to the node that has it.
-	briefLimit = time.Second
+	// releaseTimeout bounds the wait for the old routes over a connection that their node has accepted,
+	// and so cannot end. Without a keepalive on its server, a node gives a silent connection up after
+	// 140 s.
+	releaseTimeout = 150 * time.Second
+	// KeepaliveTimeout is the time within which a dead connection is noticed: the recommended
+	// keepalives end it in 10 s. It bounds most waits for old routes.
+	KeepaliveTimeout = 12 * time.Second
+	// briefTimeout bounds a wait that should take only a few round trips. It also bounds the wait for
+	// old routes in a group of two nodes. There a stale route to the sibling does no harm until a third
+	// node joins, or the name's application connects to the node with that route.
+	briefTimeout = time.Second
 )
 
-// Pending is what one node has yet to give up over one link.
+// Pending is a set of names whose old routes over one link a node has yet to lose. Until then its
+// siblings must not set these names.
 type Pending struct {
 	fsm.RouteWait
 	// names is nil if nothing is known of the node's routes. It then stands for every name.
-	names map[fsm.NameKey]struct{}
-	until time.Time
+	names    map[fsm.NameKey]struct{}
+	deadline time.Time
 }
 
 func (r *Pending) covers(name fsm.NameKey) bool {
@@ -45,45 +50,51 @@ func (r *Pending) covers(name fsm.NameKey) bool {
 	return listed || r.names == nil
 }
 
-// recalls reports whether the release takes its names from the siblings that have them.
-func (r *Pending) recalls() bool { return r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION }
-
-// Plan is what the nodes of one group wait for. It is immutable. The zero value waits for nothing.
-type Plan struct {
-	releases []Pending
-	// kept are the ids of the links whose end would leave a stale route in the group.
-	kept map[string]bool
+// forcesSiblingsToDelete reports whether siblings that already route these names must delete their
+// routes until the old connection has ended.
+func (r *Pending) forcesSiblingsToDelete() bool {
+	return r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION
 }
 
-// Waits reports whether any node of the group has something to release.
-func (p Plan) Waits() bool { return len(p.releases) > 0 }
+// Plan has the old routes that must go before names may move between the nodes of one group. It is
+// immutable. The zero value delays nothing.
+type Plan struct {
+	pendingReleases []Pending
+	// linksToKeep has the ids of the links whose end would leave a stale route in the group.
+	linksToKeep map[string]bool
+}
 
-// waitOf returns how long at most a node holds its route of a name back for a sibling.
-func (p Plan) waitOf(nodeID string, name fsm.NameKey) (longest Wait) {
-	for i := range p.releases {
-		if r := &p.releases[i]; r.NodeID != nodeID && r.covers(name) {
-			longest = longest.OrLonger(Wait{r.RouteWait, time.Until(r.until)})
+// HasPendingReleases reports whether any node of the group still has old routes that its siblings wait for.
+func (p Plan) HasPendingReleases() bool { return len(p.pendingReleases) > 0 }
+
+// waitForSiblings returns how long at most a node delays its route of a name, until its siblings have
+// lost their old routes of that name.
+func (p Plan) waitForSiblings(nodeID string, name fsm.NameKey) (longest Wait) {
+	for i := range p.pendingReleases {
+		if r := &p.pendingReleases[i]; r.NodeID != nodeID && r.covers(name) {
+			longest = longest.OrLonger(Wait{r.RouteWait, time.Until(r.deadline)})
 		}
 	}
 	return longest
 }
 
-// recalled reports whether a node has to give a name up for now. Several gateways hold a channel
-// by right, so channels stay.
-func (p Plan) recalled(nodeID string, name desired.Name) bool {
-	return name.Record != nil && !desired.InSeveralGroups(name.Record) && slices.ContainsFunc(p.releases, func(r Pending) bool {
-		return r.recalls() && r.NodeID != nodeID && r.covers(name.Key) && time.Now().Before(r.until)
+// mustGiveUpName reports whether a node must do without its route of a name until a sibling's old
+// connection has ended. That never applies to a channel, since several gateways rightly route it.
+func (p Plan) mustGiveUpName(nodeID string, name desired.Name) bool {
+	return name.Record != nil && !desired.InSeveralGroups(name.Record) && slices.ContainsFunc(p.pendingReleases, func(r Pending) bool {
+		return r.forcesSiblingsToDelete() && r.NodeID != nodeID && r.covers(name.Key) && time.Now().Before(r.deadline)
 	})
 }
 
-// RecalledFrom returns the recalled names that a node holds and can delete.
-func (p Plan) RecalledFrom(view *fsm.View, nodeID string, holds func(fsm.NameKey) bool) (names []desired.Name) {
-	for _, r := range p.releases {
-		if !r.recalls() || r.NodeID == nodeID {
+// NamesToGiveUp returns the names whose routes a node has to delete for now, because a sibling cannot
+// delete its own old route. It leaves out those for which canDelete is false.
+func (p Plan) NamesToGiveUp(view *fsm.View, nodeID string, canDelete func(fsm.NameKey) bool) (names []desired.Name) {
+	for _, r := range p.pendingReleases {
+		if !r.forcesSiblingsToDelete() || r.NodeID == nodeID {
 			continue
 		}
 		for key := range r.names {
-			if name := desired.LookUp(view, key); holds(key) && p.recalled(nodeID, name) {
+			if name := desired.LookUp(view, key); canDelete(key) && p.mustGiveUpName(nodeID, name) {
 				names = append(names, name)
 			}
 		}
@@ -91,37 +102,42 @@ func (p Plan) RecalledFrom(view *fsm.View, nodeID string, holds func(fsm.NameKey
 	return names
 }
 
-// keeps reports whether the source of a removed link has to keep its connection for now.
-func (p Plan) keeps(link *fsm.Link) bool {
-	return p.kept[link.ID] || slices.ContainsFunc(p.releases, func(r Pending) bool { return r.NodeID == link.DestNode && r.names == nil })
+// mustKeepOpen reports whether the source of a removed link has to keep its connection for now, because
+// ending it could leave a stale route in this group.
+func (p Plan) mustKeepOpen(link *fsm.Link) bool {
+	return p.linksToKeep[link.ID] || slices.ContainsFunc(p.pendingReleases, func(r Pending) bool { return r.NodeID == link.DestNode && r.names == nil })
 }
 
-// Member is a node with a session, as the plan of its group needs it. Its methods take its lock.
+// Member is the driver of a connected node, as seen by the code that computes its group's Plan. Its
+// methods take the driver's lock.
 type Member interface {
-	// Pending returns what the node has yet to give up. read is false while its routes are not known.
-	Pending(view *fsm.View) (found []Pending, read bool)
+	// Pending returns the node's old routes that must go before their names may move within the group.
+	// routesKnown is false until the node's routes have been read or guessed.
+	Pending(view *fsm.View) (found []Pending, routesKnown bool)
 	// Offers reports whether the node has, or is being given, a route of the name that it can delete.
 	Offers(name fsm.NameKey) bool
-	// PeerRoutes asks the node which names it routes to a sibling. done must not block.
+	// PeerRoutes reads from the node which names it routes to a sibling. done must not block.
 	PeerRoutes(sibling *fsm.Node, done func(names map[fsm.NameKey]struct{}, err error))
 }
 
-// planGroup makes the plan of a group from the releases of its nodes. members are by node id.
+// planGroup builds a group's Plan from the old routes that its nodes have yet to lose, and decides
+// which removed links must stay open. members has the group's drivers by node id.
 func planGroup(view *fsm.View, releases []Pending, members map[string]Member) Plan {
-	plan := Plan{releases: releases, kept: map[string]bool{}}
+	plan := Plan{pendingReleases: releases, linksToKeep: map[string]bool{}}
 	for i, r := range releases {
-		alone := Plan{releases: releases[i : i+1]}
+		alone := Plan{pendingReleases: releases[i : i+1]}
 		for id, sibling := range members {
-			if r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE || len(alone.RecalledFrom(view, id, sibling.Offers)) > 0 {
-				plan.kept[r.LinkID] = true
+			if r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE || len(alone.NamesToGiveUp(view, id, sibling.Offers)) > 0 {
+				plan.linksToKeep[r.LinkID] = true
 			}
 		}
 	}
 	return plan
 }
 
-// limitIn shortens a limit for a node that has only one sibling. It is 0 for a node without any.
-func limitIn(view *fsm.View, node *fsm.Node, limit time.Duration) time.Duration {
+// timeoutForGroupSize returns the timeout that applies to a node: limit in a group of three or more, at most
+// briefTimeout with one sibling, and 0 without any.
+func timeoutForGroupSize(view *fsm.View, node *fsm.Node, limit time.Duration) time.Duration {
 	siblings := 0
 	if group, ok := view.Group(node.Group); ok && node.Group != "" {
 		siblings = group.Present
@@ -133,7 +149,7 @@ func limitIn(view *fsm.View, node *fsm.Node, limit time.Duration) time.Duration 
 	case siblings < 1:
 		return 0
 	case siblings == 1:
-		return min(limit, briefLimit)
+		return min(limit, briefTimeout)
 	}
 	return limit
 }

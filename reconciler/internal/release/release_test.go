@@ -26,20 +26,20 @@ func (l listing) PeerRoutes(_ *fsm.Node, done func(map[fsm.NameKey]struct{}, err
 	done(l.names, l.err)
 }
 
-func idleBoard(view *fsm.View) *Board {
-	return NewBoard(view, BoardOptions{ReviewAfter: func(string, time.Duration) {}, Released: func(string, uint64) {}})
+func idleBoard(view *fsm.View) *Coordinator {
+	return NewCoordinator(view, CoordinatorOptions{ReplanAfter: func(string, time.Duration) {}, ProposeReleased: func(string, uint64) {}})
 }
 
 func TestAReleaseTakesNothingFromItsOwnNodeOrFromAChannel(t *testing.T) {
-	plan := Plan{releases: []Pending{{
-		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: "a/1"}, names: onlyName(), until: time.Now().Add(time.Hour),
+	plan := Plan{pendingReleases: []Pending{{
+		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: "a/1"}, names: onlyName(), deadline: time.Now().Add(time.Hour),
 	}}}
-	if own, sibling := plan.waitOf("a/1", statetest.Name.Key()), plan.waitOf("a/2", statetest.Name.Key()); own.Left != 0 || sibling.Left <= 0 {
+	if own, sibling := plan.waitForSiblings("a/1", statetest.Name.Key()), plan.waitForSiblings("a/2", statetest.Name.Key()); own.Left != 0 || sibling.Left <= 0 {
 		t.Errorf("the node waits for %v, and its sibling for %v", own.Left, sibling.Left)
 	}
 	for second, want := range map[string]bool{"b": true, "c": false} {
 		record := &fsm.NameRecord{Announcers: []fsm.Announcer{{Group: "b"}, {Group: second}}}
-		if got := plan.recalled("a/2", desired.Name{Key: statetest.Name.Key(), Record: record}); got != want {
+		if got := plan.mustGiveUpName("a/2", desired.Name{Key: statetest.Name.Key(), Record: record}); got != want {
 			t.Errorf("a name of the groups b and %s is recalled: %t", second, got)
 		}
 	}
@@ -50,11 +50,11 @@ func TestARemovedLinkIsKeptWhileItsFarEndMayHaveRoutesOverIt(t *testing.T) {
 		for reason, want := range map[slimcppb.WaitReason]bool{
 			slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE: true, slimcppb.WaitReason_WAIT_REASON_UNREAD: true, slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION: false,
 		} {
-			r := Pending{RouteWait: fsm.RouteWait{Reason: reason, NodeID: link.DestNode}, until: time.Now().Add(time.Second)}
+			r := Pending{RouteWait: fsm.RouteWait{Reason: reason, NodeID: link.DestNode}, deadline: time.Now().Add(time.Second)}
 			if reason != slimcppb.WaitReason_WAIT_REASON_UNREAD {
 				r.LinkID, r.names = link.ID, onlyName()
 			}
-			if got := planGroup(view, []Pending{r}, map[string]Member{"sibling": listing{}}).keeps(link); got != want {
+			if got := planGroup(view, []Pending{r}, map[string]Member{"sibling": listing{}}).mustKeepOpen(link); got != want {
 				t.Errorf("for %v the link is kept: %t", reason, got)
 			}
 		}
@@ -65,9 +65,9 @@ func TestAGroupOfTwoWaitsBrieflyAndInAFailoverNotAtAll(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		node, _ := view.Node(link.DestNode)
 		gone, board := *node, idleBoard(view)
-		gone.Sessions, board.ends = nil, map[string]time.Time{node.ID: time.Now().Add(KeepaliveLimit)}
-		for n, want := range map[*fsm.Node]time.Duration{node: briefLimit, &gone: 0} {
-			if got := time.Until(board.queryEnd(n, &peerQuery{since: time.Now()}, &peerResult{listed: onlyName()})); got != want {
+		gone.Sessions, board.closeDeadlines = nil, map[string]time.Time{node.ID: time.Now().Add(KeepaliveTimeout)}
+		for n, want := range map[*fsm.Node]time.Duration{node: briefTimeout, &gone: 0} {
+			if got := time.Until(board.queryDeadline(n, &siblingQuery{since: time.Now()}, &siblingResult{namesRoutedToNode: onlyName()})); got != want {
 				t.Errorf("connected: %t: the wait is %v, want %v", n.Connected(), got, want)
 			}
 		}
@@ -79,7 +79,7 @@ func TestEachLossOfAnUnreadNodeIsWaitedFor(t *testing.T) {
 		source, _ := view.Node(link.SourceNode)
 		node, board := *source, idleBoard(view)
 		for node.Releasing = 1; node.Releasing <= 2; node.Releasing++ {
-			if found := board.releasesOf(&node, nil); len(found) != 1 || time.Until(found[0].until) != KeepaliveLimit {
+			if found := board.pendingReleases(&node, nil); len(found) != 1 || time.Until(found[0].deadline) != KeepaliveTimeout {
 				t.Errorf("after loss %d the releases are %v", node.Releasing, found)
 			}
 			wait(time.Minute)
@@ -93,12 +93,12 @@ func TestAWitnessEndsAWaitOnlyByItsList(t *testing.T) {
 			record, _ := view.Node(fsm.NodeID(group, id))
 			node, board := *record, idleBoard(view)
 			node.Releasing = 1
-			board.releasesOf(&node, nil)
+			board.pendingReleases(&node, nil)
 			for _, answer := range answers {
-				wait(queryPause)
-				board.releasesOf(&node, map[string]Member{fsm.NodeID(group, peer): answer})
+				wait(queryInterval)
+				board.pendingReleases(&node, map[string]Member{fsm.NodeID(group, peer): answer})
 			}
-			return len(board.releasesOf(&node, nil)) > 0
+			return len(board.pendingReleases(&node, nil)) > 0
 		}
 		offered, none := listing{names: onlyName()}, map[fsm.NameKey]struct{}{}
 		if waits(link.SourceGroup, "x", "y", offered, listing{names: none}) {
@@ -115,8 +115,8 @@ func TestAWitnessEndsAWaitOnlyByItsList(t *testing.T) {
 
 func TestAnUnreadNodeHoldsEveryNameBackFromItsSiblings(t *testing.T) {
 	unread := fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: "a/1"}
-	plan := Plan{releases: []Pending{{RouteWait: unread, until: time.Now().Add(time.Hour)}}}
-	if got := plan.waitOf("a/2", statetest.Name.Key()); got.Left <= 0 {
+	plan := Plan{pendingReleases: []Pending{{RouteWait: unread, deadline: time.Now().Add(time.Hour)}}}
+	if got := plan.waitForSiblings("a/2", statetest.Name.Key()); got.Left <= 0 {
 		t.Errorf("the sibling waits for %v", got.Left)
 	}
 }

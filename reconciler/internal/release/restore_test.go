@@ -7,18 +7,18 @@ import (
 )
 
 func TestDeletionsAfterARestoreWaitForTheLastNode(t *testing.T) {
-	for name, end := range map[string]func(*RestoreHold){
-		"is read": func(h *RestoreHold) { h.Unread.Store(0) },
-		"hangs":   func(*RestoreHold) { wait(readLimit) },
+	for name, end := range map[string]func(*RestoreFreeze){
+		"is read": func(h *RestoreFreeze) { h.UnreadNodes.Store(0) },
+		"hangs":   func(*RestoreFreeze) { wait(readTimeout) },
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var hold RestoreHold
+			var hold RestoreFreeze
 			hold.Begin(time.Second)
-			hold.Unread.Store(1)
-			if wait(2 * time.Second); hold.ToDelete().Left <= 0 {
+			hold.UnreadNodes.Store(1)
+			if wait(2 * time.Second); hold.DeletionWait().Left <= 0 {
 				t.Error("routes may be deleted while a node is unread")
 			}
-			if end(&hold); hold.ToDelete().Left > 0 {
+			if end(&hold); hold.DeletionWait().Left > 0 {
 				t.Errorf("deletions still wait for a node that %s", name)
 			}
 		})
@@ -26,10 +26,10 @@ func TestDeletionsAfterARestoreWaitForTheLastNode(t *testing.T) {
 }
 
 func TestANewNodeDoesNotRenewAHoldThatIsOver(t *testing.T) {
-	var hold RestoreHold
+	var hold RestoreFreeze
 	hold.Begin(0)
-	hold.ToDelete()
-	if hold.Unread.Store(1); hold.ToDelete().Left > 0 {
+	hold.DeletionWait()
+	if hold.UnreadNodes.Store(1); hold.DeletionWait().Left > 0 {
 		t.Error("deletions wait again")
 	}
 }

@@ -19,14 +19,14 @@ func TestALinkIsKeptForASiblingWithARecalledNameUntilTheWaitEnds(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		releases := []Pending{{
 			RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: link.SourceNode, LinkID: link.ID},
-			names:     onlyName(), until: time.Now().Add(KeepaliveLimit),
+			names:     onlyName(), deadline: time.Now().Add(KeepaliveTimeout),
 		}}
 		sibling := fsm.NodeID(link.SourceGroup, "x")
 		plan := planGroup(view, releases, map[string]Member{sibling: offering{}})
-		if !plan.keeps(link) {
+		if !plan.mustKeepOpen(link) {
 			t.Error("the link may end while a sibling has its name")
 		}
-		if wait(KeepaliveLimit); plan.recalled(sibling, desired.LookUp(view, statetest.Name.Key())) {
+		if wait(KeepaliveTimeout); plan.mustGiveUpName(sibling, desired.LookUp(view, statetest.Name.Key())) {
 			t.Error("the sibling gives the name up after the end of the wait")
 		}
 	})
@@ -36,7 +36,7 @@ func TestAnUnreadNodeNeedNotGiveUpANameThatItsLinkCarries(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		for id, want := range map[string]int{link.SourceNode: 0, fsm.NodeID(link.SourceGroup, "x"): 1} {
 			node, _ := view.Node(id)
-			if got := len(givenUp(view, node, onlyName())); got != want {
+			if got := len(namesNoLongerServed(view, node, onlyName())); got != want {
 				t.Errorf("%s has to give up %d names, want %d", id, got, want)
 			}
 		}

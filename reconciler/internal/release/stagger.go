@@ -8,86 +8,91 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 )
 
-// A node never sends a message back to where it came from. So a group must not turn to a
-// neighbour that still routes the name through it. When paths change although the old ones work,
-// groups take turns by their distance from the announcer, the nearest first (protocol C4). This
-// is the order of RFC 6976 for a link that comes up, by timers.
+// A node never sends a message back to where it came from. So a group must not switch to a neighbour
+// that still routes the name through it. When paths change although the old ones work, the groups'
+// moves are staggered by their distance from the announcer, the nearest first (protocol C4). This is
+// the order of RFC 6976 for a link that comes up, implemented with timers.
 
 const (
-	// turnLength is the time that a group has to move its routes: a gateway that has just dialled
-	// needs a few round trips first.
-	turnLength = time.Second
-	// maxTurns is as many as the longest path has links.
-	maxTurns = 5
-	// channelTurn is the time that all nodes have to delete a channel's old routes before any sets
+	// hopDelay is how long a group has to move its routes to a new path before the next group, one hop
+	// further from the announcer, does. A gateway that has just dialled needs a few round trips first.
+	hopDelay = time.Second
+	// maxHops is the number of links in the longest path.
+	maxHops = 5
+	// channelSetDelay is the time that all nodes have to delete a channel's old routes before any sets
 	// a new one. A channel message takes every route, so it would circle in a mix of two trees.
-	channelTurn = 200 * time.Millisecond
+	channelSetDelay = 200 * time.Millisecond
 )
 
-// MoveClock remembers when paths last changed.
+// MoveClock remembers when the paths between groups last changed, so that groups can move their routes
+// one after the other.
 type MoveClock struct {
 	mu sync.Mutex
-	// first and last are the times of a run of changes. Turns count from the last one, but a
-	// run that does not end must not hold routes back for ever.
-	first, last time.Time
-	index       uint64 // of the view after the last change
-	// failed is when paths last changed because a link or a hub on them was lost.
-	failed time.Time
-	// began is when this leader first saw the state.
-	began time.Time
+	// firstChangeAt and lastChangeAt are the start and end of the present series of path changes.
+	// Routes are delayed from the last change, but the first one bounds that, so that a series that
+	// does not end cannot delay them for ever.
+	firstChangeAt, lastChangeAt time.Time
+	lastChangeIndex             uint64 // the log index of the view after the last change of paths
+	// lastFailureAt is when paths last changed because a link or a hub on them was lost.
+	lastFailureAt time.Time
+	// leaderSince is when this leader first saw the state.
+	leaderSince time.Time
 }
 
-// Follow takes a batch of changes into account.
+// Follow records the path changes in a batch of state changes.
 func (c *MoveClock) Follow(changes fsm.Changes, view *fsm.View) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := time.Now()
-	if c.began.IsZero() {
-		c.began = now
+	if c.leaderSince.IsZero() {
+		c.leaderSince = now
 	}
 	if !changes.Trees {
 		return
 	}
-	if now.Sub(c.last) > maxTurns*turnLength {
-		c.first = now
+	if now.Sub(c.lastChangeAt) > maxHops*hopDelay {
+		c.firstChangeAt = now
 	}
 	for _, id := range changes.Nodes {
-		if node, ok := view.Node(id); ok && node.Aside.State == fsm.Unreachable && node.Aside.Index > c.index {
-			c.failed = now
+		if node, ok := view.Node(id); ok && node.Aside.State == fsm.Unreachable && node.Aside.Index > c.lastChangeIndex {
+			c.lastFailureAt = now
 		}
 	}
-	c.last, c.index = now, view.Index()
+	c.lastChangeAt, c.lastChangeIndex = now, view.Index()
 	for _, change := range changes.Links {
 		link, _ := view.Link(change.LinkID)
-		if isOnPaths(change.Before) && !isOnPaths(link) {
-			c.failed = now
+		if isUsableForPaths(change.Before) && !isUsableForPaths(link) {
+			c.lastFailureAt = now
 		}
 	}
 }
 
-func isOnPaths(link *fsm.Link) bool { return link != nil && link.Live() && !link.Avoided }
+func isUsableForPaths(link *fsm.Link) bool { return link != nil && link.Live() && !link.Avoided }
 
-// Turns says how long routes wait, at one moment.
-type Turns struct {
-	elapsed time.Duration // It counts from the last change of paths.
-	Index   uint64        // It is that of the same change.
-	led     time.Duration // It counts from the start of this leadership.
-	// Planned says that turns are being taken, and no messages are lost meanwhile.
-	Planned bool
+// Stagger is a snapshot of a MoveClock. It determines how long each group waits before it moves its
+// routes to new paths.
+type Stagger struct {
+	sincePathChange time.Duration
+	PathChangeIndex uint64 // the log index of the view after the last change of paths
+	sinceElection   time.Duration
+	// Active is true while groups move their routes one after the other. It is false after a link or a
+	// hub has failed, when a delay would only lose messages.
+	Active bool
 }
 
-// Turns returns those of this moment.
-func (c *MoveClock) Turns() Turns {
+// Stagger returns a snapshot of the clock.
+func (c *MoveClock) Stagger() Stagger {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	elapsed := max(time.Since(c.last), time.Since(c.first.Add(2*maxTurns*turnLength)))
-	planned := elapsed < maxTurns*turnLength && time.Since(c.failed) > maxTurns*turnLength
-	return Turns{elapsed: elapsed, Index: c.index, led: time.Since(c.began), Planned: planned}
+	elapsed := max(time.Since(c.lastChangeAt), time.Since(c.firstChangeAt.Add(2*maxHops*hopDelay)))
+	active := elapsed < maxHops*hopDelay && time.Since(c.lastFailureAt) > maxHops*hopDelay
+	return Stagger{sincePathChange: elapsed, PathChangeIndex: c.lastChangeIndex, sinceElection: time.Since(c.leaderSince), Active: active}
 }
 
-// ofMove returns the wait until a node of a group may move the names of a class. A node that sets no route
-// itself gives its sibling one turn to do so.
-func (t Turns) ofMove(view *fsm.View, group string, class fsm.Class, sets bool) time.Duration {
+// moveDelay returns how long a node of a group waits before it moves a class of names to their new
+// path: one hopDelay for each group between it and the announcer. If sets is false, the node only
+// deletes its old route, and waits one more hopDelay in which its sibling sets the new one.
+func (t Stagger) moveDelay(view *fsm.View, group string, class fsm.Class, sets bool) time.Duration {
 	groups := class.Groups()
 	if len(groups) != 1 {
 		return 0
@@ -96,13 +101,14 @@ func (t Turns) ofMove(view *fsm.View, group string, class fsm.Class, sets bool) 
 	if sets {
 		ahead--
 	}
-	return time.Duration(min(ahead, maxTurns))*turnLength - t.elapsed
+	return time.Duration(min(ahead, maxHops))*hopDelay - t.sincePathChange
 }
 
-// ofChannel returns the wait until a name may get a route, if it is a channel.
-func (t Turns) ofChannel(record *fsm.NameRecord) time.Duration {
-	if t.elapsed >= channelTurn || !desired.InSeveralGroups(record) {
+// channelDelay returns how long a channel's new routes wait after a change of paths, so that all nodes
+// delete the old ones first. It is 0 for other names.
+func (t Stagger) channelDelay(record *fsm.NameRecord) time.Duration {
+	if t.sincePathChange >= channelSetDelay || !desired.InSeveralGroups(record) {
 		return 0
 	}
-	return channelTurn - t.elapsed
+	return channelSetDelay - t.sincePathChange
 }

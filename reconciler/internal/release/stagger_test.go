@@ -12,12 +12,12 @@ func TestChangesWithoutEndDoNotHoldRoutesBackForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clock MoveClock
 		view := fsm.New().View()
-		for i := range 4 * maxTurns {
+		for i := range 4 * maxHops {
 			clock.Follow(fsm.Changes{Trees: true}, view)
-			if planned := clock.Turns().Planned; planned != (i < 3*maxTurns) {
+			if planned := clock.Stagger().Active; planned != (i < 3*maxHops) {
 				t.Fatalf("after %d changes, turns are taken: %v", i, planned)
 			}
-			<-time.After(turnLength)
+			<-time.After(hopDelay)
 		}
 	})
 }
@@ -27,7 +27,7 @@ func TestNoTurnsAreTakenAfterALinkIsLost(t *testing.T) {
 	var clock MoveClock
 	lost := fsm.LinkChange{LinkID: "lost", Before: &fsm.Link{ID: "lost", Status: fsm.LinkApplied}}
 	clock.Follow(fsm.Changes{Trees: true, Links: []fsm.LinkChange{lost}}, fsm.New().View())
-	if clock.Turns().Planned {
+	if clock.Stagger().Active {
 		t.Error("turns are taken")
 	}
 }
@@ -36,7 +36,7 @@ func TestTurnsAreTakenAgainAfterAQuietTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clock MoveClock
 		for hour := range 2 {
-			if clock.Follow(fsm.Changes{Trees: true}, fsm.New().View()); !clock.Turns().Planned {
+			if clock.Follow(fsm.Changes{Trees: true}, fsm.New().View()); !clock.Stagger().Active {
 				t.Errorf("no turns are taken in hour %d", hour)
 			}
 			wait(time.Hour)

@@ -9,10 +9,11 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 )
 
-// DuplicateWait is the time between two checks whether the older of two connections has ended.
+// DuplicateWait is the time between two checks whether a node still lists an old and a new connection
+// of the same link.
 const DuplicateWait = time.Second
 
-// Wait is why a route waits, and for how long at most. One without a positive time is none.
+// Wait is why a route is delayed, and for how long at most. If Left is not positive, there is no delay.
 type Wait struct {
 	fsm.RouteWait
 	Left time.Duration
@@ -30,123 +31,130 @@ func (w Wait) OrLonger(other Wait) Wait {
 	return w
 }
 
-// Waits says how long the routes of one node wait, by one view. It is valid until the node answers again.
+// Waits computes how long the routes of one node are delayed, in one view. It is valid until the node
+// answers again.
 type Waits struct {
 	node       Node
 	view       *fsm.View
 	forwarding fsm.ForwardingLinks
 	plan       Plan
-	turns      Turns
-	// oldLinks are the ids of the links over which the node may still offer names to its siblings.
-	oldLinks []string
-	// connections has the waits that hold for all routes over a link, by its id. It is nil for most nodes.
-	connections map[string]Wait
-	// moves remembers the turns, since finding one costs a path. It is nil unless turns are being taken.
-	moves map[move]time.Duration
-	// handover is the same for all names. It is nil until one has needed it.
-	handover *Wait
+	stagger    Stagger
+	// linksWithOldRoutes are the ids of the links with a lost or undeletable route, because of which
+	// siblings may still send that name's messages to the node.
+	linksWithOldRoutes []string
+	// linkWaits has the waits that apply to all routes over a link, by link id. It is nil for most nodes.
+	linkWaits map[string]Wait
+	// moveDelays caches the results of Stagger.moveDelay, since each has to compute a path. It is nil
+	// unless groups are moving their routes one after the other.
+	moveDelays map[moveKey]time.Duration
+	// cachedHandoverWait caches the wait for the other gateway, which is the same for all names. It is nil until
+	// a name has needed it.
+	cachedHandoverWait *Wait
 }
 
-type move struct {
-	class fsm.Class
-	sets  bool
+type moveKey struct {
+	class        fsm.Class
+	setsNewRoute bool
 }
 
-// Waits combines what is known of the node with the plan of its group and the turns of the fleet.
-func (n Node) Waits(view *fsm.View, forwarding fsm.ForwardingLinks, plan Plan, turns Turns) Waits {
-	w := Waits{node: n, view: view, forwarding: forwarding, plan: plan, turns: turns}
-	for id, state := range n.Links {
-		if (state.Ended != nil || state.RefusedDeletion) && n.hasSiblings(view) {
-			w.oldLinks = append(w.oldLinks, id)
+// Waits returns the calculator of the node's route delays, for one view, its group's Plan, and the time
+// since paths last changed.
+func (n Node) Waits(view *fsm.View, forwarding fsm.ForwardingLinks, plan Plan, stagger Stagger) Waits {
+	w := Waits{node: n, view: view, forwarding: forwarding, plan: plan, stagger: stagger}
+	for id, state := range n.LinkStates {
+		if (state.UnreportedLoss != nil || state.RefusedRouteDeletion) && n.hasSiblings(view) {
+			w.linksWithOldRoutes = append(w.linksWithOldRoutes, id)
 		}
 	}
-	if turns.Planned {
-		w.moves = map[move]time.Duration{}
+	if stagger.Active {
+		w.moveDelays = map[moveKey]time.Duration{}
 	}
-	w.addConnections()
+	w.addLinkWaits()
 	return w
 }
 
-// ToSet returns the longest wait before the node may route an announced name over a link.
-func (w *Waits) ToSet(linkID string, name desired.Name) Wait {
-	turn := waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", w.turns.ofChannel(name.Record))
-	return w.connections[linkID].OrLonger(w.ForRelease(name)).OrLonger(turn)
+// BeforeSetting returns the longest wait before the node may route an announced name over a link.
+func (w *Waits) BeforeSetting(linkID string, name desired.Name) Wait {
+	delay := waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", w.stagger.channelDelay(name.Record))
+	return w.linkWaits[linkID].OrLonger(w.ForOldRoutes(name)).OrLonger(delay)
 }
 
-// ToMove returns the wait before the node may change the way of a name whose old way still works.
-// If the node sets no new route itself, a sibling does.
-func (w *Waits) ToMove(name desired.Name, sets bool) Wait {
-	turn := w.forTurn(name, sets)
-	if sets || turn.Left > 0 {
-		return turn
+// BeforeMoving returns the wait before the node may move a name whose old route still works. sets is false if
+// the node sets no new route itself, because a sibling does.
+func (w *Waits) BeforeMoving(name desired.Name, sets bool) Wait {
+	delay := w.staggerWait(name, sets)
+	if sets || delay.Left > 0 {
+		return delay
 	}
-	if w.handover == nil {
-		w.handover = new(w.node.handover(w.view, w.turns))
+	if w.cachedHandoverWait == nil {
+		w.cachedHandoverWait = new(w.node.handoverWait(w.view, w.stagger))
 	}
-	return *w.handover
+	return *w.cachedHandoverWait
 }
 
-func (w *Waits) forTurn(name desired.Name, sets bool) Wait {
-	if !w.turns.Planned {
+func (w *Waits) staggerWait(name desired.Name, sets bool) Wait {
+	if !w.stagger.Active {
 		return Wait{}
 	}
-	key := move{w.view.ClassOf(name.Record), sets}
-	left, known := w.moves[key]
+	key := moveKey{w.view.ClassOf(name.Record), sets}
+	left, known := w.moveDelays[key]
 	if !known {
-		left = w.turns.ofMove(w.view, w.node.Group, key.class, sets)
-		w.moves[key] = left
+		left = w.stagger.moveDelay(w.view, w.node.Group, key.class, sets)
+		w.moveDelays[key] = left
 	}
 	return waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", left)
 }
 
-// Recalled reports whether the node has to give a name up until a sibling's old connection has ended.
-func (w *Waits) Recalled(name desired.Name) bool { return w.plan.recalled(w.node.ID, name) }
+// MustGiveUpName reports whether the node has to give a name up until a sibling's old connection has ended.
+func (w *Waits) MustGiveUpName(name desired.Name) bool { return w.plan.mustGiveUpName(w.node.ID, name) }
 
-// ForRelease returns how long at most a name waits until the node and its siblings have released it.
-func (w *Waits) ForRelease(name desired.Name) Wait {
-	return w.plan.waitOf(w.node.ID, name.Key).OrLonger(w.forOwnRoute(name))
+// ForOldRoutes returns how long at most a new route of a name waits until the node and its siblings
+// have lost their old routes of it.
+func (w *Waits) ForOldRoutes(name desired.Name) Wait {
+	return w.plan.waitForSiblings(w.node.ID, name.Key).OrLonger(w.forOwnOldRoute(name))
 }
 
-// forOwnRoute returns how long at most a name waits because the node still has an old route of it.
-// A node offers a name to its siblings under the id of its first route, and withdraws it under
-// that of its last. With two routes at once, the siblings would keep theirs for good (E15).
-func (w *Waits) forOwnRoute(name desired.Name) (longest Wait) {
+// forOwnOldRoute returns how long at most a name waits because the node still has an old route of it. A
+// node advertises a name to its siblings under the subscription id of its first route, and withdraws it
+// under the id of its last. If it had two routes at once, these ids would differ, and the siblings
+// would keep their routes to it for good (E15).
+func (w *Waits) forOwnOldRoute(name desired.Name) (longest Wait) {
 	add := func(reason slimcppb.WaitReason, linkID string, since time.Time, atLeast time.Duration) {
 		if node, ok := w.view.Node(w.node.ID); ok {
-			left := time.Until(since.Add(max(limitIn(w.view, node, KeepaliveLimit), atLeast)))
+			left := time.Until(since.Add(max(timeoutForGroupSize(w.view, node, KeepaliveTimeout), atLeast)))
 			longest = longest.OrLonger(Wait{fsm.RouteWait{Reason: reason, NodeID: node.ID, LinkID: linkID}, left})
 		}
 	}
-	for _, id := range w.oldLinks {
-		state := w.node.Links.Of(id)
-		if state.Ended.Has(name.Key) {
-			add(slimcppb.WaitReason_WAIT_REASON_REPORT, id, state.Ended.Since, w.node.reportTime(w.view, state.Ended))
+	for _, id := range w.linksWithOldRoutes {
+		state := w.node.LinkStates.GetOrAdd(id)
+		if state.UnreportedLoss.CarriedName(name.Key) {
+			add(slimcppb.WaitReason_WAIT_REASON_REPORT, id, state.UnreportedLoss.Since, w.node.lossReportTimeout(w.view, state.UnreportedLoss))
 		}
 		link, ok := w.node.Mirror.Link(id)
-		stuck := ok && state.RefusedDeletion && link.Routes[name.Key].Undeletable
+		stuck := ok && state.RefusedRouteDeletion && link.Routes[name.Key].Undeletable
 		if stuck && w.node.mustRelease(w.view, w.forwarding, id, name) {
-			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, state.Stuck.Start(), 0)
+			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, state.UndeletableRouteWait.Start(), 0)
 		}
 	}
 	return longest
 }
 
-// addConnections makes the routes over a link wait if the node has said that it has no such connection
+// addLinkWaits delays the routes over a link if the node has answered that it has no such connection
 // (protocol C10), or lists two (protocol C12).
-func (w *Waits) addConnections() {
+func (w *Waits) addLinkWaits() {
 	add := func(reason slimcppb.WaitReason, linkID string, left time.Duration) {
-		if w.connections == nil {
-			w.connections = map[string]Wait{}
+		if w.linkWaits == nil {
+			w.linkWaits = map[string]Wait{}
 		}
-		w.connections[linkID] = waitFor(reason, linkID, left)
+		w.linkWaits[linkID] = waitFor(reason, linkID, left)
 	}
-	for id, state := range w.node.Links {
-		if backoff := &state.RouteBackoff; !backoff.Until.IsZero() && backoff.Dialled == linkstate.DialledBy(w.view, id) {
+	for id, state := range w.node.LinkStates {
+		if backoff := &state.RouteBackoff; !backoff.Until.IsZero() && backoff.SourceSession == linkstate.SourceSession(w.view, id) {
 			add(slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION, id, time.Until(backoff.Until))
 		}
 	}
 	for id, link := range w.node.Mirror.Links() {
-		if link.Duplicate {
+		if link.HasTwoConnections {
 			add(slimcppb.WaitReason_WAIT_REASON_TWO_CONNECTIONS, id, DuplicateWait)
 		}
 	}

@@ -9,45 +9,48 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Lists and full states are what costs a fleet most: each may have every name of the fleet. After a leader
-// change all nodes are to be read, and after a hub's restart all get a full state. Bounds keep them from
-// pushing everything else aside, in the replicas and in the nodes.
+// Route lists and full states are the most expensive requests, since each may have every name of the
+// fleet. After a leader change all nodes are to be read, and after a hub's restart all get a full
+// state. These limits keep them from crowding out other work, in the replicas and in the nodes.
 const (
-	// maxLists bounds the scheduled lists that are read at once, however short they are.
+	// maxLists bounds how many nodes' lists their drivers read at once, however short the lists are.
 	maxLists = 16
-	// A request that has taken listTime makes room for others, since its node may be behind a slow line or
-	// have fallen silent. These requests have a second budget of the same size, and are maxSlowLists at most.
-	listTime     = 2 * time.Second
+	// After slowAfter a request stops counting against the main budget, since its node may be behind a
+	// slow network or have fallen silent. Slow requests have a second budget of the same size, and
+	// there are maxSlowLists of them at most.
+	slowAfter    = 2 * time.Second
 	maxSlowLists = 64
 )
 
-// Reader is the driver of a node in one session.
-type Reader struct {
+// PermitKey identifies the owner of a permit: the driver of a node in one session, and the kind of its request.
+type PermitKey struct {
 	NodeID  string
 	Session fsm.SessionName
-	// Unscheduled tells the place for a full state, or for a list that somebody has asked for, from that
-	// for the lists of the driver's Schedule.
-	Unscheduled bool
-	// Requested tells the place for such a list from that for a full state.
-	Requested bool
+	// IsOnDemand is true for a full state, or for a list that an operator or a sibling has requested.
+	// It is false for the lists that the driver reads by its own Schedule.
+	IsOnDemand bool
+	// IsRequestedList is true for a list that an operator or a sibling has requested, so that it does
+	// not share the permit of a full state.
+	IsRequestedList bool
 }
 
-// Rank orders the reads that wait for a place. The lowest comes first.
+// Rank orders the requests that wait for a permit. The lowest comes first.
 type Rank uint8
 
 const (
-	rankBlockedGateway Rank = iota // No route is set at that node until it is read.
-	// RankUnscheduled is that of all unscheduled requests. Only the bytes bound them, so a small fleet dials at once.
-	RankUnscheduled
+	rankBlockedGateway Rank = iota // a gateway that gets no route until its lists are read
+	// RankOnDemand is the rank of full states, and of the lists that operators and siblings request.
+	// Only the memory budget bounds them, not maxLists, so a small fleet dials at once.
+	RankOnDemand
 	rankGateway
-	rankOther // A node without links has no routes to wait for.
+	rankOther // a node without links, which has no routes that could wait for the read
 	rankCount
 )
 
-// Rank returns that of the read that a schedule wants.
-func (s *Schedule) Rank(holdsLinks bool) Rank {
+// Rank returns the priority, in the limiter's queue, of the list read that the schedule wants.
+func (s *Schedule) Rank(hasLinks bool) Rank {
 	switch {
-	case !holdsLinks:
+	case !hasLinks:
 		return rankOther
 	case s.BlocksCommands():
 		return rankBlockedGateway
@@ -56,213 +59,221 @@ func (s *Schedule) Rank(holdsLinks bool) Rank {
 	}
 }
 
-// Limiter shares one budget of memory among all lists and full states under way (protocol C15). Drivers ask
-// for a place, and are woken when they have one.
+// Limiter shares one budget of memory among all lists and full states under way (protocol C15). Drivers
+// request a permit, and are woken when it is granted.
 type Limiter struct {
-	budget func() int
-	wake   func(Reader)
+	budgetBytes func() int
+	wake        func(PermitKey)
 
-	mu     sync.Mutex
-	places map[Reader]*listPlace
-	// lines has those who wait, by rank and in the order in which they came. Places that wait no
-	// more, or not there, are skipped.
-	lines [rankCount][]*listPlace
-	// reading counts the scheduled lists that are not slow, and slow the requests of all kinds that are.
-	reading, slow    int
-	bytes, slowBytes int
-	// passedBytes is the part of bytes whose requests have passed a larger one.
-	passedBytes int
-	// huge is the one request under way that exceeds both budgets together, or nil.
-	huge *listPlace
+	mu      sync.Mutex
+	permits map[PermitKey]*permit
+	// queues has the waiting permits by rank, oldest first. Entries that no longer wait, or have
+	// changed their rank, are skipped.
+	queues [rankCount][]*permit
+	// activeLists counts the list reads that maxLists bounds. slowCount counts the requests of all
+	// kinds that have moved to the budget for slow requests.
+	activeLists, slowCount int
+	activeBytes, slowBytes int
+	// overtakingBytes is the part of activeBytes that belongs to requests which were granted ahead of a
+	// larger, waiting one.
+	overtakingBytes int
+	// hugePermit belongs to the one request under way that is more than twice as large as the budget.
+	// It is nil if there is none.
+	hugePermit *permit
 }
 
-// listPlace is a driver's place in the line, or among those whose list is read.
-type listPlace struct {
-	reader Reader
-	rank   Rank
-	size
-	state  placeState
-	passed bool
-	timer  *time.Timer // while reading
-	// granted is closed when a caller of Await has its place. It is nil for a driver.
+// permit is one request's share of the budget, from when it is queued until it is released.
+type permit struct {
+	key  PermitKey
+	rank Rank
+	requestSize
+	state                 permitState
+	overtookLargerRequest bool
+	timer                 *time.Timer // runs while the permit is active
+	// granted is closed when a caller of Await gets its permit. It is nil for a driver.
 	granted chan struct{}
 }
 
-// size is what a request counts for.
-type size struct {
+// requestSize is what a request is charged against the budget.
+type requestSize struct {
 	bytes int
-	// isHuge says that the request is far larger than that, so that two like it must never meet.
+	// isHuge is true if the request is more than twice as large as the budget, and so far larger than
+	// what it is charged. Two such requests never run together.
 	isHuge bool
 }
 
-type placeState int
+type permitState int
 
 const (
-	placeWaiting placeState = iota
-	placeReading            // or about to
-	placeSlow
-	placeYielded // The driver was busy when its turn came.
-	placeLeft
+	permitWaiting permitState = iota
+	permitActive              // The request is under way, or about to be sent.
+	permitSlow
+	permitYielded // The driver was busy when the permit was granted.
+	permitReleased
 )
 
-// NewLimiter takes functions that must not block. The budget is in bytes.
-func NewLimiter(budget func() int, wake func(Reader)) *Limiter {
-	return &Limiter{budget: budget, wake: wake, places: map[Reader]*listPlace{}}
+// NewLimiter returns an empty limiter. budget returns the memory budget in bytes, and wake is called
+// when a waiting permit is granted. Neither may block.
+func NewLimiter(budget func() int, wake func(PermitKey)) *Limiter {
+	return &Limiter{budgetBytes: budget, wake: wake, permits: map[PermitKey]*permit{}}
 }
 
-// Acquire reports whether the driver may make a request of about that size now. If not,
-// it is woken later, and has to ask again. It gives its place back by Leave.
-func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
+// Acquire reports whether the driver may make a request of about that size now. If not, the driver is
+// woken later, and has to call Acquire again. It returns its permit by Release.
+func (l *Limiter) Acquire(reader PermitKey, rank Rank, bytes int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	place, ok := l.places[reader]
-	wanted := l.weigh(bytes)
-	if ok && place.state == placeReading && l.outgrows(place, wanted) {
-		l.vacate(place, placeYielded)
+	p, ok := l.permits[reader]
+	wanted := l.chargedSize(bytes)
+	if ok && p.state == permitActive && l.hasOutgrownPermit(p, wanted) {
+		l.free(p, permitYielded)
 	}
 	switch {
 	case !ok:
-		place = &listPlace{reader: reader, rank: rank}
-		l.places[reader] = place
-		l.enqueue(place)
-	case place.state == placeYielded:
-		place = &listPlace{reader: reader, rank: rank}
-		l.places[reader] = place
-		l.lines[rank] = slices.Insert(l.lines[rank], 0, place)
-	case place.state == placeWaiting && rank < place.rank:
-		place.rank = rank
-		l.enqueue(place)
+		p = &permit{key: reader, rank: rank}
+		l.permits[reader] = p
+		l.enqueue(p)
+	case p.state == permitYielded:
+		p = &permit{key: reader, rank: rank}
+		l.permits[reader] = p
+		l.queues[rank] = slices.Insert(l.queues[rank], 0, p)
+	case p.state == permitWaiting && rank < p.rank:
+		p.rank = rank
+		l.enqueue(p)
 	}
-	switch place.state { // The request may have become another one since the driver first asked.
-	case placeWaiting:
-		place.size = wanted
-	case placeReading:
-		l.count(place, -1)
-		if place.isHuge && !wanted.isHuge {
-			l.huge = nil
+	switch p.state { // The request's size may have changed since the driver first queued.
+	case permitWaiting:
+		p.requestSize = wanted
+	case permitActive:
+		l.charge(p, -1)
+		if p.isHuge && !wanted.isHuge {
+			l.hugePermit = nil
 		}
-		place.size = wanted
-		l.count(place, 1)
+		p.requestSize = wanted
+		l.charge(p, 1)
 	}
-	l.grant(reader)
-	return place.state != placeWaiting
+	l.grantWaiting(reader)
+	return p.state != permitWaiting
 }
 
-// weigh lets a request pass however large it is. It leaves room for small ones, but not for another like it.
-func (l *Limiter) weigh(bytes int) size {
-	budget := l.budget()
-	return size{bytes: min(bytes, budget/4*3), isHuge: bytes > 2*budget}
+// chargedSize caps a request's charge at three quarters of the budget, so that even the largest request
+// can run. That leaves quota for small requests, but not for a second large one.
+func (l *Limiter) chargedSize(bytes int) requestSize {
+	budget := l.budgetBytes()
+	return requestSize{bytes: min(bytes, budget/4*3), isHuge: bytes > 2*budget}
 }
 
-// outgrows reports whether a request has grown beyond the budget since it got its place. l.mu is held.
-func (l *Limiter) outgrows(place *listPlace, wanted size) bool {
-	more := wanted.bytes - place.bytes
-	return more > 0 && l.bytes+more > l.budget() || wanted.isHuge && !place.isHuge
+// hasOutgrownPermit reports whether a request has grown beyond the budget since its permit was granted. l.mu is held.
+func (l *Limiter) hasOutgrownPermit(p *permit, wanted requestSize) bool {
+	more := wanted.bytes - p.bytes
+	return more > 0 && l.activeBytes+more > l.budgetBytes() || wanted.isHuge && !p.isHuge
 }
 
-// Await is Acquire for a check that has its own goroutine, and the lowest rank. It also returns when the
-// context ends. The caller calls leave in any case.
-func (l *Limiter) Await(ctx context.Context, bytes int) (leave func()) {
-	place := &listPlace{rank: rankOther, size: l.weigh(bytes), granted: make(chan struct{})}
+// Await blocks until a permit of the least urgent rank is granted, or the context ends. It is for
+// checks that have their own goroutine. The caller must call release in either case.
+func (l *Limiter) Await(ctx context.Context, bytes int) (release func()) {
+	p := &permit{rank: rankOther, requestSize: l.chargedSize(bytes), granted: make(chan struct{})}
 	l.mu.Lock()
-	l.enqueue(place)
-	l.grant(Reader{})
+	l.enqueue(p)
+	l.grantWaiting(PermitKey{})
 	l.mu.Unlock()
 	select {
-	case <-place.granted:
+	case <-p.granted:
 	case <-ctx.Done():
 	}
 	return func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.vacate(place, placeLeft)
+		l.free(p, permitReleased)
 	}
 }
 
-// Leave gives a driver's place back, whatever it is.
-func (l *Limiter) Leave(reader Reader) {
+// Release gives a driver's permit back, or removes its request from the queue.
+func (l *Limiter) Release(reader PermitKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if place, ok := l.places[reader]; ok {
-		delete(l.places, reader)
-		l.vacate(place, placeLeft)
+	if p, ok := l.permits[reader]; ok {
+		delete(l.permits, reader)
+		l.free(p, permitReleased)
 	}
 }
 
-// Yield passes on a turn that the driver cannot use now. When it asks again it is first in its line, so that
-// a busy node does not wait for the whole fleet each time. One that waits keeps its place.
-func (l *Limiter) Yield(reader Reader) {
+// Yield gives back a granted permit that the driver cannot use now. Its next Acquire goes to the front
+// of the queue, so that a busy node does not wait for the whole fleet each time. A permit that still
+// waits keeps its position.
+func (l *Limiter) Yield(reader PermitKey) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if place, ok := l.places[reader]; ok && place.state != placeWaiting {
-		l.vacate(place, placeYielded)
+	if p, ok := l.permits[reader]; ok && p.state != permitWaiting {
+		l.free(p, permitYielded)
 	}
 }
 
-// vacate gives the room that a place has taken to others. l.mu is held.
-func (l *Limiter) vacate(place *listPlace, state placeState) {
-	switch place.state {
-	case placeReading:
-		place.timer.Stop()
-		l.count(place, -1)
-	case placeSlow:
-		l.slow--
-		l.slowBytes -= place.bytes
+// free gives a permit's bytes back to the budget, sets its state, and grants waiting permits. l.mu is held.
+func (l *Limiter) free(p *permit, state permitState) {
+	switch p.state {
+	case permitActive:
+		p.timer.Stop()
+		l.charge(p, -1)
+	case permitSlow:
+		l.slowCount--
+		l.slowBytes -= p.bytes
 	}
-	if l.huge == place {
-		l.huge = nil
+	if l.hugePermit == p {
+		l.hugePermit = nil
 	}
-	place.state = state
-	l.grant(Reader{})
+	p.state = state
+	l.grantWaiting(PermitKey{})
 }
 
-func (l *Limiter) enqueue(place *listPlace) {
-	l.lines[place.rank] = append(l.lines[place.rank], place)
+func (l *Limiter) enqueue(p *permit) {
+	l.queues[p.rank] = append(l.queues[p.rank], p)
 }
 
-// grant gives places away while there is room, and wakes who gets one, apart from the
-// driver that asks. l.mu is held.
-func (l *Limiter) grant(asking Reader) {
+// grantWaiting grants permits while the budget allows, and wakes their drivers, except for the caller.
+// l.mu is held.
+func (l *Limiter) grantWaiting(caller PermitKey) {
 	for {
-		place := l.next()
-		if place == nil {
+		p := l.nextToGrant()
+		if p == nil {
 			return
 		}
-		place.state = placeReading
-		l.count(place, 1)
-		if place.isHuge {
-			l.huge = place
+		p.state = permitActive
+		l.charge(p, 1)
+		if p.isHuge {
+			l.hugePermit = p
 		}
-		place.timer = time.AfterFunc(listTime, func() { l.slowDown(place) })
-		if place.granted != nil {
-			close(place.granted)
-		} else if place.reader != asking {
-			l.wake(place.reader)
+		p.timer = time.AfterFunc(slowAfter, func() { l.moveToSlowBudget(p) })
+		if p.granted != nil {
+			close(p.granted)
+		} else if p.key != caller {
+			l.wake(p.key)
 		}
 	}
 }
 
-// next returns who waits longest of the most urgent, if there is room for that request. Otherwise the smallest
-// requests pass it. They keep within the quarter that weigh leaves free, so they cannot starve it.
-func (l *Limiter) next() *listPlace {
-	budget, blocked := l.budget(), false
+// nextToGrant returns the oldest permit of the most urgent rank, if it fits into the budget. If it does
+// not, smaller requests may overtake it. Together they get at most a quarter of the budget, and no
+// request is charged more than the rest, so they cannot starve it.
+func (l *Limiter) nextToGrant() *permit {
+	budget, blocked := l.budgetBytes(), false
 	for rank := range rankCount {
-		if rank != RankUnscheduled && l.reading >= maxLists {
+		if rank != RankOnDemand && l.activeLists >= maxLists {
 			continue
 		}
-		waits := func(place *listPlace) bool { return place.state == placeWaiting && place.rank == rank }
-		for len(l.lines[rank]) > 0 && !waits(l.lines[rank][0]) {
-			l.lines[rank][0] = nil
-			l.lines[rank] = l.lines[rank][1:]
+		waits := func(p *permit) bool { return p.state == permitWaiting && p.rank == rank }
+		for len(l.queues[rank]) > 0 && !waits(l.queues[rank][0]) {
+			l.queues[rank][0] = nil
+			l.queues[rank] = l.queues[rank][1:]
 		}
-		for _, place := range l.lines[rank] {
-			if !waits(place) || place.isHuge && l.huge != nil {
+		for _, p := range l.queues[rank] {
+			if !waits(p) || p.isHuge && l.hugePermit != nil {
 				continue
 			}
-			fits := l.bytes == 0 || l.bytes+place.bytes <= budget
-			if fits && (!blocked || l.passedBytes+place.bytes <= budget/4) {
-				place.passed = blocked
-				return place
+			fits := l.activeBytes == 0 || l.activeBytes+p.bytes <= budget
+			if fits && (!blocked || l.overtakingBytes+p.bytes <= budget/4) {
+				p.overtookLargerRequest = blocked
+				return p
 			}
 			blocked = true
 		}
@@ -270,31 +281,31 @@ func (l *Limiter) next() *listPlace {
 	return nil
 }
 
-// count adds a place that is read to the budget, or with the sign -1 takes it out. l.mu is held.
-func (l *Limiter) count(place *listPlace, sign int) {
-	l.bytes += sign * place.bytes
-	if place.passed {
-		l.passedBytes += sign * place.bytes
+// charge adds an active permit to the counters, or with the sign -1 subtracts it. l.mu is held.
+func (l *Limiter) charge(p *permit, sign int) {
+	l.activeBytes += sign * p.bytes
+	if p.overtookLargerRequest {
+		l.overtakingBytes += sign * p.bytes
 	}
-	if place.rank != RankUnscheduled {
-		l.reading += sign
+	if p.rank != RankOnDemand {
+		l.activeLists += sign
 	}
 }
 
-// slowDown makes room for another list behind one that takes long.
-func (l *Limiter) slowDown(place *listPlace) {
+// moveToSlowBudget moves a request that takes long to the second budget, so that the next request can start.
+func (l *Limiter) moveToSlowBudget(p *permit) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if place.state != placeReading {
+	if p.state != permitActive {
 		return
 	}
-	if l.slow >= maxSlowLists || l.slow > 0 && l.slowBytes+place.bytes > l.budget() {
-		place.timer.Reset(listTime)
+	if l.slowCount >= maxSlowLists || l.slowCount > 0 && l.slowBytes+p.bytes > l.budgetBytes() {
+		p.timer.Reset(slowAfter)
 		return
 	}
-	place.state = placeSlow
-	l.slow++
-	l.slowBytes += place.bytes
-	l.count(place, -1)
-	l.grant(Reader{})
+	p.state = permitSlow
+	l.slowCount++
+	l.slowBytes += p.bytes
+	l.charge(p, -1)
+	l.grantWaiting(PermitKey{})
 }

@@ -19,22 +19,22 @@ type line struct {
 
 func newLine() *line {
 	l := &line{}
-	l.Limiter = NewLimiter(func() int { return maxListBytes }, func(reader Reader) { l.woken = append(l.woken, reader.NodeID) })
+	l.Limiter = NewLimiter(func() int { return maxListBytes }, func(reader PermitKey) { l.woken = append(l.woken, reader.NodeID) })
 	return l
 }
 
 // Waits reports whether a driver stands in a line.
-func (l *line) Waits(reader Reader) bool {
+func (l *line) Waits(reader PermitKey) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	place, ok := l.places[reader]
-	return ok && place.state == placeWaiting
+	place, ok := l.permits[reader]
+	return ok && place.state == permitWaiting
 }
 
-func fleetOf(count int) []Reader {
-	drivers := make([]Reader, count)
+func fleetOf(count int) []PermitKey {
+	drivers := make([]PermitKey, count)
 	for i := range drivers {
-		drivers[i] = Reader{NodeID: fmt.Sprint("n", i)}
+		drivers[i] = PermitKey{NodeID: fmt.Sprint("n", i)}
 	}
 	return drivers
 }
@@ -42,7 +42,7 @@ func fleetOf(count int) []Reader {
 func TestListsUnderWayAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2000)
-		reading := map[Reader]bool{}
+		reading := map[PermitKey]bool{}
 		for _, reader := range fleet {
 			if l.Acquire(reader, rankOther, 1) {
 				reading[reader] = true
@@ -52,15 +52,15 @@ func TestListsUnderWayAreBounded(t *testing.T) {
 			t.Fatalf("%d lists at once, want %d", len(reading), maxLists)
 		}
 		// Each that ends makes room for the one that waits longest.
-		l.Leave(fleet[0])
+		l.Release(fleet[0])
 		if !slices.Equal(l.woken, []string{fleet[maxLists].NodeID}) {
 			t.Errorf("woken %v", l.woken)
 		}
 		for _, reader := range fleet {
-			l.Leave(reader)
+			l.Release(reader)
 		}
-		if l.reading != 0 || l.slow != 0 || l.bytes != 0 {
-			t.Errorf("at the end %d lists, %d slow ones, %d bytes", l.reading, l.slow, l.bytes)
+		if l.activeLists != 0 || l.slowCount != 0 || l.activeBytes != 0 {
+			t.Errorf("at the end %d lists, %d slow ones, %d bytes", l.activeLists, l.slowCount, l.activeBytes)
 		}
 	})
 }
@@ -74,12 +74,12 @@ func TestLargeListsAreBoundedByBytes(t *testing.T) {
 		if l.Acquire(fleet[1], rankOther, maxListBytes/2) {
 			t.Error("a second large list beside a very large one")
 		}
-		l.Leave(fleet[0])
+		l.Release(fleet[0])
 		if !l.Acquire(fleet[1], rankOther, maxListBytes/2) || !l.Acquire(fleet[2], rankOther, maxListBytes/2) {
 			t.Error("two lists that fit are not read at once")
 		}
-		l.Leave(fleet[1])
-		l.Leave(fleet[2])
+		l.Release(fleet[1])
+		l.Release(fleet[2])
 	})
 }
 
@@ -89,18 +89,18 @@ func TestGatewaysAreListedFirst(t *testing.T) {
 		for _, reader := range fleet {
 			l.Acquire(reader, rankOther, 1)
 		}
-		gateway, became := Reader{NodeID: "gateway"}, fleet[maxLists+2]
+		gateway, became := PermitKey{NodeID: "gateway"}, fleet[maxLists+2]
 		l.Acquire(gateway, rankGateway, 1)
 		l.Acquire(became, rankGateway, 1) // it holds a link since it asked first
 		for _, reader := range fleet[:4] {
-			l.Leave(reader)
+			l.Release(reader)
 		}
 		want := []string{gateway.NodeID, became.NodeID, fleet[maxLists].NodeID, fleet[maxLists+1].NodeID}
 		if !slices.Equal(l.woken, want) {
 			t.Errorf("woken %v, want %v", l.woken, want)
 		}
-		for reader := range l.places {
-			l.Leave(reader)
+		for reader := range l.permits {
+			l.Release(reader)
 		}
 	})
 }
@@ -108,15 +108,15 @@ func TestGatewaysAreListedFirst(t *testing.T) {
 func TestAGatewayWhoseCommandsWaitIsListedBeforeOneThatIsOnlyChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var checked, blocked Schedule
-		checked.Request(AssumedRoutes)
+		checked.Request(VerifyGuessedRoutes)
 		blocked.Request(NewSession)
-		l, first := newLine(), Reader{NodeID: "first"}
+		l, first := newLine(), PermitKey{NodeID: "first"}
 		l.Acquire(first, rankOther, maxListBytes/2)
-		l.Acquire(Reader{NodeID: "second"}, rankOther, maxListBytes/2)
-		l.Acquire(Reader{NodeID: "without links"}, blocked.Rank(false), 1)
-		l.Acquire(Reader{NodeID: "checked"}, checked.Rank(true), 1)
-		l.Acquire(Reader{NodeID: "blocked"}, blocked.Rank(true), 1)
-		l.Leave(first)
+		l.Acquire(PermitKey{NodeID: "second"}, rankOther, maxListBytes/2)
+		l.Acquire(PermitKey{NodeID: "without links"}, blocked.Rank(false), 1)
+		l.Acquire(PermitKey{NodeID: "checked"}, checked.Rank(true), 1)
+		l.Acquire(PermitKey{NodeID: "blocked"}, blocked.Rank(true), 1)
+		l.Release(first)
 		if want := []string{"blocked", "checked", "without links"}; !slices.Equal(l.woken, want) {
 			t.Errorf("woken %v, want %v", l.woken, want)
 		}
@@ -135,9 +135,9 @@ func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
 			synctest.Wait()
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			return l.reading, l.slow
+			return l.activeLists, l.slowCount
 		}
-		<-time.After(listTime)
+		<-time.After(slowAfter)
 		if reading, slow := counts(); reading != maxLists || slow != maxLists {
 			t.Errorf("%d lists and %d slow ones", reading, slow)
 		}
@@ -146,7 +146,7 @@ func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
 			t.Errorf("a minute later %d lists and %d slow ones", reading, slow)
 		}
 		for _, reader := range fleet {
-			l.Leave(reader)
+			l.Release(reader)
 		}
 		if reading, slow := counts(); reading != 0 || slow != 0 {
 			t.Errorf("at the end %d lists and %d slow ones", reading, slow)
@@ -176,13 +176,13 @@ func TestADriverThatMissesItsTurnIsNext(t *testing.T) {
 		for _, reader := range fleet {
 			l.Acquire(reader, rankOther, maxListBytes)
 		}
-		l.Leave(fleet[0])
+		l.Release(fleet[0])
 		l.Yield(fleet[1])
 		l.Yield(fleet[1])
 		if l.Acquire(fleet[1], rankOther, maxListBytes) {
 			t.Error("it reads beside the one that took its turn")
 		}
-		l.Leave(fleet[2])
+		l.Release(fleet[2])
 		if want := []string{"n1", "n2", "n1"}; !slices.Equal(l.woken, want) {
 			t.Errorf("woken %v, want %v", l.woken, want)
 		}
@@ -195,7 +195,7 @@ func TestAReadThatGrowsWhileItWaitsCountsInFull(t *testing.T) {
 		l.Acquire(fleet[0], rankOther, maxListBytes)
 		l.Acquire(fleet[1], rankOther, maxListBytes/2)
 		l.Acquire(fleet[1], rankOther, maxListBytes)
-		l.Leave(fleet[0])
+		l.Release(fleet[0])
 		if l.Acquire(fleet[2], rankOther, maxListBytes/2) {
 			t.Error("a second large list beside a very large one")
 		}
@@ -220,7 +220,7 @@ func TestAReadThatOutgrowsTheBudgetWaitsAgain(t *testing.T) {
 		if !l.Acquire(fleet[1], rankOther, 1) || l.Acquire(fleet[1], rankOther, maxListBytes) {
 			t.Error("the small list waits, or the grown one does not")
 		}
-		if l.Leave(fleet[0]); l.Waits(fleet[1]) {
+		if l.Release(fleet[0]); l.Waits(fleet[1]) {
 			t.Error("the grown list still waits")
 		}
 	})
@@ -230,9 +230,9 @@ func TestListsDoNotWaitForSmallFullStates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := newLine()
 		for _, reader := range fleetOf(maxLists) {
-			l.Acquire(reader, RankUnscheduled, 1)
+			l.Acquire(reader, RankOnDemand, 1)
 		}
-		if !l.Acquire(Reader{NodeID: "listed"}, rankOther, 1) {
+		if !l.Acquire(PermitKey{NodeID: "listed"}, rankOther, 1) {
 			t.Error("the list waits")
 		}
 	})
@@ -244,7 +244,7 @@ func TestSlowRequestsHaveABudgetToo(t *testing.T) {
 		granted := func() (count int) {
 			synctest.Wait()
 			for _, reader := range fleet {
-				if l.Acquire(reader, RankUnscheduled, maxListBytes/2) {
+				if l.Acquire(reader, RankOnDemand, maxListBytes/2) {
 					count++
 				}
 			}
@@ -253,14 +253,14 @@ func TestSlowRequestsHaveABudgetToo(t *testing.T) {
 		first := granted()
 		<-time.After(time.Minute)
 		later := granted()
-		l.Leave(fleet[0])
+		l.Release(fleet[0])
 		fleet = fleet[1:]
 		<-time.After(time.Minute)
 		if last := granted(); first != 2 || later != 4 || last != 4 {
 			t.Errorf("%d requests at first, %d with the slow ones, and %d after one has ended", first, later, last)
 		}
 		for _, reader := range fleet {
-			l.Leave(reader)
+			l.Release(reader)
 		}
 	})
 }
@@ -272,7 +272,7 @@ func TestSmallFullStatesDoNotWaitForLists(t *testing.T) {
 			l.Acquire(reader, rankBlockedGateway, 1)
 		}
 		for _, reader := range fleet {
-			if reader.Unscheduled = true; !l.Acquire(reader, RankUnscheduled, 1) {
+			if reader.IsOnDemand = true; !l.Acquire(reader, RankOnDemand, 1) {
 				t.Fatalf("the full state of %s waits", reader.NodeID)
 			}
 		}
@@ -281,19 +281,19 @@ func TestSmallFullStatesDoNotWaitForLists(t *testing.T) {
 
 func TestACheckOfSiblingsSharesTheBudget(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, driver, began := newLine(), Reader{NodeID: "n"}, time.Now()
+		l, driver, began := newLine(), PermitKey{NodeID: "n"}, time.Now()
 		leave := l.Await(t.Context(), maxListBytes)
-		if l.Acquire(driver, RankUnscheduled, maxListBytes) || !l.Waits(driver) {
+		if l.Acquire(driver, RankOnDemand, maxListBytes) || !l.Waits(driver) {
 			t.Error("a large full state goes out beside a large list")
 		}
 		if leave(); l.Waits(driver) {
 			t.Error("the full state still waits")
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), listTime/2)
+		ctx, cancel := context.WithTimeout(t.Context(), slowAfter/2)
 		defer cancel()
 		l.Await(ctx, maxListBytes)()
-		if l.Leave(driver); time.Since(began) != listTime/2 || l.bytes != 0 {
-			t.Errorf("a check gave up after %v, and %d bytes are still taken", time.Since(began), l.bytes)
+		if l.Release(driver); time.Since(began) != slowAfter/2 || l.activeBytes != 0 {
+			t.Errorf("a check gave up after %v, and %d bytes are still taken", time.Since(began), l.activeBytes)
 		}
 	})
 }
@@ -301,12 +301,12 @@ func TestACheckOfSiblingsSharesTheBudget(t *testing.T) {
 func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(4)
-		l.Acquire(fleet[0], RankUnscheduled, maxListBytes/2)
-		l.Acquire(fleet[1], RankUnscheduled, maxListBytes)
+		l.Acquire(fleet[0], RankOnDemand, maxListBytes/2)
+		l.Acquire(fleet[1], RankOnDemand, maxListBytes)
 		if !l.Acquire(fleet[2], rankOther, maxListBytes/4) || l.Acquire(fleet[3], rankOther, 1) {
 			t.Error("not exactly a quarter of the budget passes")
 		}
-		if l.Leave(fleet[0]); l.Waits(fleet[1]) {
+		if l.Release(fleet[0]); l.Waits(fleet[1]) {
 			t.Error("the large request still waits")
 		}
 	})
@@ -316,20 +316,20 @@ func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
 func TestOnlyOneListIsReadThatExceedsBothBudgets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(3)
-		l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes)
-		l.Acquire(fleet[1], RankUnscheduled, 3*maxListBytes)
+		l.Acquire(fleet[0], RankOnDemand, 3*maxListBytes)
+		l.Acquire(fleet[1], RankOnDemand, 3*maxListBytes)
 		<-time.After(time.Minute)
 		if !l.Waits(fleet[1]) {
 			t.Error("two huge lists are read at once")
 		}
-		if !l.Acquire(fleet[2], RankUnscheduled, maxListBytes) {
+		if !l.Acquire(fleet[2], RankOnDemand, maxListBytes) {
 			t.Error("a large full state waits for the huge lists")
 		}
-		l.Leave(fleet[2])
-		if l.Leave(fleet[0]); l.Waits(fleet[1]) {
+		l.Release(fleet[2])
+		if l.Release(fleet[0]); l.Waits(fleet[1]) {
 			t.Error("the second huge list still waits")
 		}
-		l.Leave(fleet[1])
+		l.Release(fleet[1])
 	})
 }
 
@@ -342,34 +342,34 @@ func TestAListThatBecomesHugeWaitsForAnotherOne(t *testing.T) {
 		if !l.Acquire(fleet[1], rankOther, 1) || l.Acquire(fleet[1], rankOther, 3*maxListBytes) {
 			t.Error("the small list waits, or the grown one does not")
 		}
-		l.Leave(fleet[0])
-		l.Leave(fleet[1])
+		l.Release(fleet[0])
+		l.Release(fleet[1])
 	})
 }
 
 func TestAPlaceThatShrinksLetsAHugeListPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2)
-		l.Acquire(fleet[0], RankUnscheduled, 2*maxListBytes+1)
-		l.Acquire(fleet[1], RankUnscheduled, 2*maxListBytes+1)
-		if l.Acquire(fleet[0], RankUnscheduled, 1); l.Waits(fleet[1]) {
+		l.Acquire(fleet[0], RankOnDemand, 2*maxListBytes+1)
+		l.Acquire(fleet[1], RankOnDemand, 2*maxListBytes+1)
+		if l.Acquire(fleet[0], RankOnDemand, 1); l.Waits(fleet[1]) {
 			t.Error("the huge list still waits")
 		}
-		l.Leave(fleet[0])
-		l.Leave(fleet[1])
+		l.Release(fleet[0])
+		l.Release(fleet[1])
 	})
 }
 
 func TestAListThatJustFitsBothBudgetsIsNotHuge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2)
-		l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes)
+		l.Acquire(fleet[0], RankOnDemand, 3*maxListBytes)
 		<-time.After(time.Minute)
-		if !l.Acquire(fleet[1], RankUnscheduled, 2*maxListBytes) {
+		if !l.Acquire(fleet[1], RankOnDemand, 2*maxListBytes) {
 			t.Error("the list waits for a huge one that is slow")
 		}
-		l.Leave(fleet[0])
-		l.Leave(fleet[1])
+		l.Release(fleet[0])
+		l.Release(fleet[1])
 	})
 }
 
@@ -378,32 +378,32 @@ func TestAskingAgainLetsNoSecondHugeListPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(3)
 		for range 2 {
-			if !l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes) || !l.Acquire(fleet[1], RankUnscheduled, 1) {
+			if !l.Acquire(fleet[0], RankOnDemand, 3*maxListBytes) || !l.Acquire(fleet[1], RankOnDemand, 1) {
 				t.Error("the first huge list waits, or the small one does")
 			}
-			l.Acquire(fleet[2], RankUnscheduled, 3*maxListBytes)
+			l.Acquire(fleet[2], RankOnDemand, 3*maxListBytes)
 		}
 		<-time.After(time.Minute)
 		if !l.Waits(fleet[2]) {
 			t.Error("two huge lists are read at once")
 		}
 		for _, reader := range fleet {
-			l.Leave(reader)
+			l.Release(reader)
 		}
 	})
 }
 
 func TestAHugeListWaitsForAHugeCheckOfSiblings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, driver := newLine(), Reader{NodeID: "n"}
+		l, driver := newLine(), PermitKey{NodeID: "n"}
 		leave := l.Await(t.Context(), 3*maxListBytes)
 		<-time.After(time.Minute)
-		if l.Acquire(driver, RankUnscheduled, 3*maxListBytes) {
+		if l.Acquire(driver, RankOnDemand, 3*maxListBytes) {
 			t.Error("two huge lists are read at once")
 		}
 		if leave(); l.Waits(driver) {
 			t.Error("the list still waits after the check")
 		}
-		l.Leave(driver)
+		l.Release(driver)
 	})
 }

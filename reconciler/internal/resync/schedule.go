@@ -5,117 +5,124 @@ import (
 	"time"
 )
 
-// slowRead is how long a read may take before commands get as long a turn after it. Others may ask for a
-// node's lists each second, so a slow node would be read for ever and told nothing.
+// slowRead is the duration from which a read counts as slow. Commands then get this much time before
+// the next read. A node's lists may be requested each second, so a slow node would otherwise be read
+// for ever and get no command.
 const slowRead = 500 * time.Millisecond
 
-// reading says which lists are wanted, and whether commands wait for them.
-type reading uint8
+// readMode is a set of flags: which lists are wanted, and whether commands wait for them.
+type readMode uint8
 
 const (
-	readNothing     reading = 0
-	readConnections reading = 1
-	withRoutes      reading = 2
-	beforeCommands  reading = 4
+	readNothing     readMode = 0
+	readConnections readMode = 1
+	withRoutes      readMode = 2
+	beforeCommands  readMode = 4
 
 	readBoth             = readConnections | withRoutes
 	readConnectionsFirst = readConnections | beforeCommands
 	readBothFirst        = readBoth | beforeCommands
 )
 
-// Schedule merges the requests for one node's lists. It has no lock and no clock. The zero value wants nothing.
+// Schedule merges the requests to read one node's lists of connections and routes. It has no lock and
+// no clock. The zero value has no request.
 type Schedule struct {
-	wanted reading
-	why    []Reason
-	// deadlines are the requests for later, one for each reason.
-	deadlines map[Reason]time.Time
-	// commandsUntil ends the turn that commands have after a slow read.
-	commandsUntil time.Time
-	// doubts wait for a route list to begin, and checking for one to be taken.
-	doubts, checking reasonSet
+	wantedRead    readMode
+	wantedReasons []Reason
+	// dueAtByReason has the reads that are scheduled for later, at most one for each reason.
+	dueAtByReason map[Reason]time.Time
+	// noReadUntil is the end of the pause after a slow read of the node's lists, in which the node gets
+	// commands instead.
+	noReadUntil time.Time
+	// needRouteList has the reasons for which the mirror may be wrong until the node's route list is
+	// read. They move to routeListUnderWayFor while that list is being read.
+	needRouteList, routeListUnderWayFor reasonSet
 }
 
-// Request asks for a read. A read that has begun does not serve it, since that may show an older state.
+// Request requests a read of the node's lists. A read that has already begun does not count for it,
+// since that read may show an older state.
 func (s *Schedule) Request(why Reason) {
-	s.wanted |= reasons[why].reads
-	s.doubts |= doubtOf(why)
-	if !slices.Contains(s.why, why) {
-		s.why = append(s.why, why)
+	s.wantedRead |= reasons[why].reads
+	s.needRouteList |= routeListReasonOf(why)
+	if !slices.Contains(s.wantedReasons, why) {
+		s.wantedReasons = append(s.wantedReasons, why)
 	}
 }
 
-// RequestAt makes a reason due at a time, unless it is due earlier. So one read serves many events.
+// RequestAt schedules a read of the node's lists for a time, unless one for the same reason is due
+// earlier. So one read serves many events.
 func (s *Schedule) RequestAt(why Reason, at time.Time) {
-	s.doubts |= doubtOf(why)
-	if s.deadlines == nil {
-		s.deadlines = map[Reason]time.Time{}
+	s.needRouteList |= routeListReasonOf(why)
+	if s.dueAtByReason == nil {
+		s.dueAtByReason = map[Reason]time.Time{}
 	}
-	if earlier, ok := s.deadlines[why]; !ok || at.Before(earlier) {
-		s.deadlines[why] = at
+	if earlier, ok := s.dueAtByReason[why]; !ok || at.Before(earlier) {
+		s.dueAtByReason[why] = at
 	}
 }
 
-// Due removes and returns the reasons whose time has come. The caller requests those that still hold.
-// The time of the next one is zero if there is none.
-func (s *Schedule) Due(now time.Time) (due []Reason, next time.Time) {
-	for why, at := range s.deadlines {
+// PopDue removes and returns the reasons whose time has come. The caller requests those that still
+// apply. next is the time of the next reason, or zero if there is none.
+func (s *Schedule) PopDue(now time.Time) (due []Reason, next time.Time) {
+	for why, at := range s.dueAtByReason {
 		if !at.After(now) {
 			due = append(due, why)
-			delete(s.deadlines, why)
+			delete(s.dueAtByReason, why)
 		} else if next.IsZero() || at.Before(next) {
 			next = at
 		}
 	}
-	if len(s.deadlines) == 0 {
-		s.deadlines = nil // Most nodes are idle for most of the time.
+	if len(s.dueAtByReason) == 0 {
+		s.dueAtByReason = nil // Free the map, since most nodes are idle most of the time.
 	}
 	slices.Sort(due)
 	return due, next
 }
 
-// Wanted reports whether a read has been requested and has not begun.
-func (s *Schedule) Wanted() bool { return s.wanted != readNothing }
+// IsReadWanted reports whether a read has been requested and has not begun.
+func (s *Schedule) IsReadWanted() bool { return s.wantedRead != readNothing }
 
-// WantsRoutes reports whether that read has both lists.
-func (s *Schedule) WantsRoutes() bool { return s.wanted&withRoutes != 0 }
+// WantsRoutes reports whether the requested read includes the route list.
+func (s *Schedule) WantsRoutes() bool { return s.wantedRead&withRoutes != 0 }
 
-// BlocksCommands reports whether no command may go out before that read.
-func (s *Schedule) BlocksCommands() bool { return s.wanted&beforeCommands != 0 }
+// BlocksCommands reports whether no command may be sent before the requested read.
+func (s *Schedule) BlocksCommands() bool { return s.wantedRead&beforeCommands != 0 }
 
-// Delay returns how long the read leaves the node to commands.
-func (s *Schedule) Delay(now time.Time) time.Duration {
+// ReadDelay returns how long the requested read must wait, so that the node can take commands after a slow read.
+func (s *Schedule) ReadDelay(now time.Time) time.Duration {
 	if s.BlocksCommands() {
 		return 0
 	}
-	return max(s.commandsUntil.Sub(now), 0)
+	return max(s.noReadUntil.Sub(now), 0)
 }
 
-// Begin says what is read now, and why. A driver that is taking a node over reads the connections ahead
-// of both lists, which stay wanted: the connections say what to expect.
-func (s *Schedule) Begin(takingOver bool) (connectionsOnly bool, why []Reason) {
+// BeginRead starts the requested read, and returns whether it covers only the connections, and its
+// reasons. If takingOver is true, the driver starts from guessed routes, and first reads only the
+// connections, which show what routes to expect. A request for both lists then stays open.
+func (s *Schedule) BeginRead(takingOver bool) (connectionsOnly bool, why []Reason) {
 	if takingOver && s.WantsRoutes() {
-		s.why = slices.DeleteFunc(s.why, func(reason Reason) bool { return reason == ShortStart })
-		return true, []Reason{ShortStart}
+		s.wantedReasons = slices.DeleteFunc(s.wantedReasons, func(reason Reason) bool { return reason == ConnectionsOnlyStart })
+		return true, []Reason{ConnectionsOnlyStart}
 	}
-	connectionsOnly, why = !s.WantsRoutes(), s.why
-	s.wanted, s.why = readNothing, nil
+	connectionsOnly, why = !s.WantsRoutes(), s.wantedReasons
+	s.wantedRead, s.wantedReasons = readNothing, nil
 	if !connectionsOnly {
-		s.doubts, s.checking = 0, s.checking|s.doubts
+		s.needRouteList, s.routeListUnderWayFor = 0, s.routeListUnderWayFor|s.needRouteList
 	}
 	return connectionsOnly, why
 }
 
-// End records how long a read has taken.
-func (s *Schedule) End(began, now time.Time) {
+// EndRead records that a read of the node's lists has ended. If it was slow, the next read is delayed.
+func (s *Schedule) EndRead(began, now time.Time) {
 	if now.Sub(began) > slowRead {
-		s.commandsUntil = now.Add(slowRead)
+		s.noReadUntil = now.Add(slowRead)
 	}
 }
 
-// Assume lets commands go on with a mirror that was made of what earlier leaders knew. A read for which
-// they have waited stays wanted, with both lists.
-func (s *Schedule) Assume() {
+// UnblockCommands lets commands go on with a mirror that was built from what earlier leaders knew. A
+// read that has blocked them stays requested, with both lists.
+func (s *Schedule) UnblockCommands() {
 	if s.BlocksCommands() {
-		s.wanted = readBoth
+		s.wantedRead = readBoth
 	}
 }

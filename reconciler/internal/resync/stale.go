@@ -3,11 +3,13 @@ package resync
 // reasonSet has a bit for each Reason.
 type reasonSet uint64
 
-// doubtOf returns the reason as a set if only the node's route list can settle it. The other reasons ask
-// for no routes, are settled by a sidecar's recall too, or are planned by each driver for itself.
-func doubtOf(why Reason) reasonSet {
+// routeListReasonOf returns a set with the reason if the mirror may be wrong for it until the node's
+// route list is read, so that a succeeding driver must inherit it. Otherwise the set is empty: the
+// reason needs no routes, the sidecar's ledger can answer it too, or each driver schedules it for
+// itself.
+func routeListReasonOf(why Reason) reasonSet {
 	switch why {
-	case RequestFailed, AssumedRoutes, NamesNotRepeated, UnconfirmedWithdrawal, RouteSweep:
+	case RequestFailed, VerifyGuessedRoutes, NamesNotReannounced, UnverifiedWithdrawal, RouteSweep:
 		return 0
 	default:
 		if reasons[why].reads&withRoutes == 0 {
@@ -17,15 +19,17 @@ func doubtOf(why Reason) reasonSet {
 	}
 }
 
-// Listed says that the route list which began last has become the mirror.
-func (s *Schedule) Listed() { s.checking = 0 }
+// OnRoutesListed records that the mirror was loaded from the route list that was requested last, so
+// that the reasons for that read are dealt with.
+func (s *Schedule) OnRoutesListed() { s.routeListUnderWayFor = 0 }
 
-// Doubts returns the reasons for which the mirror still needs a route list. Whoever takes the mirror over owes it.
-func (s *Schedule) Doubts() (doubts []Reason) {
+// ReasonsNeedingRouteList returns the reasons for which the mirror still needs a route list. A driver that takes
+// the mirror over must read that list.
+func (s *Schedule) ReasonsNeedingRouteList() (stale []Reason) {
 	for why := range reasonCount {
-		if (s.doubts|s.checking)&(1<<why) != 0 {
-			doubts = append(doubts, why)
+		if (s.needRouteList|s.routeListUnderWayFor)&(1<<why) != 0 {
+			stale = append(stale, why)
 		}
 	}
-	return doubts
+	return stale
 }

@@ -6,41 +6,43 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// advanceClosed waits until a closed channel has no member, and no node that relays messages has its routes. At
-// any other node they lead only back to where a request came from.
-func (t *Tracker) advanceClosed(p *pass, q *query) outcome {
+// checkClosedChannelQuery checks a sidecar's query whether a closed channel's routes are gone. The
+// answer is yes once the channel has no member, and no node that relays messages has its routes. Other
+// nodes do not matter: their routes lead only back to where a request came from.
+func (t *Tracker) checkClosedChannelQuery(p *pass, q *query) queryOutcome {
 	record, hasMembers := p.view.NameRecord(q.names[1])
 	if hasMembers && q.names[0] == q.names[1] {
-		return confirmed // A withdrawn instance is back (protocol H15).
+		return confirmed // The query is about a withdrawn instance, which has been announced again (protocol H15).
 	}
-	if q.relays == nil {
-		// Otherwise a tenant could delay the calls to any service, or find out which names exist.
-		if hasMembers && (!mayAnnounce(p.view, q.names[0], record.Name) || !mayLearnOf(p.view, q.NodeID, record)) {
+	if q.relayingNodes == nil {
+		// Answer yes at once if the sender has no right to the channel. Otherwise a tenant could delay
+		// the calls to any service, or find out which names exist.
+		if hasMembers && (!mayAnnounce(p.view, q.names[0], record.Name) || !mayLearnOfName(p.view, q.NodeID, record)) {
 			return confirmed
 		}
-		q.relays, q.deadline = []string{q.NodeID}, p.now.Add(routesLimit)
+		q.relayingNodes, q.deadline = []string{q.NodeID}, p.now.Add(routesTimeout)
 		if hasMembers {
-			q.relays = append(q.relays, p.relaysOf(record)...)
+			q.relayingNodes = append(q.relayingNodes, p.relayingNodes(record)...)
 		}
 	}
 	if !hasMembers {
 		key := q.names[1].Key()
-		q.relays = slices.DeleteFunc(q.relays, func(nodeID string) bool {
-			return !t.watch(nodeID) || !t.options.CanDelete(nodeID, key)
+		q.relayingNodes = slices.DeleteFunc(q.relayingNodes, func(nodeID string) bool {
+			return !t.watchNode(nodeID) || !t.options.HasDeletableRoute(nodeID, key)
 		})
 	}
 	switch {
-	case len(q.relays) == 0:
+	case len(q.relayingNodes) == 0:
 		return confirmed
 	case p.now.Before(q.deadline):
-		return waits
+		return pending
 	}
 	return givenUp
 }
 
-func (p *pass) relaysOf(record *fsm.NameRecord) (nodeIDs []string) {
+func (p *pass) relayingNodes(record *fsm.NameRecord) (nodeIDs []string) {
 	for _, h := range p.hopsOf(record) {
-		if node, ok := p.view.Node(h.nodeID); ok && mayAnswer(node) && p.view.Relays(node.Group) {
+		if node, ok := p.view.Node(h.nodeID); ok && isExpectedToSetRoutes(node) && p.view.Relays(node.Group) {
 			nodeIDs = append(nodeIDs, node.ID)
 		}
 	}

@@ -1,8 +1,9 @@
 // Package routequery tells sidecars when the routes of a name are set (protocol H14).
 //
-// A sidecar that accepts links asks about each new name, and delays that name's first messages until the answer.
-// A query first waits for the name's announcement, and then for one node after the other. It is looked at again
-// only when the state changes, or when a node answers for which some query waits.
+// A sidecar that accepts links sends a query about each new name, and delays that name's first messages
+// until the answer. A query first waits for the name's announcement, and then for one node after the
+// other. It is checked again only when the state changes, or when a node answers for which some query
+// waits.
 //
 // A node that has lost power looks like a slow one for some seconds. So it delays clients only once:
 //

@@ -11,55 +11,61 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Asker is the sidecar of a session.
-type Asker struct {
+// Requester identifies the sidecar that has sent a query, by its node and session.
+type Requester struct {
 	NodeID  string
 	Session fsm.SessionName
 }
 
-type key struct {
-	Asker
+type queryKey struct {
+	Requester
 	id uint64
 }
 
-// query is an open one. Only the goroutine of Run changes it.
+// query is a sidecar's unanswered question whether the routes of a name are set. Only the goroutine of
+// Run changes it.
 type query struct {
-	key
-	// names are an application's, and perhaps a channel's.
+	queryKey
+	// names has the application's name and, for a query about a channel, also the channel's name.
 	names []fsm.Name
-	// bytes estimates its memory.
+	// bytes is an estimate of the query's memory.
 	bytes    int
 	deadline time.Time
 
-	// progress has that of each name. It is nil until the names are announced.
-	progress []*progress
+	// progress has, for each of the query's names, the routes that are still to be checked. It is nil
+	// until the names are announced.
+	progress []*routeProgress
 
-	// isClosed says that it waits for the end of its channel. relays is nil until the first look at such a query.
-	isClosed bool
-	relays   []string
+	// awaitsChannelEnd is true if the query waits until a closed channel's routes are gone from
+	// relayingNodes. That list is nil until the first check of such a query.
+	awaitsChannelEnd bool
+	relayingNodes    []string
 }
 
-// progress is shared by the queries about one announcement. In a mesh every site asks, and each of them would
-// otherwise look at the routes of all.
-type progress struct {
-	// left has the routes that have yet to be seen. Nobody changes its elements.
-	left []hop
-	// missesLateNode says that a route was passed over which a late node lacks.
-	missesLateNode bool
+// routeProgress has the routes of one announcement that are still missing, and is shared by the queries
+// about it. In a mesh every site sends a query, and each query would otherwise check the routes of all
+// sites.
+type routeProgress struct {
+	// uncheckedHops has the nodes and links whose routes have yet to be checked. Its elements are
+	// shared, and must not be changed.
+	uncheckedHops []hop
+	// skippedLateNode is true if a missing route was not waited for, because its node has let this or
+	// an earlier query time out.
+	skippedLateNode bool
 }
 
-// hop is where a route is wanted.
+// hop is a node and a link at which a route is wanted.
 type hop struct{ nodeID, linkID string }
 
-// queryBytes is about what a query takes beside its names.
+// queryBytes is about the memory that a query takes beside its names.
 const queryBytes = 400
 
-// parse returns nil for a query with a malformed name.
-func parse(from Asker, asked *slimcppb.RouteQuery) *query {
-	q := &query{key: key{from, asked.GetId()}, bytes: queryBytes + proto.Size(asked), deadline: time.Now().Add(announcementLimit)}
-	names := [][]byte{asked.GetName()}
-	if q.isClosed = asked.GetIsClosed(); q.isClosed || len(asked.GetChannel()) > 0 {
-		names = append(names, asked.GetChannel())
+// parseQuery decodes a query. It returns nil if a name is malformed.
+func parseQuery(from Requester, request *slimcppb.RouteQuery) *query {
+	q := &query{queryKey: queryKey{from, request.GetId()}, bytes: queryBytes + proto.Size(request), deadline: time.Now().Add(announcementTimeout)}
+	names := [][]byte{request.GetName()}
+	if q.awaitsChannelEnd = request.GetIsClosed(); q.awaitsChannelEnd || len(request.GetChannel()) > 0 {
+		names = append(names, request.GetChannel())
 	}
 	for _, encoded := range names {
 		wire := &dataplanepb.Name{}
@@ -75,11 +81,12 @@ func parse(from Asker, asked *slimcppb.RouteQuery) *query {
 	return q
 }
 
-// isAnnounced reports whether one node announces all names. A channel's name may be in use again, so an announcement
-// does not count whose withdrawal is being checked.
+// isAnnounced reports whether one node announces all names of the query. A channel's name may be
+// reused, so an old announcement does not count if the node has withdrawn it and only the verification
+// is outstanding.
 func (q *query) isAnnounced(view *fsm.View) bool {
 	application, ok := view.NameRecord(q.names[0])
-	if !ok || !mayLearnOf(view, q.NodeID, application) {
+	if !ok || !mayLearnOfName(view, q.NodeID, application) {
 		return false
 	}
 	if len(q.names) == 1 {
@@ -91,9 +98,10 @@ func (q *query) isAnnounced(view *fsm.View) bool {
 	})
 }
 
-// mayLearnOf keeps a tenant from finding out which names the others have. Only a group that relays messages has
-// a use for the answer about a name that it neither announces nor routes.
-func mayLearnOf(view *fsm.View, nodeID string, record *fsm.NameRecord) bool {
+// mayLearnOfName reports whether a node's sidecar may be told that a name's routes are set. A tenant
+// must not find out which names others have. So the node's group must announce or route the name, or
+// relay messages for others.
+func mayLearnOfName(view *fsm.View, nodeID string, record *fsm.NameRecord) bool {
 	node, ok := view.Node(nodeID)
 	if !ok {
 		return false
@@ -102,9 +110,10 @@ func mayLearnOf(view *fsm.View, nodeID string, record *fsm.NameRecord) bool {
 	return routes || slices.Contains(record.Groups(), node.Group) || view.Relays(node.Group)
 }
 
-// mayAnswer reports whether a node is worth a wait. A sidecar without a session may be moving to another replica.
-func mayAnswer(node *fsm.Node) bool {
+// isExpectedToSetRoutes reports whether a node can be expected to set routes, so that queries wait for it. A
+// sidecar without a session may be moving to another replica.
+func isExpectedToSetRoutes(node *fsm.Node) bool {
 	isMoving := node.HasSidecar() && !node.LastSession.Away
-	seemsWell := node.State == fsm.NodePresent && !node.Silent && node.Aside.State != fsm.Unreachable
-	return seemsWell && (node.Connected() || isMoving)
+	seemsHealthy := node.State == fsm.NodePresent && !node.Silent && node.Aside.State != fsm.Unreachable
+	return seemsHealthy && (node.Connected() || isMoving)
 }

@@ -15,64 +15,71 @@ import (
 )
 
 const (
-	// announcementLimit is as long as a sidecar waits.
-	announcementLimit = 5 * time.Second
-	// routesLimit counts from the announcement. It outlasts a long route list, during which a node takes no command.
-	routesLimit = 3 * time.Second
-	// sharingTime is how long a query may rely on what another has seen of the same announcement.
-	sharingTime = 500 * time.Millisecond
-	// maxAskerBytes and maxBytes bound the open queries of one sidecar, and of all. Further ones are given up.
-	maxAskerBytes, maxBytes = 1 << 20, 16 << 20
-	// restPerQuery is some twenty times what a pass spends on a query that has to wait on. So thousands of
-	// queries take little of the CPU time that their routes need. A rest below minRest is left out.
-	restPerQuery, minRest = 40 * time.Microsecond, time.Millisecond
+	// announcementTimeout is how long a query waits for its name to be announced. A sidecar waits as long.
+	announcementTimeout = 5 * time.Second
+	// routesTimeout is how long a query waits for a name's routes after its announcement. It is longer
+	// than a node takes for a long route list, during which it takes no command.
+	routesTimeout = 3 * time.Second
+	// progressSharingTime is how long a query may reuse the progress of another query about the same announcement.
+	progressSharingTime = 500 * time.Millisecond
+	// maxRequesterBytes bounds the memory of one sidecar's open queries, and maxBytes that of all
+	// sidecars. A further query is answered at once as given up.
+	maxRequesterBytes, maxBytes = 1 << 20, 16 << 20
+	// sleepPerQuery is what each waiting query adds to the sleep between two checks of all queries. It
+	// is some twenty times what checking one query takes, so thousands of queries leave the CPU to the
+	// drivers that set their routes. A sleep below minSleep is skipped.
+	sleepPerQuery, minSleep = 40 * time.Microsecond, time.Millisecond
 )
 
 // Options are what a Tracker needs.
 type Options struct {
 	// View returns the state that the drivers compare with.
 	View func() *fsm.View
-	// Awaits reports whether a node has yet to set a route. It may take a driver's lock.
-	Awaits func(view *fsm.View, nodeID string, link *fsm.Link, record *fsm.NameRecord) bool
-	// CanDelete reports whether a node has a route of a name that it has not refused to delete.
-	CanDelete func(nodeID string, name fsm.NameKey) bool
-	// Answer must not block.
-	Answer func(Asker, *slimcppb.RouteAnswers)
+	// AwaitsRoute reports whether a node has yet to set a route. It may take a driver's lock.
+	AwaitsRoute func(view *fsm.View, nodeID string, link *fsm.Link, record *fsm.NameRecord) bool
+	// HasDeletableRoute reports whether a node has a route of a name that it has not refused to delete.
+	HasDeletableRoute func(nodeID string, name fsm.NameKey) bool
+	// Answer sends a sidecar the outcomes of its queries. It must not block.
+	Answer func(Requester, *slimcppb.RouteAnswers)
 	Logger hclog.Logger
 }
 
-// Tracker has the open queries of one leadership. None of its methods but Run blocks. Create it with New.
+// Tracker answers the sidecars' queries whether the routes of a name are set, for one leadership. None
+// of its methods but Run blocks. Create it with New.
 type Tracker struct {
 	options Options
 	wake    chan struct{}
-	// shared is for the goroutine of Run.
-	shared      map[*fsm.NameRecord]*progress
-	sharedSince time.Time
+	// sharedProgress has, for each announced name, the routes that are still to be checked, so that
+	// queries about it share that work. It was last reset at sharedProgressSince. Only the goroutine of
+	// Run uses it.
+	sharedProgress      map[*fsm.NameRecord]*routeProgress
+	sharedProgressSince time.Time
 
-	// mu may be taken while a driver's lock is held.
-	mu      sync.Mutex
-	open    map[key]*query
-	bytes   int
-	bytesOf map[Asker]int
-	// watched has the ids of the nodes that queries wait for, and late those of the nodes that nobody waits for.
-	watched, late map[string]bool
+	// mu guards the following fields. It may be taken while a driver's lock is held.
+	mu               sync.Mutex
+	openQueries      map[queryKey]*query
+	openQueryBytes   int
+	bytesByRequester map[Requester]int
+	// awaitedNodes has the ids of the nodes that queries wait for. lateNodes has those that have let a
+	// query time out, and are not waited for until they have caught up.
+	awaitedNodes, lateNodes map[string]bool
 }
 
 // New returns a tracker that answers nothing until Run.
 func New(options Options) *Tracker {
 	return &Tracker{
 		options: options, wake: make(chan struct{}, 1),
-		open: map[key]*query{}, bytesOf: map[Asker]int{}, watched: map[string]bool{}, late: map[string]bool{},
+		openQueries: map[queryKey]*query{}, bytesByRequester: map[Requester]int{}, awaitedNodes: map[string]bool{}, lateNodes: map[string]bool{},
 	}
 }
 
-// Ask takes the queries of a sidecar.
-func (t *Tracker) Ask(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
-	from := Asker{nodeID, session}
+// Submit opens the queries of a sidecar. It gives up at once those that are malformed or exceed a bound.
+func (t *Tracker) Submit(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+	from := Requester{nodeID, session}
 	var refused []uint64
-	for _, asked := range queries {
-		if q := parse(from, asked); q == nil || !t.add(q) {
-			refused = append(refused, asked.GetId())
+	for _, request := range queries {
+		if q := parseQuery(from, request); q == nil || !t.add(q) {
+			refused = append(refused, request.GetId())
 		}
 	}
 	sleep.Wake(t.wake)
@@ -81,62 +88,64 @@ func (t *Tracker) Ask(nodeID string, session fsm.SessionName, queries []*slimcpp
 	}
 }
 
-// add reports whether the query is open now.
+// add opens a query unless that would exceed a bound, and reports whether the query is open.
 func (t *Tracker) add(q *query) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.open[q.key] != nil {
+	if t.openQueries[q.queryKey] != nil {
 		return true
 	}
-	if t.bytes+q.bytes > maxBytes || t.bytesOf[q.Asker]+q.bytes > maxAskerBytes {
+	if t.openQueryBytes+q.bytes > maxBytes || t.bytesByRequester[q.Requester]+q.bytes > maxRequesterBytes {
 		return false
 	}
-	t.open[q.key] = q
-	t.bytes += q.bytes
-	t.bytesOf[q.Asker] += q.bytes
+	t.openQueries[q.queryKey] = q
+	t.openQueryBytes += q.bytes
+	t.bytesByRequester[q.Requester] += q.bytes
 	return true
 }
 
 func (t *Tracker) remove(q *query) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.open, q.key)
-	t.bytes -= q.bytes
-	if t.bytesOf[q.Asker] -= q.bytes; t.bytesOf[q.Asker] == 0 {
-		delete(t.bytesOf, q.Asker)
+	delete(t.openQueries, q.queryKey)
+	t.openQueryBytes -= q.bytes
+	if t.bytesByRequester[q.Requester] -= q.bytes; t.bytesByRequester[q.Requester] == 0 {
+		delete(t.bytesByRequester, q.Requester)
 	}
 }
 
-// Follow takes the changes that have led to the drivers' new view.
+// Follow has the open queries checked again after a change of the state, and forgets the late nodes
+// that the state no longer has.
 func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, id := range changes.Nodes {
-		if t.late[id] {
+		if t.lateNodes[id] {
 			if _, known := view.Node(id); !known {
-				delete(t.late, id)
+				delete(t.lateNodes, id)
 			}
 		}
 	}
-	if len(t.open) > 0 {
+	if len(t.openQueries) > 0 {
 		sleep.Wake(t.wake)
 	}
 }
 
-// OnAnswer says that more may be known of a node's routes once its driver's lock is free.
-func (t *Tracker) OnAnswer(nodeID string) {
+// OnNodeAnswered has the open queries checked again if one waits for a node that has just answered its
+// driver. That check sees the node's new routes once the driver's lock is free.
+func (t *Tracker) OnNodeAnswered(nodeID string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.watched[nodeID] {
+	if t.awaitedNodes[nodeID] {
 		sleep.Wake(t.wake)
 	}
 }
 
-// OnCaughtUp says that a node has all routes of a batch.
+// OnCaughtUp records that a node has all routes of its driver's last batch, so that queries wait for it again.
 func (t *Tracker) OnCaughtUp(nodeID string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.late, nodeID)
+	delete(t.lateNodes, nodeID)
 }
 
 // Run answers queries until the context ends.
@@ -149,13 +158,13 @@ func (t *Tracker) Run(ctx context.Context) {
 		case <-t.wake:
 		case <-deadline:
 		}
-		waiting := t.answer(t.beginPass())
+		waiting := t.answerDecidedQueries(t.beginPass())
 		if deadline = nil; len(waiting) > 0 {
 			first := slices.MinFunc(waiting, func(a, b *query) int { return a.deadline.Compare(b.deadline) })
 			deadline = time.After(time.Until(first.deadline))
 		}
-		if rest := time.Duration(len(waiting)) * restPerQuery; rest >= minRest {
-			sleep.For(ctx, rest)
+		if delay := time.Duration(len(waiting)) * sleepPerQuery; delay >= minSleep {
+			sleep.For(ctx, delay)
 		}
 	}
 }
@@ -163,22 +172,23 @@ func (t *Tracker) Run(ctx context.Context) {
 func (t *Tracker) beginPass() []*query {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	clear(t.watched)
-	return slices.Collect(maps.Values(t.open))
+	clear(t.awaitedNodes)
+	return slices.Collect(maps.Values(t.openQueries))
 }
 
-// watch has a node's next answer begin a pass, and reports false for a node that is late.
-func (t *Tracker) watch(nodeID string) bool {
+// watchNode makes a node's next answer trigger a check of the open queries. It returns false for a node
+// that is not waited for, because it has let a query time out.
+func (t *Tracker) watchNode(nodeID string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.watched[nodeID] = !t.late[nodeID]
-	return t.watched[nodeID]
+	t.awaitedNodes[nodeID] = !t.lateNodes[nodeID]
+	return t.awaitedNodes[nodeID]
 }
 
 func (t *Tracker) markLate(nodeID string) {
 	t.options.Logger.Info("new clients do not wait for a node until it has caught up with its routes", "node", nodeID)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.late[nodeID] = true
-	sleep.Wake(t.wake) // Other queries may wait for it too.
+	t.lateNodes[nodeID] = true
+	sleep.Wake(t.wake) // Check all queries again, since others may wait for this node too.
 }

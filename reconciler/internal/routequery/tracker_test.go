@@ -26,18 +26,18 @@ func TestOpenQueriesAreBoundedForEachSidecarAndForAll(t *testing.T) {
 	size := queryBytes + proto.Size(queries[0])
 	synctest.Test(t, func(t *testing.T) {
 		var ended atomic.Int64
-		tracker := New(Options{View: fsm.New().View, Answer: func(_ Asker, a *slimcppb.RouteAnswers) { ended.Add(int64(len(a.GetGivenUp()))) }})
+		tracker := New(Options{View: fsm.New().View, Answer: func(_ Requester, a *slimcppb.RouteAnswers) { ended.Add(int64(len(a.GetGivenUp()))) }})
 		go tracker.Run(t.Context())
 		for round := range 2 {
 			ended.Store(0)
 			for sidecars := 1; sidecars <= 18; sidecars++ {
-				tracker.Ask(fmt.Sprint("hub/", sidecars), fsm.SessionName{}, queries)
+				tracker.Submit(fmt.Sprint("hub/", sidecars), fsm.SessionName{}, queries)
 				open := sidecars*len(queries) - int(ended.Load())
 				if want := min(sidecars*(1<<20/size), 16<<20/size); open != want {
 					t.Fatalf("round %d: %d sidecars have %d open queries, want %d", round, sidecars, open, want)
 				}
 			}
-			<-time.After(2 * announcementLimit) // Nobody announces the name, so the room comes back.
+			<-time.After(2 * announcementTimeout) // Nobody announces the name, so the room comes back.
 		}
 	})
 }

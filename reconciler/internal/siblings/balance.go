@@ -8,31 +8,32 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// balance is the sums of a node's list in two numbers, so that a group's memory does not grow with
-// the square of its size. Each sum is multiplied by the key of the node that offers its names.
-// If all is well in a group of three, a1.heard is a2.offered + a3.offered.
-type balance struct{ offered, heard uint64 }
+// peerChecksums condenses a node's route list into two checksums: of the names that peers can reach
+// through it, and of the names that it routes to peers. So a group's memory does not grow with the
+// square of its size. Each name's hash is multiplied by a key of the node that offers it. In a healthy
+// group of three, a1.routedToPeers is a2.offeredToPeers + a3.offeredToPeers.
+type peerChecksums struct{ offeredToPeers, routedToPeers uint64 }
 
-func balanceOf(seed uint64, group, nodeID string, sums *slimcppb.PeerSums) *balance {
-	b := &balance{offered: (brief.PeerKey(seed, strings.TrimPrefix(nodeID, group+"/")) | 1) * sums.GetOffered()}
+func checksumsOf(seed uint64, group, nodeID string, sums *slimcppb.PeerSums) *peerChecksums {
+	b := &peerChecksums{offeredToPeers: (brief.PeerKey(seed, strings.TrimPrefix(nodeID, group+"/")) | 1) * sums.GetOffered()}
 	for key, sum := range sums.GetHeard() {
-		b.heard += (key | 1) * sum
+		b.routedToPeers += (key | 1) * sum
 	}
 	return b
 }
 
-// unbalanced returns in order the nodes that have not heard exactly what the others offer. It
-// returns none while the sums of a node are not known.
-func unbalanced(sums map[string]*balance) (ids []string) {
+// nodesWithMismatch returns the sorted ids of the nodes whose routes to peers differ from the names
+// that these peers offer. It returns none while the checksums of any node are unknown.
+func nodesWithMismatch(sums map[string]*peerChecksums) (ids []string) {
 	var total uint64
 	for _, b := range sums {
 		if b == nil {
 			return nil
 		}
-		total += b.offered
+		total += b.offeredToPeers
 	}
 	for id, b := range sums {
-		if b.heard != total-b.offered {
+		if b.routedToPeers != total-b.offeredToPeers {
 			ids = append(ids, id)
 		}
 	}

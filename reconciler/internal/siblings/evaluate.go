@@ -9,47 +9,50 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// offers is what the nodes of a group reach without a peer.
-type offers struct {
-	group  string
-	read   map[string]bool       // the nodes whose offers are known
-	by     map[fsm.Name][]string // the nodes that offer a name
-	hosted map[fsm.Name]bool     // the names of the group's own applications
-	// hasAgent has the services of which an application of the group announces an odd number of ids. A member
-	// of a channel announces two over its connection.
-	hasAgent map[fsm.Name]bool
-	// knowsChannel, if it is set, reports the channels that have ordinary ids.
-	knowsChannel func(fsm.Name) bool
-	// wasChannelOnOneNode, if it is set, reports the ids of channels that have had all their members at one node.
+// groupOffers has the names that each node of a group offers to its peers: those of its applications,
+// and those that it routes over links.
+type groupOffers struct {
+	group               string
+	listedNodes         map[string]bool       // the nodes whose route list has been read
+	offeringNodesByName map[fsm.Name][]string // the nodes through which peers can reach a name
+	hostedNames         map[fsm.Name]bool     // the names of the group's own applications
+	// hasNonChannelInstance has the services of which an application of the group announces an odd
+	// number of instance ids. That application is not just a member of a channel, which announces two.
+	hasNonChannelInstance map[fsm.Name]bool
+	// isChannel, if it is set, reports whether a name is a channel's. It is not needed for names with a
+	// reserved instance id.
+	isChannel func(fsm.Name) bool
+	// wasChannelOnOneNode, if it is set, reports whether an id belongs to a channel that has had all
+	// its members at one node.
 	wasChannelOnOneNode func(fsm.Name) bool
 }
 
-func newOffers(group string) *offers {
-	return &offers{
-		group: group, read: map[string]bool{}, by: map[fsm.Name][]string{},
-		hosted: map[fsm.Name]bool{}, hasAgent: map[fsm.Name]bool{},
+func newGroupOffers(group string) *groupOffers {
+	return &groupOffers{
+		group: group, listedNodes: map[string]bool{}, offeringNodesByName: map[fsm.Name][]string{},
+		hostedNames: map[fsm.Name]bool{}, hasNonChannelInstance: map[fsm.Name]bool{},
 	}
 }
 
-func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
-	o.read[nodeID] = true
-	ids := map[way]int{} // The number of ids, by service and by the connection of an application.
+func (o *groupOffers) add(nodeID string, entries []*controllerpb.RouteEntry) {
+	o.listedNodes[nodeID] = true
+	ids := map[serviceHop]int{} // The number of ids, by service and by the connection of an application.
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		if err != nil {
 			continue
 		}
-		o.by[name] = append(o.by[name], nodeID)
+		o.offeringNodesByName[name] = append(o.offeringNodesByName[name], nodeID)
 		for _, over := range entry.GetConnections() {
 			if isApplication(over) {
-				o.hosted[name] = true
-				ids[way{serviceOf(name), over.GetId()}]++
+				o.hostedNames[name] = true
+				ids[serviceHop{serviceOf(name), over.GetId()}]++
 			}
 		}
 	}
 	for application, count := range ids {
 		if count%2 == 1 {
-			o.hasAgent[application.service] = true
+			o.hasNonChannelInstance[application.service] = true
 		}
 	}
 }
@@ -64,60 +67,62 @@ func serviceOf(name fsm.Name) fsm.Name {
 	return name
 }
 
-// judge compares a node's whole list with the offers. It leaves out names that are not settled.
-func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID string, entries []*controllerpb.RouteEntry) *faults {
-	heard := map[fsm.Name][]string{}
-	preferred := map[fsm.Name]bool{} // names for which the node has a way that beats any peer
-	served := o.servedWays(entries)
+// findFaults compares a node's full route list with the names that its siblings offer, and returns its
+// missing and stale routes to them. It skips the names for which isUnchanged is false.
+func (o *groupOffers) findFaults(view *fsm.View, isUnchanged func(fsm.Name) bool, nodeID string, entries []*controllerpb.RouteEntry) *nodeFaults {
+	routedTo := map[fsm.Name][]string{}
+	preferred := map[fsm.Name]bool{} // names for which the node has a route that it prefers to any peer
+	served := o.workingHops(entries)
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		for _, over := range entry.GetConnections() {
 			switch {
 			case isPeer(over) && (err != nil || fsm.CheckNodeID(o.group, over.GetPeerNodeId()) != nil):
-				return nil // the list does not say which name leads to whom
-			case isPeer(over) && len(o.by[name]) == 0 && served[way{serviceOf(name), over.GetId()}]:
-				// The instance has ended, and its route leads first messages where a good one does too.
+				return nil // the entry's name or peer id is malformed, so the list cannot be evaluated
+			case isPeer(over) && len(o.offeringNodesByName[name]) == 0 && served[serviceHop{serviceOf(name), over.GetId()}]:
+				// Ignore this route. Its instance has ended, but the peer has another instance of the
+				// service, which takes the messages that open a session.
 			case isPeer(over):
-				heard[name] = append(heard[name], fsm.NodeID(o.group, over.GetPeerNodeId()))
+				routedTo[name] = append(routedTo[name], fsm.NodeID(o.group, over.GetPeerNodeId()))
 			case over.GetConnectionType() != controllerpb.ConnectionType_CONNECTION_TYPE_EDGE:
 				preferred[name] = true
 			}
 		}
 	}
-	f := &faults{missing: routes{}, stale: routes{}}
+	f := &nodeFaults{missing: faultyRoutes{}, stale: faultyRoutes{}}
 	exposed := map[fsm.Name]bool{} // services with an instance that a stale route can take messages from
-	for name, siblings := range o.by {
-		if _, announced := view.NameRecord(name); !announced && !o.hosted[name] {
+	for name, siblings := range o.offeringNodesByName {
+		if _, announced := view.NameRecord(name); !announced && !o.hostedNames[name] {
 			continue // A gateway cannot delete its route of a name that has ended, and no message needs it.
 		}
 		exposed[serviceOf(name)] = exposed[serviceOf(name)] || !preferred[name]
 		for _, sibling := range siblings {
-			if sibling != nodeID && !slices.Contains(heard[name], sibling) && settled(name) {
+			if sibling != nodeID && !slices.Contains(routedTo[name], sibling) && isUnchanged(name) {
 				f.missing[name] = append(f.missing[name], sibling)
 			}
 		}
 	}
-	// A peer that the state does not know may belong to another group, or may have been forgotten.
-	// One name that it cannot offer shows that it is gone.
+	// Find the peers that are gone for good. A peer that the state does not know may instead belong to
+	// another group, but not if the node routes a name to it that it cannot reach.
 	forgotten := map[string]bool{}
-	for name, siblings := range heard {
+	for name, siblings := range routedTo {
 		for _, sibling := range siblings {
-			if _, known := view.Node(sibling); !known && !o.read[sibling] && o.cannotOffer(view, sibling, name) {
+			if _, known := view.Node(sibling); !known && !o.listedNodes[sibling] && o.cannotOffer(view, sibling, name) {
 				forgotten[sibling] = true
 			}
 		}
 	}
-	for name, siblings := range heard {
-		// A stale route does harm only if it takes messages from a good one. The first message of a
-		// session names no instance, so the route of any other instance takes those too. A link for that
-		// other instance does not help, since the message may have come over it. A channel's
-		// message takes every route, so a stale one costs it nothing.
-		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || o.takesEveryRoute(name) || ok && len(record.Announcers) > 1 {
+	for name, siblings := range routedTo {
+		// A stale route does harm only if it takes messages from a good route. That includes the route
+		// of another instance of the service, since a session's first message names no instance. A link
+		// of its own to that instance does not protect the node, since the message may have come over
+		// that link. A channel's message takes every route, so a stale one costs it nothing.
+		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || o.isMulticast(name) || ok && len(record.Announcers) > 1 {
 			continue
 		}
 		for _, sibling := range siblings {
-			gone := o.read[sibling] && !slices.Contains(o.by[name], sibling) || !o.read[sibling] && o.cannotOffer(view, sibling, name)
-			if (gone || forgotten[sibling]) && settled(name) {
+			gone := o.listedNodes[sibling] && !slices.Contains(o.offeringNodesByName[name], sibling) || !o.listedNodes[sibling] && o.cannotOffer(view, sibling, name)
+			if (gone || forgotten[sibling]) && isUnchanged(name) {
 				f.stale[name] = append(f.stale[name], sibling)
 			}
 		}
@@ -125,36 +130,39 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 	return f
 }
 
-// way is a service, and the number of a connection over which a node sends its first messages.
-type way struct {
+// serviceHop is a service, and the number of a connection over which a node sends the messages that
+// open sessions with that service.
+type serviceHop struct {
 	service    fsm.Name
 	connection uint64
 }
 
-// servedWays returns the ways in a node's list that lead to a sibling which offers an instance.
-func (o *offers) servedWays(entries []*controllerpb.RouteEntry) map[way]bool {
-	served := map[way]bool{}
+// workingHops returns, from a node's route list, the pairs of service and connection that lead to a
+// sibling with an instance of that service.
+func (o *groupOffers) workingHops(entries []*controllerpb.RouteEntry) map[serviceHop]bool {
+	served := map[serviceHop]bool{}
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		for _, over := range entry.GetConnections() {
-			if err == nil && isPeer(over) && slices.Contains(o.by[name], fsm.NodeID(o.group, over.GetPeerNodeId())) {
-				served[way{serviceOf(name), over.GetId()}] = true
+			if err == nil && isPeer(over) && slices.Contains(o.offeringNodesByName[name], fsm.NodeID(o.group, over.GetPeerNodeId())) {
+				served[serviceHop{serviceOf(name), over.GetId()}] = true
 			}
 		}
 	}
 	return served
 }
 
-// cannotOffer reports whether a sibling whose list is not known has no way to a name. Its peers
-// list a dead node just as one that has only lost its stream, whose applications and incoming links
-// go on. But it has no way to an application that is somewhere else, unless one of its links leads
-// there. And no other group has routes to an instance that the state does not know. For a node that
-// has departed, is held or was forgotten, that does not end soon.
-func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool {
+// cannotOffer reports whether a sibling whose route list is unknown certainly cannot reach a name. Such
+// a sibling may be dead, or may only have lost its stream, and its peers' lists look the same in both
+// cases. Even if it lives, it cannot reach an application at another node unless one of its links leads
+// there. An instance that the state does not know is unreachable too, since no other group routes it.
+// That last rule applies only if the sibling has departed, has a sidecar or is unknown, since the state
+// may then lack its names for long.
+func (o *groupOffers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool {
 	record, announced := view.NameRecord(name)
 	node, known := view.Node(sibling)
 	switch {
-	case o.takesEveryRoute(name), known && node.Connected():
+	case o.isMulticast(name), known && node.Connected():
 		return false
 	case !announced:
 		return !known || node.State == fsm.NodeDeparted || node.HasSidecar()
@@ -168,32 +176,33 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 		if known {
 			return a.NodeID == sibling
 		}
-		node, ok := view.Node(a.NodeID) // nodes of two groups can be peers too
+		node, ok := view.Node(a.NodeID) // compare ids without the group, since nodes of two groups can be peers too
 		return ok && fsm.NodeID(o.group, node.LocalID) == sibling
 	})
 }
 
-// takesEveryRoute reports whether a name's messages go to all who announce it. That holds for a known channel,
-// and for the reserved ids, which many applications share. It holds for a channel on one node until an agent has its name.
-func (o *offers) takesEveryRoute(name fsm.Name) bool {
-	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.knowsChannel != nil && o.knowsChannel(name) {
+// isMulticast reports whether a name's messages go to all who announce it. That is so for a known
+// channel, and for the reserved instance ids, which many applications share. For a channel with all
+// members at one node it is so until an ordinary application uses its name.
+func (o *groupOffers) isMulticast(name fsm.Name) bool {
+	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.isChannel != nil && o.isChannel(name) {
 		return true
 	}
-	return o.wasChannelOnOneNode != nil && !o.hasAgent[serviceOf(name)] && o.wasChannelOnOneNode(name)
+	return o.wasChannelOnOneNode != nil && !o.hasNonChannelInstance[serviceOf(name)] && o.wasChannelOnOneNode(name)
 }
 
-// routes are the siblings, by name, to which a node's routes have the same fault.
-type routes map[fsm.Name][]string
+// faultyRoutes has, by name, the siblings to which a node's route is missing, or to which it is stale.
+type faultyRoutes map[fsm.Name][]string
 
-// faults are those of one node.
-type faults struct{ missing, stale routes }
+// nodeFaults has the missing and the stale routes of one node to its siblings.
+type nodeFaults struct{ missing, stale faultyRoutes }
 
-// confirm keeps the faults that an earlier reading showed too, if there was one. It returns nil
+// keepIfSeenBefore keeps the faults that an earlier reading showed too, if there was one. It returns nil
 // if none is left.
-func (f *faults) confirm(earlier *faults) *faults {
+func (f *nodeFaults) keepIfSeenBefore(earlier *nodeFaults) *nodeFaults {
 	if f != nil && earlier != nil {
-		f.missing.keep(earlier.missing)
-		f.stale.keep(earlier.stale)
+		f.missing.intersect(earlier.missing)
+		f.stale.intersect(earlier.stale)
 	}
 	if f == nil || len(f.missing)+len(f.stale) == 0 {
 		return nil
@@ -201,7 +210,7 @@ func (f *faults) confirm(earlier *faults) *faults {
 	return f
 }
 
-func (r routes) keep(earlier routes) {
+func (r faultyRoutes) intersect(earlier faultyRoutes) {
 	for name, siblings := range r {
 		r[name] = slices.DeleteFunc(siblings, func(sibling string) bool { return !slices.Contains(earlier[name], sibling) })
 		if len(r[name]) == 0 {
@@ -210,15 +219,15 @@ func (r routes) keep(earlier routes) {
 	}
 }
 
-// record returns the faults within the bounds of the state; nil for nil.
-func (f *faults) record(index uint64) *fsm.SiblingFaults {
+// toRecord converts the faults to their bounded form in the state. It returns nil for nil.
+func (f *nodeFaults) toRecord(index uint64) *fsm.SiblingFaults {
 	if f == nil {
 		return nil
 	}
-	return &fsm.SiblingFaults{Index: index, Missing: f.missing.record(), Stale: f.stale.record()}
+	return &fsm.SiblingFaults{Index: index, Missing: f.missing.toRecord(), Stale: f.stale.toRecord()}
 }
 
-func (r routes) record() fsm.FaultyRoutes {
+func (r faultyRoutes) toRecord() fsm.FaultyRoutes {
 	all := slices.Concat(slices.Collect(maps.Values(r))...)
 	slices.Sort(all)
 	names, siblings := slices.SortedFunc(maps.Keys(r), fsm.Name.Compare), slices.Compact(all)

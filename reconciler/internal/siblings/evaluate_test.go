@@ -55,10 +55,10 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 		"a service that nobody offers":      {list{route(x1, "2"), route(y, "3")}, 0, 0},
 		"an instance of a forgotten peer":   {list{route(x1, "2"), route(x2, "4")}, 0, 1},
 	} {
-		offers := newOffers("a")
+		offers := newGroupOffers("a")
 		offers.add("a/2", list{route(x1, "app")})
 		offers.add("a/3", nil)
-		f := offers.judge(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", c.list)
+		f := offers.findFaults(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", c.list)
 		if len(f.missing) != c.missing || len(f.stale) != c.stale {
 			t.Errorf("%s: missing %v, stale %v", name, f.missing, f.stale)
 		}
@@ -81,12 +81,12 @@ func TestDeadRoutesOfAChannelOnOneNodeCountBesideTwoAgents(t *testing.T) {
 		"two agents":           {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8)}, 2},
 		"a member beside them": {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8), served(5, 9), served(6, 9)}, 2},
 	} {
-		offers := newOffers("a")
+		offers := newGroupOffers("a")
 		offers.wasChannelOnOneNode = func(fsm.Name) bool { return true }
 		offers.add("a/1", test.own)
 		offers.add("a/2", nil)
 		list := append(test.own, route(instance("room", 1), "2"), route(instance("room", 2), "2"))
-		if f := offers.judge(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", list); len(f.stale) != test.stale {
+		if f := offers.findFaults(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", list); len(f.stale) != test.stale {
 			t.Errorf("%s: the stale routes are %v, want %d", name, f.stale, test.stale)
 		}
 	}

@@ -38,33 +38,33 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 		Session: host, Sequence: 1, Changes: []*slimcppb.NameChange{{Name: name.Proto()}},
 	}}})
-	begun := &look{Options: Options{Store: store}, group: "a", view: store.View(), skipped: map[fsm.Name]bool{}}
-	if !begun.settled(name) {
+	begun := &groupPoll{Options: Options{Store: store}, group: "a", view: store.View(), skippedNames: map[fsm.Name]bool{}}
+	if !begun.isUnchangedDuringPoll(name) {
 		t.Error("a name at rest is not judged")
 	}
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_ClaimLink{ClaimLink: &slimcppb.ClaimLink{Session: sibling, Sequence: 2, LinkId: accepted.ID, MessageId: "again"}}})
-	if begun.settled(name) {
+	if begun.isUnchangedDuringPoll(name) {
 		t.Error("a name is judged although its link was made anew during the look")
 	}
 	other := instance("y", 1)
 	for i, ended := range []bool{false, true} {
-		begun.view, begun.skipped = store.View(), map[fsm.Name]bool{}
+		begun.view, begun.skippedNames = store.View(), map[fsm.Name]bool{}
 		apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 			Session: host, Sequence: uint64(2 + i), Changes: []*slimcppb.NameChange{{Name: other.Proto(), Withdraw: ended}},
 		}}})
-		if begun.settled(other) || !begun.settled(name) {
+		if begun.isUnchangedDuringPoll(other) || !begun.isUnchangedDuringPoll(name) {
 			t.Errorf("ended: %t: the name that has changed during the look is judged, or the other is not", ended)
 		}
 	}
 	link("b", "c")
-	if begun.settled(name) {
+	if begun.isUnchangedDuringPoll(name) {
 		t.Error("a name is judged although it has left its gateway during the look")
 	}
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: sibling, Reason: slimcppb.LossReason_LOSS_REASON_ENDED}}})
 	if links := slices.Collect(store.View().LinksOf("a/1")); len(links) != 1 || links[0].Live() || links[0].Gone {
 		t.Fatalf("the sibling has the links %v", links)
 	}
-	if newOffers("a").cannotOffer(store.View(), "a/1", name) {
+	if newGroupOffers("a").cannotOffer(store.View(), "a/1", name) {
 		t.Error("the sibling's routes count as stale while its link may stand")
 	}
 }

@@ -17,75 +17,79 @@ import (
 )
 
 const (
-	// confirmAfter is the pause between two readings that must show the same fault.
-	confirmAfter = 3 * time.Second
-	// listsAtOnce bounds the lists of one group that are under way.
+	// secondReadingDelay is the time between two readings of a group's route lists. A fault is reported
+	// only if both show it.
+	secondReadingDelay = 3 * time.Second
+	// listsAtOnce bounds how many of a group's route lists are read at the same time.
 	listsAtOnce = 4
 )
 
-// outcome is what a look leaves for the next one.
-type outcome struct {
-	sums  map[string]*balance
-	index uint64 // of the state by which they were judged
-	// differs: a node has not heard exactly what its siblings offer, which need not lose a message.
-	differs bool
-	// reported: the group has a finding, or had one that could not be ended.
-	reported bool
-	// incomplete: a node did not answer, or the log did not take the finding.
+// pollResult is the result of one poll of a group, which the next poll builds on.
+type pollResult struct {
+	checksumsByNode  map[string]*peerChecksums
+	evaluatedAtIndex uint64 // the log index of the view with which the checksums were evaluated
+	// checksumsDiffer is true if a node's routes to its siblings are not exactly the names that they
+	// offer. That need not lose a message.
+	checksumsDiffer bool
+	// hasFinding is true if the group has a finding, or had one that could not be cleared.
+	hasFinding bool
+	// incomplete is true if a node did not answer, or the finding was not committed.
 	incomplete bool
-	// fingerprint stands for the sums whose names were judged; 0: none were. The same sums need
-	// no second reading.
+	// fingerprint identifies the checksums for which the full route lists were last evaluated, and is 0
+	// if there are none. A poll that gets the same checksums need not read these lists again.
 	fingerprint uint64
 }
 
-// look is one look at a group.
-type look struct {
+// groupPoll is one check of the routes between the nodes of a group.
+type groupPoll struct {
 	Options
 	seed  uint64
 	group string
-	// view is the state at the start. The look asks its sessions, so a node that has restarted since
-	// does not answer.
+	// view is the state at the start. The poll uses the sessions of this view, so a node that has
+	// restarted since does not answer.
 	view *fsm.View
 
-	mu         sync.Mutex // guards what the answers to one round of requests write
-	incomplete bool
-	skipped    map[fsm.Name]bool // names that changed during the look, and were not judged
+	mu           sync.Mutex // guards the fields that the answers to concurrent requests write
+	incomplete   bool
+	skippedNames map[fsm.Name]bool // the names that changed during the poll, and so were not evaluated
 }
 
-// run compares sums, reads names where they differ, and reports what two readings show.
-func (l *look) run(ctx context.Context, last outcome) outcome {
-	l.view, l.skipped = l.Store.View(), map[fsm.Name]bool{}
-	result := outcome{sums: map[string]*balance{}, index: l.view.Index(), fingerprint: uint64(l.view.ActiveSchema())} // a new schema may store the finding
-	// A digest keeps the routes over links out of the answer.
+// run compares the checksums of the group's route lists. Where they differ it reads the full lists,
+// twice if they show a fault, and proposes the faults that both readings show as findings.
+func (l *groupPoll) run(ctx context.Context, last pollResult) pollResult {
+	l.view, l.skippedNames = l.Store.View(), map[fsm.Name]bool{}
+	result := pollResult{checksumsByNode: map[string]*peerChecksums{}, evaluatedAtIndex: l.view.Index(), fingerprint: uint64(l.view.ActiveSchema())} // The schema is part of the fingerprint, since a newer one may be able to store the finding.
+	// Request only checksums. The digest keeps the routes over links out of the answer.
 	call := southbound.Call{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{}, PeerSeed: l.seed}
-	l.ask(ctx, l.connected(), call, func(id string, answer southbound.Answer) {
-		if answer.PeerSums != nil { // an older replica sends none
-			result.sums[id] = balanceOf(l.seed, l.group, id, answer.PeerSums)
-			result.fingerprint += result.sums[id].offered + l.seed*result.sums[id].heard
+	l.requestAll(ctx, l.connectedNodes(), call, func(id string, answer southbound.Answer) {
+		if answer.PeerSums != nil { // a replica of an older version sends no checksums
+			result.checksumsByNode[id] = checksumsOf(l.seed, l.group, id, answer.PeerSums)
+			result.fingerprint += result.checksumsByNode[id].offeredToPeers + l.seed*result.checksumsByNode[id].routedToPeers
 		}
 	})
-	suspects := unbalanced(result.sums)
-	result.differs = len(suspects) > 0
-	if result.differs && result.fingerprint == last.fingerprint {
-		result.index, result.reported, result.incomplete = last.index, last.reported, l.incomplete
+	suspects := nodesWithMismatch(result.checksumsByNode)
+	result.checksumsDiffer = len(suspects) > 0
+	if result.checksumsDiffer && result.fingerprint == last.fingerprint {
+		result.evaluatedAtIndex, result.hasFinding, result.incomplete = last.evaluatedAtIndex, last.hasFinding, l.incomplete
 		return result
 	}
-	nodes := slices.Sorted(maps.Keys(result.sums))
-	found := l.read(ctx, nodes, suspects, nil)
+	nodes := slices.Sorted(maps.Keys(result.checksumsByNode))
+	found := l.readFaults(ctx, nodes, suspects, nil)
 	if len(found) > 0 {
-		sleep.For(ctx, confirmAfter) // If that is cut short, no node is asked and nothing is confirmed.
-		found = l.read(ctx, nodes, slices.Sorted(maps.Keys(found)), found)
+		sleep.For(ctx, secondReadingDelay) // If the context ends here, no node is read and no fault is confirmed.
+		found = l.readFaults(ctx, nodes, slices.Sorted(maps.Keys(found)), found)
 	}
-	result.reported = l.report(ctx, found)
-	if result.incomplete = l.incomplete; l.incomplete || len(l.skipped) > 0 || l.someoneAway() {
+	result.hasFinding = l.proposeFindings(ctx, found)
+	if result.incomplete = l.incomplete; l.incomplete || len(l.skippedNames) > 0 || l.hasAbsentNode() {
 		result.fingerprint = 0
 	}
 	return result
 }
 
-// someoneAway reports whether a node without a session is present or holds a link. The same lists
-// mean something else once it has departed, and its links have gone.
-func (l *look) someoneAway() bool {
+// hasAbsentNode reports whether the group has a node without a session that has not departed, or still
+// has a link. The poll's result must not be reused then, since the same route lists mean something else
+// once that node and its links are gone.
+func (l *groupPoll) hasAbsentNode() bool {
 	return l.view.AnyMember(l.group, func(node *fsm.Node) bool {
 		away := !node.Connected() && node.State == fsm.NodePresent
 		for link := range l.view.LinksOf(node.ID) {
@@ -95,32 +99,34 @@ func (l *look) someoneAway() bool {
 	})
 }
 
-// connected returns the group's nodes that have a session and are not leaving.
-func (l *look) connected() []string { return slices.Collect(l.view.ConnectedMembers(l.group)) }
+// connectedNodes returns the group's nodes that have a session and are not leaving.
+func (l *groupPoll) connectedNodes() []string {
+	return slices.Collect(l.view.ConnectedMembers(l.group))
+}
 
-// ask sends some nodes a request, and hands their answers to take, one at a time.
-func (l *look) ask(ctx context.Context, ids []string, call southbound.Call, take func(id string, answer southbound.Answer)) {
-	var asking errgroup.Group
-	asking.SetLimit(listsAtOnce)
+// requestAll sends a call to several nodes, and passes their answers to handle, one at a time.
+func (l *groupPoll) requestAll(ctx context.Context, ids []string, call southbound.Call, handle func(id string, answer southbound.Answer)) {
+	var requests errgroup.Group
+	requests.SetLimit(listsAtOnce)
 	for _, id := range ids {
-		asking.Go(func() error {
+		requests.Go(func() error {
 			if call.ListRoutes && call.Digest == nil {
-				leave := l.AwaitRoom(ctx, l.group) // If the context ends, askOne gives up too.
-				defer leave()
+				release := l.AwaitQuota(ctx, l.group) // If the context ends, request gives up too.
+				defer release()
 			}
-			answer, ok := l.askOne(ctx, id, call)
+			answer, ok := l.request(ctx, id, call)
 			l.mu.Lock()
 			defer l.mu.Unlock()
 			if l.incomplete = l.incomplete || !ok; ok {
-				take(id, answer)
+				handle(id, answer)
 			}
 			return nil
 		})
 	}
-	_ = asking.Wait() // none fails
+	_ = requests.Wait() // no goroutine returns an error
 }
 
-func (l *look) askOne(ctx context.Context, id string, call southbound.Call) (southbound.Answer, bool) {
+func (l *groupPoll) request(ctx context.Context, id string, call southbound.Call) (southbound.Answer, bool) {
 	node, _ := l.view.Node(id)
 	if node.Silent || ctx.Err() != nil {
 		return southbound.Answer{}, false
@@ -137,27 +143,28 @@ func (l *look) askOne(ctx context.Context, id string, call southbound.Call) (sou
 	}
 }
 
-// read returns the faults of the suspects by node. With the faults of an earlier reading, it returns
-// only those that are there still.
-func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[string]*faults) map[string]*faults {
+// readFaults reads the route lists, and returns the faults of the suspects by node id. Given the faults
+// of an earlier reading, it returns only those that are still there.
+func (l *groupPoll) readFaults(ctx context.Context, nodes, suspects []string, earlier map[string]*nodeFaults) map[string]*nodeFaults {
 	if len(suspects) == 0 {
 		return nil
 	}
-	offers, found := newOffers(l.group), map[string]*faults{}
-	offers.knowsChannel, offers.wasChannelOnOneNode = l.IsChannel, l.WasChannelOnOneNode
-	l.ask(ctx, nodes, southbound.Call{ListRoutes: true, Brief: true}, func(id string, answer southbound.Answer) {
-		offers.add(id, answer.Routes) // a brief list has only what the node offers
+	offers, found := newGroupOffers(l.group), map[string]*nodeFaults{}
+	offers.isChannel, offers.wasChannelOnOneNode = l.IsChannel, l.WasChannelOnOneNode
+	l.requestAll(ctx, nodes, southbound.Call{ListRoutes: true, Brief: true}, func(id string, answer southbound.Answer) {
+		offers.add(id, answer.Routes) // a shortened route list has only the names that the node offers to its peers
 	})
 	var idle []string
-	l.ask(ctx, suspects, southbound.Call{ListRoutes: true}, func(id string, answer southbound.Answer) {
-		if f := offers.judge(l.Store.View(), l.settled, id, answer.Routes).confirm(earlier[id]); f != nil {
+	l.requestAll(ctx, suspects, southbound.Call{ListRoutes: true}, func(id string, answer southbound.Answer) {
+		if f := offers.findFaults(l.Store.View(), l.isUnchangedDuringPoll, id, answer.Routes).keepIfSeenBefore(earlier[id]); f != nil {
 			if found[id] = f; len(answer.Routes) == 0 {
 				idle = append(idle, id)
 			}
 		}
 	})
-	// A spare node without peers, applications or links was never meant to know its siblings' names.
-	l.ask(ctx, idle, southbound.Call{ListConnections: true}, func(id string, answer southbound.Answer) {
+	// Drop the faults of a node that has no route and no connection to a peer. Such a standby was never
+	// meant to know its siblings' names.
+	l.requestAll(ctx, idle, southbound.Call{ListConnections: true}, func(id string, answer southbound.Answer) {
 		if !slices.ContainsFunc(answer.Connections, isPeer) {
 			delete(found, id)
 		}
@@ -165,9 +172,10 @@ func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[s
 	return found
 }
 
-// settled reports whether a name has neither changed nor moved in the group since the look began. The
-// lists are read one after the other, so a move, a withdrawal or a new dial looks like a fault. l.mu is held.
-func (l *look) settled(name fsm.Name) bool {
+// isUnchangedDuringPoll reports whether a name has neither changed nor moved in the group since the poll began. The
+// lists are read one after the other, so a move, a withdrawal or a new dial looks like a fault. l.mu is
+// held.
+func (l *groupPoll) isUnchangedDuringPoll(name fsm.Name) bool {
 	now := l.Store.View()
 	record, ok := now.NameRecord(name)
 	_, had := l.view.NameRecord(name)
@@ -176,23 +184,24 @@ func (l *look) settled(name fsm.Name) bool {
 			return a.RevisionAt(id) == b.RevisionAt(id) || a.Status != fsm.LinkApplied && b.Status != fsm.LinkApplied
 		})
 	}
-	if ok != had || ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved)) {
-		l.skipped[name] = true
+	if ok != had || ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connectedNodes(), moved)) {
+		l.skippedNames[name] = true
 	}
-	return !l.skipped[name]
+	return !l.skippedNames[name]
 }
 
 func isPeer(connection *controllerpb.ConnectionEntry) bool {
 	return connection.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER
 }
 
-// report puts the faults into the state and ends those that are gone. It returns whether the group
-// has any afterwards. A finding stays if a node did not answer, or if one of its names was skipped.
-func (l *look) report(ctx context.Context, found map[string]*faults) (reported bool) {
-	complete, skipped := !l.incomplete, func(name fsm.Name) bool { return l.skipped[name] }
-	for _, id := range l.connected() {
+// proposeFindings stores the faults in the state, and clears those that are gone. It reports whether
+// the group has a finding afterwards. A finding stays if a node did not answer, or if one of its names
+// was skipped.
+func (l *groupPoll) proposeFindings(ctx context.Context, found map[string]*nodeFaults) (reported bool) {
+	complete, skipped := !l.incomplete, func(name fsm.Name) bool { return l.skippedNames[name] }
+	for _, id := range l.connectedNodes() {
 		node, _ := l.view.Node(id)
-		old, record := node.SiblingFaults, found[id].record(l.view.Index())
+		old, record := node.SiblingFaults, found[id].toRecord(l.view.Index())
 		if record == nil && (old == nil || !complete || slices.ContainsFunc(slices.Concat(old.Missing.Names, old.Stale.Names), skipped)) {
 			reported = reported || old != nil
 			continue

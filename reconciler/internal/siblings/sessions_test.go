@@ -17,8 +17,8 @@ type heldGroup struct {
 }
 
 func newEmptyGroup(t *testing.T, period time.Duration) *heldGroup {
-	g := &heldGroup{t: t, watcher: New(Options{Store: fsm.New(), Period: period})}
-	t.Cleanup(g.watcher.queue.ShutDown)
+	g := &heldGroup{t: t, watcher: New(Options{Store: fsm.New(), SweepPeriod: period})}
+	t.Cleanup(g.watcher.dueGroups.ShutDown)
 	g.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}})
 	return g
 }
@@ -40,7 +40,7 @@ func (g *heldGroup) apply(command *slimcppb.Command) {
 	if err := store.Apply(store.View().Index()+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err; err != nil {
 		g.t.Fatal(err)
 	}
-	g.watcher.Changed(fsm.Changes{Nodes: []string{"a/1", "a/2", "a/3"}}, store.View())
+	g.watcher.Follow(fsm.Changes{Nodes: []string{"a/1", "a/2", "a/3"}}, store.View())
 }
 
 func (g *heldGroup) lastSession() *slimcppb.SessionName {
@@ -64,7 +64,7 @@ func (g *heldGroup) cutOff() {
 // isLookedAt waits until the group has come to rest, and reports whether a look begins then.
 func (g *heldGroup) isLookedAt() bool {
 	<-time.After(longestWait)
-	_, _, begun := g.watcher.begin("a")
+	_, _, begun := g.watcher.beginPoll("a")
 	return begun
 }
 
@@ -102,11 +102,11 @@ func TestLoneNodeIsLookedAtIfItsListHasAPeer(t *testing.T) {
 				if got, isSmall := g.isLookedAt(), period == 0; got != isSmall {
 					t.Errorf("the node is looked at before its first list: %t", got)
 				}
-				g.watcher.Listed("a/1", &slimcppb.PeerSums{Offered: 1})
+				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1})
 				if g.isLookedAt() {
 					t.Error("a node without routes to peers is looked at")
 				}
-				g.watcher.Listed("a/1", &slimcppb.PeerSums{Offered: 1, Heard: map[uint64]uint64{1: 1}})
+				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1, Heard: map[uint64]uint64{1: 1}})
 				if !g.isLookedAt() {
 					t.Error("a node with a route to a peer is not looked at")
 				}

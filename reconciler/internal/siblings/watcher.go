@@ -16,19 +16,22 @@ import (
 )
 
 const (
-	// quietTime is how long a group is left to its failover after an event. Further events put the
-	// look off, but not beyond longestWait after the first.
+	// quietTime is how long the check of a group's routes between siblings waits after an event, so
+	// that a failover can finish. Further events delay the check, but not beyond longestWait after the
+	// first.
 	quietTime   = 8 * time.Second
 	longestWait = 20 * time.Second
-	// againAfter is the time between two looks at a group that has a finding. A difference that
-	// loses nothing yet is looked at as often, for followTime after an event: a move may end late.
-	againAfter = 15 * time.Second
-	followTime = 3 * time.Minute
-	// If more than crowd nodes come or go within longestWait, sweeps look at their groups.
-	crowd = 100
-	// recently is how far a new leader looks back for nodes that left or returned.
-	recently = time.Minute
-	// workers bounds the groups that are looked at together.
+	// repollInterval is the time between two polls of a group that has a finding. A group whose routes
+	// differ without losing messages is polled as often for repollWindow after an event, since a route
+	// may still be moving.
+	repollInterval = 15 * time.Second
+	repollWindow   = 3 * time.Minute
+	// If more than churnThreshold nodes come or go within longestWait, their groups are not polled for
+	// that. The periodic sweeps check them instead.
+	churnThreshold = 100
+	// electionLookback is how far a new leader looks back for nodes that left or returned.
+	electionLookback = time.Minute
+	// workers bounds the groups that are polled at the same time.
 	workers = 4
 )
 
@@ -38,33 +41,36 @@ type Options struct {
 	Call    func(southbound.Call, func(southbound.Answer))
 	Propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
 	Term    uint64
-	// AwaitRoom waits until the leader has memory for the whole route list of a node of a group, or the context ends.
-	AwaitRoom func(ctx context.Context, group string) (leave func())
-	// IsChannel reports whether the leader takes a name with its id for a channel's.
+	// AwaitQuota waits until the leader has memory for the whole route list of a node of a group, or the context ends.
+	AwaitQuota func(ctx context.Context, group string) (release func())
+	// IsChannel reports whether the leader treats a name with its id as a channel's.
 	IsChannel func(fsm.Name) bool
-	// WasChannelOnOneNode reports whether an id is that of a channel which has had several members at one node.
-	// That is weaker evidence than IsChannel has, and agents may use the name by now.
+	// WasChannelOnOneNode reports whether a name belongs to a channel that has had several members at
+	// one node. That is less certain than IsChannel, and an ordinary application may use the name by
+	// now.
 	WasChannelOnOneNode func(fsm.Name) bool
-	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
-	Period time.Duration
-	// LongList is the number of names from which lists are too long to be read after every change.
-	LongList int
-	Logger   hclog.Logger
+	// SweepPeriod is the time in which sweeps read the routes of every node; 0: there are no sweeps.
+	SweepPeriod time.Duration
+	// LongListNames is the number of names from which route lists are too long to be read after every change.
+	LongListNames int
+	Logger        hclog.Logger
 }
 
-// Watcher decides when the groups are looked at, for one leadership.
+// Watcher decides when each group is polled, that is, checked for wrong routes between its nodes. It
+// serves one leadership.
 type Watcher struct {
-	options Options
-	seed    uint64
-	queue   workqueue.TypedInterface[string] // of groups that are due
+	options      Options
+	checksumSeed uint64
+	dueGroups    workqueue.TypedInterface[string]
 
-	mu       sync.Mutex
-	sessions map[string]member // of connected nodes
-	groups   map[string]*group // with a connected node
-	namesAt  uint64            // the index at which names last changed
-	// comings counts the nodes that came or went since countedFrom. crowdedAt is when they last were a crowd.
-	comings                int
-	countedFrom, crowdedAt time.Time
+	mu                sync.Mutex
+	sessions          map[string]member      // the group and session of each connected node, by node id
+	groups            map[string]*groupState // the groups with a connected node, by name
+	namesChangedIndex uint64                 // the index at which names last changed
+	// churnCount counts the nodes that came or went since churnCountedSince. highChurnAt is when it
+	// last exceeded churnThreshold.
+	churnCount                     int
+	churnCountedSince, highChurnAt time.Time
 }
 
 // member is a connected node.
@@ -73,88 +79,92 @@ type member struct {
 	session fsm.SessionName
 }
 
-// group is what is remembered of a group between looks. Watcher.mu guards it.
-type group struct {
-	// sums has the last sums of each connected node, nil before its session's first list.
-	sums  map[string]*balance
-	timer *time.Timer // queues the group when it is due
-	// peered is true once this leader has seen two connected nodes in the group.
-	peered bool
-	// due is when the next look begins, and firstEvent the oldest event that waits for it. Both
-	// are zero if there is none.
-	due, firstEvent       time.Time
-	lastEvent, lastLookAt time.Time
-	last                  outcome // of the last look
-	// The next look takes place only if something has needed it, or if cutOff has a node that has not returned.
-	needed bool
-	cutOff map[string]bool
+// groupState has a group's timers and last checksums between two checks of the routes between its
+// nodes. Watcher.mu guards it.
+type groupState struct {
+	// checksumsByNode has the checksums of each connected node's last route list. An entry is nil
+	// before the first list of the node's session.
+	checksumsByNode map[string]*peerChecksums
+	timer           *time.Timer // queues the group when it is due
+	// hasHadPeers is true once this leader has seen two connected nodes in the group.
+	hasHadPeers bool
+	// pollDueAt is when the next poll begins, and firstEventAt is the time of the oldest event that waits
+	// for it. Both are zero if there is none.
+	pollDueAt, firstEventAt time.Time
+	lastEventAt, lastPollAt time.Time
+	lastResult              pollResult // the result of the last poll
+	// The next poll runs only if pollNeeded is true, or if a node in cutOffNodes has not returned.
+	pollNeeded  bool
+	cutOffNodes map[string]bool
 }
 
-// New returns a Watcher that looks at nothing until Run.
+// New returns a Watcher that polls nothing until Run.
 func New(options Options) *Watcher {
 	return &Watcher{
-		options: options, seed: rand.Uint64() | 1, sessions: map[string]member{}, groups: map[string]*group{},
-		queue: workqueue.NewTyped[string](),
+		options: options, checksumSeed: rand.Uint64() | 1, sessions: map[string]member{}, groups: map[string]*groupState{},
+		dueGroups: workqueue.NewTyped[string](),
 	}
 }
 
-// Seed is the PeerSeed of the lists whose sums Listed takes.
-func (w *Watcher) Seed() uint64 { return w.seed }
+// ChecksumSeed returns the seed that a request for a route list must carry as PeerSeed, so that
+// OnRoutesListed can use the checksums in the answer.
+func (w *Watcher) ChecksumSeed() uint64 { return w.checksumSeed }
 
-// Changed plans a look at the groups in which a node has come or gone, or a link has ended. In a
-// small fleet every change of routes has all groups looked at.
-func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
+// Follow schedules a poll of the groups in which a node has come or gone, or a link has ended. In a
+// small fleet every change of routes schedules a poll of all groups.
+func (w *Watcher) Follow(changes fsm.Changes, view *fsm.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if changes.All {
 		for id := range w.sessions {
-			w.followNode(id, view)
+			w.recordSession(id, view)
 		}
 		for node := range view.Nodes() {
-			w.followNode(node.ID, view)
+			w.recordSession(node.ID, view)
 		}
-		since, settled := view.Clock().Add(-recently), map[string]bool{}
+		since, settled := view.Clock().Add(-electionLookback), map[string]bool{}
 		for node := range view.Nodes() {
 			settled[node.Group] = settled[node.Group] || node.CreatedAt.Before(since)
 		}
-		for node := range view.Nodes() { // an earlier leader may not have got to its look
+		for node := range view.Nodes() { // poll the groups with a finding or a recent change of nodes, since the earlier leader may not have
 			switch {
 			case node.SiblingFaults != nil, settled[node.Group] && node.CreatedAt.After(since):
-				w.cameOrWent(node.Group, node.SiblingFaults != nil)
+				w.onMembershipChanged(node.Group, node.SiblingFaults != nil)
 			case leftOrReturned(node, since):
-				w.sessionChanged(node.Group, node, true, view)
+				w.onSessionChanged(node.Group, node, true, view)
 			}
 		}
 	}
 	for _, id := range changes.Nodes {
 		_, wasConnected := w.sessions[id]
-		name, changed := w.followNode(id, view)
+		name, changed := w.recordSession(id, view)
 		if node, ok := view.Node(id); changed && ok {
-			w.sessionChanged(name, node, wasConnected, view)
+			w.onSessionChanged(name, node, wasConnected, view)
 		} else if changed {
-			w.cameOrWent(name, false)
+			w.onMembershipChanged(name, false)
 		}
 	}
 	for _, change := range changes.Links {
 		w.followLink(change, view)
 	}
 	if changes.All || len(changes.Names) > 0 {
-		w.namesAt = view.Index()
+		w.namesChangedIndex = view.Index()
 	}
-	// A route that a node cannot get rid of looks right for as long as its sibling offers the name. Any
-	// change may end that.
+	// Any change of routes can reveal a fault: a route that a node will never drop looks correct for as
+	// long as the sibling that it leads to still offers the name.
 	routesChanged := changes.Trees || len(changes.Names)+len(changes.Services) > 0
-	if w.isSmall(view) && (routesChanged || changes.All && w.mayOweLooks(view)) {
+	if w.isSmallFleet(view) && (routesChanged || changes.All && w.mayHaveMissedPolls(view)) {
 		for _, g := range w.groups {
-			g.event()
+			g.pollWhenQuiet()
 		}
 	}
 }
 
-// mayOweLooks reports whether a new leader looks at all groups, since names have changed just before the election.
-// Without sweeps it always does, because nothing else would make up for a look that its predecessor has missed.
-func (w *Watcher) mayOweLooks(view *fsm.View) bool {
-	since := view.Clock().Add(-recently)
+// mayHaveMissedPolls reports whether a new leader must poll all groups, because names changed shortly
+// before the election. Without sweeps it is always true, since nothing else would make up for a poll
+// that the previous leader has missed.
+func (w *Watcher) mayHaveMissedPolls(view *fsm.View) bool {
+	since := view.Clock().Add(-electionLookback)
 	for record := range view.Names() {
 		if record.UpdatedAt.After(since) {
 			return true
@@ -165,42 +175,44 @@ func (w *Watcher) mayOweLooks(view *fsm.View) bool {
 			return true
 		}
 	}
-	return w.options.Period == 0
+	return w.options.SweepPeriod == 0
 }
 
-// RoutesEnded plans a look at a group in which a node has lost routes with their connection. A silent
-// connection ends minutes after its link, and only then do stale routes to that node show.
-func (w *Watcher) RoutesEnded(name string) {
+// OnRoutesLost schedules a poll of a group in which a node has lost routes with their connection. A
+// silent connection ends minutes after its link, and only then do stale routes to that node show.
+func (w *Watcher) OnRoutesLost(name string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if g := w.groups[name]; g != nil {
-		g.event()
+		g.pollWhenQuiet()
 	}
 }
 
-// isSmall reports whether the lists of all nodes are cheap, or are read by no sweep. w.mu is held.
-func (w *Watcher) isSmall(view *fsm.View) bool {
-	return len(w.sessions) <= crowd && (view.NameCount() < w.options.LongList || w.options.Period == 0)
+// isSmallFleet reports whether all groups can be polled after every change of routes. For that the
+// fleet must have few nodes, and either short route lists or no sweeps. w.mu is held.
+func (w *Watcher) isSmallFleet(view *fsm.View) bool {
+	return len(w.sessions) <= churnThreshold && (view.NameCount() < w.options.LongListNames || w.options.SweepPeriod == 0)
 }
 
-// followLink plans a look at both groups of a link that has ended or moved. A link that comes to
-// stand matters only where it can turn a harmless difference into a loss. w.mu is held.
+// followLink schedules a poll of both groups of a link that has ended or moved. A link that comes up
+// causes a poll only if the group's routes already differ, since that harmless difference may now lose
+// messages. w.mu is held.
 func (w *Watcher) followLink(change fsm.LinkChange, view *fsm.View) {
 	link, _ := view.Link(change.LinkID)
-	before, now := standingEnds(change.Before), standingEnds(link)
+	before, now := endsIfUp(change.Before), endsIfUp(link)
 	if before == now {
 		return
 	}
 	link = cmp.Or(link, change.Before)
 	for _, name := range []string{link.SourceGroup, link.DestGroup} {
-		if g := w.groups[name]; g != nil && (before != [2]string{} || g.last.differs) {
-			g.event()
+		if g := w.groups[name]; g != nil && (before != [2]string{} || g.lastResult.checksumsDiffer) {
+			g.pollWhenQuiet()
 		}
 	}
 }
 
-// standingEnds returns the nodes at the ends of a link, none unless it stands.
-func standingEnds(link *fsm.Link) [2]string {
+// endsIfUp returns the ids of the nodes at the ends of a link, or two empty ids unless the link is up.
+func endsIfUp(link *fsm.Link) [2]string {
 	if link == nil || link.Status != fsm.LinkApplied {
 		return [2]string{}
 	}
@@ -215,8 +227,9 @@ func leftOrReturned(node *fsm.Node, since time.Time) bool {
 	return node.LastSession.At.After(since)
 }
 
-// followNode notes whether a node has another session, or none, and returns its group. w.mu is held.
-func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bool) {
+// recordSession records a node's present session. If that has changed, it returns the node's group and
+// true. w.mu is held.
+func (w *Watcher) recordSession(id string, view *fsm.View) (name string, changed bool) {
 	var now member
 	node, ok := view.Node(id)
 	if ok && node.Group != "" && node.Connected() {
@@ -227,84 +240,87 @@ func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bo
 	if now == before {
 		return "", false
 	}
-	name = max(now.group, before.group) // they are the same, or one is empty
+	name = max(now.group, before.group) // pick the group that is not empty; if neither is, they are the same
 	g := w.groups[name]
 	if g == nil {
-		g = &group{sums: map[string]*balance{}, cutOff: map[string]bool{}}
-		g.timer = time.AfterFunc(quietTime, func() { w.queue.Add(name) })
+		g = &groupState{checksumsByNode: map[string]*peerChecksums{}, cutOffNodes: map[string]bool{}}
+		g.timer = time.AfterFunc(quietTime, func() { w.dueGroups.Add(name) })
 		w.groups[name] = g
 	}
-	w.sessions[id], g.sums[id] = now, nil
+	w.sessions[id], g.checksumsByNode[id] = now, nil
 	if now.group == "" {
 		delete(w.sessions, id)
-		delete(g.sums, id)
+		delete(g.checksumsByNode, id)
 	}
-	if g.peered = g.peered || len(g.sums) > 1; len(g.sums) == 0 {
+	if g.hasHadPeers = g.hasHadPeers || len(g.checksumsByNode) > 1; len(g.checksumsByNode) == 0 {
 		delete(w.groups, name)
 	}
 	return name, true
 }
 
-// sessionChanged plans a look at the group of a node, unless only its sidecar has moved to another replica.
-// Neither the node nor its peers notice that, and all sidecars of a lost replica move at once. A node that
-// is cut off may be on such a move, so its look is called off if it returns in time. w.mu is held.
-func (w *Watcher) sessionChanged(name string, node *fsm.Node, wasConnected bool, view *fsm.View) {
+// onSessionChanged schedules a poll of a node's group, unless only its sidecar has moved to another
+// replica. Neither the node nor its peers notice such a move, and all sidecars of a lost replica move
+// at once. A node that is cut off may be moving, so its poll is cancelled if it returns in time. w.mu
+// is held.
+func (w *Watcher) onSessionChanged(name string, node *fsm.Node, wasConnected bool, view *fsm.View) {
 	session, connected := node.CommandSession()
 	switch g := w.groups[name]; {
-	case g == nil || node.SiblingFaults != nil || w.isSmall(view):
+	case g == nil || node.SiblingFaults != nil || w.isSmallFleet(view):
 	case !connected && node.HasSidecar() && node.State == fsm.NodePresent:
-		g.cutOff[node.ID] = true
-		g.postpone()
+		g.cutOffNodes[node.ID] = true
+		g.debounce()
 		return
-	case session.Continued && !session.Resumed && (wasConnected || g.cutOff[node.ID]):
-		delete(g.cutOff, node.ID)
+	case session.Continued && !session.Resumed && (wasConnected || g.cutOffNodes[node.ID]):
+		delete(g.cutOffNodes, node.ID)
 		return
 	}
-	w.cameOrWent(name, node.SiblingFaults != nil)
+	w.onMembershipChanged(name, node.SiblingFaults != nil)
 }
 
-// cameOrWent plans a look at the group of a node, which may have a finding. w.mu is held.
-func (w *Watcher) cameOrWent(name string, reported bool) {
-	if time.Since(w.countedFrom) > longestWait {
-		w.comings, w.countedFrom = 0, time.Now()
+// onMembershipChanged schedules a poll of a group in which a node has come or gone. reported is true if
+// that node has a finding. w.mu is held.
+func (w *Watcher) onMembershipChanged(name string, reported bool) {
+	if time.Since(w.churnCountedSince) > longestWait {
+		w.churnCount, w.churnCountedSince = 0, time.Now()
 	}
-	if w.comings++; w.comings > crowd && w.options.Period > 0 {
-		w.crowdedAt = time.Now()
+	if w.churnCount++; w.churnCount > churnThreshold && w.options.SweepPeriod > 0 {
+		w.highChurnAt = time.Now()
 	}
 	if g := w.groups[name]; g != nil {
-		g.last.reported = g.last.reported || reported
-		g.event()
+		g.lastResult.hasFinding = g.lastResult.hasFinding || reported
+		g.pollWhenQuiet()
 	}
 }
 
-// event plans a look for when the group has come to rest.
-func (g *group) event() {
-	g.needed = true
-	g.postpone()
+// pollWhenQuiet schedules a poll of the group for when it has had no event for a while.
+func (g *groupState) pollWhenQuiet() {
+	g.pollNeeded = true
+	g.debounce()
 }
 
-func (g *group) postpone() {
+func (g *groupState) debounce() {
 	now := time.Now()
-	if g.firstEvent.IsZero() {
-		g.firstEvent = now
+	if g.firstEventAt.IsZero() {
+		g.firstEventAt = now
 	}
-	g.lastEvent, g.due = now, now.Add(min(quietTime, longestWait-now.Sub(g.firstEvent)))
-	g.timer.Reset(time.Until(g.due))
+	g.lastEventAt, g.pollDueAt = now, now.Add(min(quietTime, longestWait-now.Sub(g.firstEventAt)))
+	g.timer.Reset(time.Until(g.pollDueAt))
 }
 
-// plan makes a look begin after a wait, unless one is due earlier.
-func (g *group) plan(wait time.Duration) {
-	g.needed = true
-	if due := time.Now().Add(wait); g.due.IsZero() || due.Before(g.due) {
-		g.due = due
+// schedulePoll makes a poll begin after a wait, unless one is due earlier.
+func (g *groupState) schedulePoll(wait time.Duration) {
+	g.pollNeeded = true
+	if due := time.Now().Add(wait); g.pollDueAt.IsZero() || due.Before(g.pollDueAt) {
+		g.pollDueAt = due
 		g.timer.Reset(wait)
 	}
 }
 
-// Listed takes the sums of a list that was read anyway, so that an idle group costs no list of its
-// own. The sums of siblings are minutes apart, and differ whenever a name came or went in between.
-// So a difference only leads to a look, once in a Period or a quietTime at most, whichever is longer.
-func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
+// OnRoutesListed records the checksums of a route list that a driver has read anyway, so that an idle
+// group costs no extra list. Siblings are read minutes apart, so their checksums differ whenever a name
+// came or went in between. A difference is therefore no finding. It only leads to a poll, at most once
+// in SweepPeriod or quietTime, whichever is longer.
+func (w *Watcher) OnRoutesListed(nodeID string, sums *slimcppb.PeerSums) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	name := w.sessions[nodeID].group
@@ -312,87 +328,88 @@ func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
 	if g == nil || sums == nil {
 		return
 	}
-	g.sums[nodeID] = balanceOf(w.seed, name, nodeID, sums)
-	if len(unbalanced(g.sums)) > 0 {
-		g.plan(max(quietTime, time.Until(g.lastLookAt.Add(w.options.Period))))
+	g.checksumsByNode[nodeID] = checksumsOf(w.checksumSeed, name, nodeID, sums)
+	if len(nodesWithMismatch(g.checksumsByNode)) > 0 {
+		g.schedulePoll(max(quietTime, time.Until(g.lastPollAt.Add(w.options.SweepPeriod))))
 	}
 }
 
-// Run looks at the groups that are due until the context ends.
+// Run polls the groups that are due until the context ends.
 func (w *Watcher) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	for range workers {
 		running.Go(func() {
-			for name, over := w.queue.Get(); !over; name, over = w.queue.Get() {
-				if g, last, ok := w.begin(name); ok {
-					w.end(g, (&look{Options: w.options, seed: w.seed, group: name}).run(ctx, last))
+			for name, over := w.dueGroups.Get(); !over; name, over = w.dueGroups.Get() {
+				if g, last, ok := w.beginPoll(name); ok {
+					w.endPoll(g, (&groupPoll{Options: w.options, seed: w.checksumSeed, group: name}).run(ctx, last))
 				}
-				w.queue.Done(name)
+				w.dueGroups.Done(name)
 			}
 		})
 	}
 	<-ctx.Done()
-	w.queue.ShutDown()
+	w.dueGroups.ShutDown()
 	running.Wait()
 }
 
-// begin reports whether a group is to be looked at now, and returns the outcome of its last look.
-func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
+// beginPoll reports whether a group is to be polled now, and returns the result of its last poll.
+func (w *Watcher) beginPoll(name string) (g *groupState, last pollResult, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if g = w.groups[name]; g == nil || g.due.IsZero() || time.Now().Before(g.due) {
+	if g = w.groups[name]; g == nil || g.pollDueAt.IsZero() || time.Now().Before(g.pollDueAt) {
 		return nil, last, false
 	}
-	if !g.needed && len(g.cutOff) == 0 {
-		g.due, g.firstEvent = time.Time{}, time.Time{}
+	if !g.pollNeeded && len(g.cutOffNodes) == 0 {
+		g.pollDueAt, g.firstEventAt = time.Time{}, time.Time{}
 		return nil, last, false
 	}
-	g.needed = false
-	clear(g.cutOff)
-	crowded := !g.firstEvent.IsZero() && g.firstEvent.Before(w.crowdedAt.Add(quietTime))
-	if !g.firstEvent.IsZero() || w.namesAt > g.last.index {
-		g.last.fingerprint = 0 // the same lists may mean something else now
+	g.pollNeeded = false
+	clear(g.cutOffNodes)
+	highChurn := !g.firstEventAt.IsZero() && g.firstEventAt.Before(w.highChurnAt.Add(quietTime))
+	if !g.firstEventAt.IsZero() || w.namesChangedIndex > g.lastResult.evaluatedAtIndex {
+		g.lastResult.fingerprint = 0 // after an event, evaluate the route lists again even if their checksums are the same
 	}
-	if crowded { // its lists so far were read in the middle of its start
-		for id := range g.sums {
-			g.sums[id] = nil
+	if highChurn { // drop the checksums, which were read while the group's nodes were starting
+		for id := range g.checksumsByNode {
+			g.checksumsByNode[id] = nil
 		}
 	}
-	g.due, g.firstEvent = time.Time{}, time.Time{}
-	if !crowded && time.Since(g.lastEvent) < quietTime { // The lists may not show the last event yet.
-		g.plan(againAfter)
+	g.pollDueAt, g.firstEventAt = time.Time{}, time.Time{}
+	if !highChurn && time.Since(g.lastEventAt) < quietTime { // The route lists may not show the last event yet, so poll again later.
+		g.schedulePoll(repollInterval)
 	}
 	view := w.options.Store.View()
 	record, _ := view.Group(name)
 	hasSeveralNodes := record != nil && record.Nodes > 1
 	mayHaveFault := hasSeveralNodes || w.mayRouteToPeers(g, view)
-	return g, g.last, g.last.reported || !crowded && mayHaveFault
+	return g, g.lastResult, g.lastResult.hasFinding || !highChurn && mayHaveFault
 }
 
-// mayRouteToPeers reports whether a node of a group may have a route to a peer. Only its list can rule that out, since
-// a node keeps such a route after the peer's record is gone. In a large fleet the first list is left to the node's
-// driver, which passes it to Listed. w.mu is held.
-func (w *Watcher) mayRouteToPeers(g *group, view *fsm.View) bool {
-	for _, sums := range g.sums {
-		if sums == nil && w.isSmall(view) || sums != nil && sums.heard != 0 {
+// mayRouteToPeers reports whether a node of a group may have a route to a peer. Only the node's route
+// list can rule that out, since a node keeps such a route after the state has forgotten the peer. In a
+// large fleet an unread node counts as having none, until its driver passes its first list to
+// OnRoutesListed. w.mu is held.
+func (w *Watcher) mayRouteToPeers(g *groupState, view *fsm.View) bool {
+	for _, sums := range g.checksumsByNode {
+		if sums == nil && w.isSmallFleet(view) || sums != nil && sums.routedToPeers != 0 {
 			return true
 		}
 	}
-	return g.peered
+	return g.hasHadPeers
 }
 
-// end keeps the outcome of a look, and plans the next one.
-func (w *Watcher) end(g *group, result outcome) {
+// endPoll stores the result of a poll, and schedules the next one if a fault or a difference remains.
+func (w *Watcher) endPoll(g *groupState, result pollResult) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for id, sums := range result.sums {
-		if _, connected := g.sums[id]; connected {
-			g.sums[id] = sums
+	for id, sums := range result.checksumsByNode {
+		if _, connected := g.checksumsByNode[id]; connected {
+			g.checksumsByNode[id] = sums
 		}
 	}
-	result.sums, result.reported = nil, result.reported || g.last.reported && !g.firstEvent.IsZero()
-	g.last, g.lastLookAt = result, time.Now()
-	if result.reported || (result.differs || result.incomplete) && time.Since(g.lastEvent) < followTime {
-		g.plan(againAfter)
+	result.checksumsByNode, result.hasFinding = nil, result.hasFinding || g.lastResult.hasFinding && !g.firstEventAt.IsZero()
+	g.lastResult, g.lastPollAt = result, time.Now()
+	if result.hasFinding || (result.checksumsDiffer || result.incomplete) && time.Since(g.lastEventAt) < repollWindow {
+		g.schedulePoll(repollInterval)
 	}
 }

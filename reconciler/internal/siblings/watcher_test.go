@@ -8,9 +8,9 @@ import (
 
 func TestAGroupThatNeverRestsIsLookedAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		g, begun := &group{timer: time.NewTimer(time.Hour)}, time.Now()
+		g, begun := &groupState{timer: time.NewTimer(time.Hour)}, time.Now()
 		for range 100 {
-			g.event()
+			g.pollWhenQuiet()
 			select {
 			case <-g.timer.C:
 				if took := time.Since(begun); took != longestWait {

@@ -11,102 +11,104 @@ import (
 )
 
 const (
-	// silenceHold is the first time of a leadership, in which no node is taken for silent. All nodes are asked
-	// for their lists then.
-	silenceHold = 20 * time.Second
-	// silenceFresh is how long a node counts as one that does not answer, unless that is said again.
-	silenceFresh = southbound.SilentAfter + 5*time.Second
-	// So many nodes may fall silent at the same time: silentFew, or one for each silentShare nodes that answer
-	// meanwhile. If more do, the cause is not in the nodes. Nodes that were asked nothing tell nothing.
-	silentFew   = 5
-	silentShare = 10
-	// silenceWarned is how often the log says that too many nodes have fallen silent.
-	silenceWarned = time.Minute
+	// electionGrace is the time at the start of a leadership in which no node is declared silent. The
+	// lists of all nodes are being read then.
+	electionGrace = 20 * time.Second
+	// observationTTL is how long a node's last answer, or its last unanswered request, counts when the
+	// detector compares how many nodes answer and how many do not.
+	observationTTL = southbound.SilentAfter + 5*time.Second
+	// The detection of silence is suspended if more than maxSilentNodes nodes do not answer, and also
+	// more than one for each answeringPerSilent nodes that do. The cause is then probably not in the
+	// nodes. Nodes without a recent request do not count.
+	maxSilentNodes     = 5
+	answeringPerSilent = 10
+	// warningInterval is the least time between two warnings that too many nodes have fallen silent.
+	warningInterval = time.Minute
 )
 
-// These are the reasons for which no node is taken for silent.
+// These are the causes for which the detection of silence is suspended.
 const (
-	HeldByTakeover = "new_leader"
-	HeldByMany     = "many_nodes"
+	SuspendedByElection = "new_leader"
+	SuspendedByMany     = "many_nodes"
 )
 
-// Judge says whether nodes that do not answer are to blame for it. A node that is taken for silent loses the
-// links that it has not made, so a fault of this process or of the network must not be taken for one of the
-// whole fleet. All slots of a leadership share one judge.
-type Judge struct {
-	logger hclog.Logger
-	began  time.Time
+// SilenceDetector decides whether a node that does not answer may be declared silent. A silent node
+// loses the links that it has yet to dial, so a fault of this process or of the network must not be
+// mistaken for a fault of the whole fleet. All slots of a leadership share one detector.
+type SilenceDetector struct {
+	logger      hclog.Logger
+	leaderSince time.Time
 
 	mu sync.Mutex
-	// unanswered and answered say when each node last left a request unanswered, and when it last answered one.
-	unanswered, answered map[string]time.Time
-	warned               time.Time
+	// unansweredAt and answeredAt have, by node id, when a node last left a request unanswered, and
+	// when it last answered one.
+	unansweredAt, answeredAt map[string]time.Time
+	warnedAt                 time.Time
 }
 
-// NewJudge returns the judge of a leadership that begins now.
-func NewJudge(logger hclog.Logger) *Judge {
-	return &Judge{
-		logger: logger, began: time.Now(),
-		unanswered: map[string]time.Time{}, answered: map[string]time.Time{},
+// NewSilenceDetector returns the detector of a leadership that begins now.
+func NewSilenceDetector(logger hclog.Logger) *SilenceDetector {
+	return &SilenceDetector{
+		logger: logger, leaderSince: time.Now(),
+		unansweredAt: map[string]time.Time{}, answeredAt: map[string]time.Time{},
 	}
 }
 
-// note takes down that a node does not answer.
-func (j *Judge) note(nodeID string) {
+func (j *SilenceDetector) recordUnanswered(nodeID string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.unanswered[nodeID] = time.Now()
+	j.unansweredAt[nodeID] = time.Now()
 }
 
-// answers takes down that a node answers.
-func (j *Judge) answers(nodeID string) {
+func (j *SilenceDetector) recordAnswer(nodeID string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	delete(j.unanswered, nodeID)
-	j.answered[nodeID] = time.Now()
+	delete(j.unansweredAt, nodeID)
+	j.answeredAt[nodeID] = time.Now()
 }
 
 // AnsweredSince reports whether a node has answered a request at a time or later.
-func (j *Judge) AnsweredSince(nodeID string, since time.Time) bool {
+func (j *SilenceDetector) AnsweredSince(nodeID string, since time.Time) bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	return !j.answered[nodeID].Before(since)
+	return !j.answeredAt[nodeID].Before(since)
 }
 
 // forget drops a node whose session is over.
-func (j *Judge) forget(nodeID string) {
+func (j *SilenceDetector) forget(nodeID string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	delete(j.unanswered, nodeID)
-	delete(j.answered, nodeID)
+	delete(j.unansweredAt, nodeID)
+	delete(j.answeredAt, nodeID)
 }
 
-// Held returns why no node is taken for silent now, or "" if nodes are.
-func (j *Judge) Held() string {
+// SuspensionCause returns why the detection of silence is suspended now, or "" if it is not.
+func (j *SilenceDetector) SuspensionCause() string {
 	now := time.Now()
-	if now.Sub(j.began) < silenceHold {
-		return HeldByTakeover
+	if now.Sub(j.leaderSince) < electionGrace {
+		return SuspendedByElection
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for _, last := range []map[string]time.Time{j.unanswered, j.answered} {
-		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > silenceFresh })
+	for _, last := range []map[string]time.Time{j.unansweredAt, j.answeredAt} {
+		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > observationTTL })
 	}
-	if len(j.unanswered) <= max(silentFew, len(j.answered)/silentShare) {
+	if len(j.unansweredAt) <= max(maxSilentNodes, len(j.answeredAt)/answeringPerSilent) {
 		return ""
 	}
-	return HeldByMany
+	return SuspendedByMany
 }
 
-// believed reports whether a node that does not answer is to be taken for silent.
-func (j *Judge) believed() bool {
-	cause := j.Held()
+// mayDeclareSilent reports whether the detection of silence is active. It logs a warning if too many
+// nodes are not answering.
+func (j *SilenceDetector) mayDeclareSilent() bool {
+	cause := j.SuspensionCause()
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if cause == HeldByMany && time.Since(j.warned) >= silenceWarned {
-		j.warned = time.Now()
+	if cause == SuspendedByMany && time.Since(j.warnedAt) >= warningInterval {
+		j.warnedAt = time.Now()
 		j.logger.Warn("many nodes stopped answering at the same time: none is treated as silent for five minutes",
-			"nodes", len(j.unanswered), "answering", len(j.answered))
+			"nodes", len(j.unansweredAt), "answering", len(j.answeredAt))
 	}
 	return cause == ""
 }

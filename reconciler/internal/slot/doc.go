@@ -1,10 +1,11 @@
 // Package slot keeps the driver's central rule: a node has one request in flight (protocol C1).
 //
-// Nobody takes or frees the slot by hand. Whoever has had the turn returns a [Next], which says what
-// follows, and [Slot.Follow] carries that out. So a handler cannot forget the slot and leave its node
-// without commands. This asks a node for its connections, and has its links compared afterwards:
+// Nobody takes or frees the slot by hand. Each pass of a driver and each handler returns a [Next],
+// which describes the next action, and [Slot.Execute] carries that out. So a handler cannot forget the
+// slot and leave its node without commands. This example reads a node's connections, and has its links
+// compared afterwards:
 //
-//	return slot.Ask(slot.Request{
+//	return slot.Send(slot.Request{
 //		Calls: []southbound.Call{{ListConnections: true}},
 //		Handle: func(answers []southbound.Answer) slot.Next {
 //			use(answers[0].Connections)
@@ -19,8 +20,8 @@
 //	the request fails                  is freed            the lists are read after a back-off
 //	the request times out              stays taken         one pair of lists probes the node
 //	the answer comes after that        is freed            the lists are read at once
-//	the node says nothing for long     stays taken         the log learns that the node is silent
-//	the log does not take a proposal   is freed            the lists are read after a second
+//	the node does not answer for long  stays taken         the node is recorded as silent
+//	a proposal is not committed        is freed            the lists are read after a second
 //
 // Read next.go first, then slot.go. failures.go and silence.go have the rows of this table.
 package slot

@@ -8,96 +8,103 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// Work is a set of the things that a driver compares.
+// Work is a set of the kinds of pass that a driver makes: over links, and over routes.
 type Work uint8
 
-// Each kind of work has its own queue.
+// These are the kinds of pass. Each has its own work queue.
 const (
 	Links Work = 1 << iota
 	Routes
 
-	// Nothing is the empty set.
+	// Nothing is the empty set of Work: no pass is needed.
 	Nothing Work = 0
 )
 
-// Request is what a node is asked.
+// Request is one or more calls to a node, with the handler of their answers.
 type Request struct {
-	// Calls go out one right behind the other. If one of them fails, the request has failed.
+	// Calls are sent without a wait between them. If one of them fails, the request has failed.
 	Calls []southbound.Call
 	// Handle gets an answer for each call, with the slot still taken and the driver's lock held.
 	Handle Handler
-	// Failed, if it is set, learns why Handle is not called. It may be called more than once.
-	Failed func(error)
+	// OnFailure, if it is set, gets the error for which Handle is not called. It may be called more than once.
+	OnFailure func(error)
 
-	// Lists says that the calls read the node's lists, for which the driver has acquired a place of the
-	// resync.Limiter. Any other request leaves it unset, also if it asks for a list.
-	Lists bool
-	// Room says that the request keeps the driver's place for unscheduled requests, if the driver has that.
-	Room bool
-	// Sets are the routes that the request sets. The mirror has them only after the answer.
-	Sets []mirror.Key
-	// UnboundedDial is the id of the link that the request dials without a bound, if it does.
-	UnboundedDial string
+	// HasListPermit is true if the calls read the node's lists with a permit of the resync.Limiter. Any
+	// other request leaves it false, even if it reads a list.
+	HasListPermit bool
+	// KeepsMemoryQuota is true if the driver's memory quota, if it has one for a full state or a
+	// requested list, stays reserved while this request is in flight.
+	KeepsMemoryQuota bool
+	// RoutesToSet are the routes that the request sets. The mirror has them only after the answer.
+	RoutesToSet []mirror.Key
+	// UnboundedDialLinkID is the id of the link that the request dials without a timeout, if it does.
+	UnboundedDialLinkID string
 
-	// inFlight takes the place of Calls in a request that somebody else has sent.
-	inFlight func(done func(southbound.Answer), late, silent func())
+	// awaitSentCommand is set instead of Calls if package southbound has already sent the command. It
+	// registers the callbacks for the answer.
+	awaitSentCommand func(done func(southbound.Answer), late, silent func())
 }
 
-// Handler takes the answers to a request, and says what follows.
+// Handler processes the answers to a request, and returns the next action.
 type Handler func(answers []southbound.Answer) Next
 
-// Next is what follows a look at a node, or an answer of it. Making one does nothing until Slot.Follow gets
-// it. The zero value is a mistake.
+// Next is the action that follows a driver's pass, or a node's answer. It has no effect until it is
+// passed to Slot.Execute. The zero value is invalid.
 type Next struct {
-	kind kind
-	// pending is the work that is queued when the slot is next freed.
-	pending Work
-	request Request
-	command *slimcppb.Command
-	delay   time.Duration
+	kind nextKind
+	// workToRequeue has the passes, over links or routes, that are queued when the slot is next freed.
+	workToRequeue Work
+	request       Request
+	command       *slimcppb.Command
+	delay         time.Duration
 }
 
-type kind uint8
+type nextKind uint8
 
 const (
-	kindDone kind = iota + 1
+	kindDone nextKind = iota + 1
 	kindIdle
 	kindLater
-	kindAsk
+	kindSend
 	kindPropose
-	// Only the slot itself has these two outcomes.
-	kindKeep   // An overdue request keeps the slot.
+	// Only the slot itself creates kindKeep and kindGiveUp.
+	kindKeep   // A request that has timed out keeps the slot taken.
 	kindGiveUp // The slot is freed, and the pending work waits for the node's next event.
 )
 
-// Done frees the slot, and queues the given work together with all that has become pending meanwhile.
-func Done(again Work) Next { return Next{kind: kindDone, pending: again} }
+// Done returns the action that frees the slot. It queues the passes in again, and those that were
+// postponed while the slot was taken.
+func Done(again Work) Next { return Next{kind: kindDone, workToRequeue: again} }
 
-// Idle ends a look that has nothing to send. It queues nothing, or a driver at rest would look for ever.
-// After an answer it is the same as Done.
+// Idle ends a pass that has nothing to send. It queues nothing, or an idle driver would make passes for
+// ever. After an answer it is the same as Done.
 func Idle() Next { return Next{kind: kindIdle} }
 
-// Later frees the slot, and queues the given and the pending work after a delay.
+// Later returns the action that frees the slot, and after a delay queues the passes in again and those
+// that were postponed.
 func Later(again Work, delay time.Duration) Next {
-	return Next{kind: kindLater, pending: again, delay: delay}
+	return Next{kind: kindLater, workToRequeue: again, delay: delay}
 }
 
-// Ask sends a request, which has the slot until its handler has said what follows.
-func Ask(request Request) Next { return Next{kind: kindAsk, request: request} }
+// Send sends a request, which keeps the slot taken until its handler has returned the next action.
+func Send(request Request) Next { return Next{kind: kindSend, request: request} }
 
-// Adopt is Ask for the first command of a stream, which is in flight before the driver begins (protocol C3).
-func Adopt(first southbound.First, handle Handler) Next {
-	return Ask(Request{Handle: handle, inFlight: first.OnAnswer})
+// AwaitFirstCommand returns the action that takes the slot until the node answers the first command of
+// its stream. The replica has sent that command before the driver began (protocol C3).
+func AwaitFirstCommand(first southbound.First, handle Handler) Next {
+	return Send(Request{Handle: handle, awaitSentCommand: first.OnAnswer})
 }
 
-// Propose commits what an answer has told. The slot stays taken until the command is applied here, so that
-// the next look sees its effect. Then it is as after Done.
+// Propose returns the action that proposes a command to the Raft log, such as the outcome of a request.
+// The slot stays taken until this replica has applied the command, so that the next pass sees its
+// effect. It is then freed, and the passes in again are queued.
 func Propose(command *slimcppb.Command, again Work) Next {
-	return Next{kind: kindPropose, pending: again, command: command}
+	return Next{kind: kindPropose, workToRequeue: again, command: command}
 }
 
-// Then adds work that is queued when the slot is next freed.
-func (n Next) Then(again Work) Next {
-	n.pending |= again
+// ThenRequeue returns the action with further passes, over links or routes, to be queued when the slot
+// is next freed.
+func (n Next) ThenRequeue(again Work) Next {
+	n.workToRequeue |= again
 	return n
 }

@@ -7,95 +7,97 @@ import (
 )
 
 const (
-	// silenceSettle is the wait before a node's silence is judged. Its answer may be under way, and so may be
-	// the same word about other nodes.
-	silenceSettle = time.Second
-	// silenceLimit ends the doubt of the Judge, since "status" would never name these nodes otherwise.
-	silenceLimit = 5 * time.Minute
+	// silenceCheckDelay is a further wait before a node with an unanswered request is declared silent.
+	// The answer may be under way, and other nodes may be about to fall silent too.
+	silenceCheckDelay = time.Second
+	// maxSuspension is how long a request may be unanswered before its node is declared silent although
+	// detection is suspended. "status" would otherwise never name these nodes.
+	maxSuspension = 5 * time.Minute
 )
 
-// silenceReport says whether the log knows of Slot.silent.
-type silenceReport uint8
+// silenceReportState is the progress of the proposal that records in the state whether the node is silent.
+type silenceReportState uint8
 
 const (
-	reportSettled silenceReport = iota // No proposal is out, and none is due.
-	reportOut                          // One proposal is out, and a change of Slot.silent waits for it.
-	reportDue                          // The log did not take the proposal, and CheckSilence repeats it.
+	reportIdle     silenceReportState = iota // No proposal is in flight, and none is due.
+	reportInFlight                           // One proposal is in flight, and a change of Slot.silent waits for it.
+	reportDue                                // The proposal was not committed, and CheckSilence repeats it.
 )
 
-// saidNothing notes that the node has said nothing about a request for southbound.SilentAfter. A node works
-// off nothing while it dials.
-func (s *Slot) saidNothing(f *flight) {
+// onNoAnswer records that a request has been unanswered for southbound.SilentAfter, as happens while a
+// node dials. It gives the request's memory back to the limiter, and schedules CheckSilence.
+func (s *Slot) onNoAnswer(f *operation) {
 	s.options.Lock.Lock()
 	defer s.options.Lock.Unlock()
-	if !s.holds(f) || f.phase == proposing {
+	if !s.isCurrent(f) || f.phase == proposing {
 		return
 	}
-	s.leaveLimiter()
-	s.leaveRoom()
+	s.releaseListPermit()
+	s.releaseQuota()
 	f.phase = unanswered
-	s.options.Judge.note(s.options.NodeID)
-	s.options.CheckSilenceAfter(silenceSettle)
+	s.options.Silence.recordUnanswered(s.options.NodeID)
+	s.options.CheckSilenceAfter(silenceCheckDelay)
 }
 
-// CheckSilence judges a request that the node has left unanswered, and repeats a report that is due.
+// CheckSilence declares the node silent if its request is still unanswered and the detector allows
+// that. It also repeats a proposal about the node's silence that was not committed.
 func (s *Slot) CheckSilence() {
 	if s.stopped {
 		return
 	}
-	if s.report == reportDue {
-		s.reportSilence()
+	if s.silenceReport == reportDue {
+		s.proposeSilence()
 	}
-	if s.flight == nil || s.flight.phase != unanswered || s.silent {
+	if s.current == nil || s.current.phase != unanswered || s.silent {
 		return
 	}
-	s.flight.phase = asking // If the silence is not believed now, southbound tells of it again.
-	out := time.Since(s.flight.since)
-	if s.options.MayStillDial(out - silenceSettle) {
+	s.current.phase = awaitingAnswer // If the node is not declared silent now, southbound calls onNoAnswer again.
+	out := time.Since(s.current.since)
+	if s.options.MayStillDial(out - silenceCheckDelay) {
 		return
 	}
-	if out > silenceLimit || s.options.Judge.believed() {
+	if out > maxSuspension || s.options.Silence.mayDeclareSilent() {
 		s.silent = true
-		s.options.Logger.Warn("node does not answer, it gets no new links", "since", s.flight.since)
-		s.reportSilence()
+		s.options.Logger.Warn("node does not answer, it gets no new links", "since", s.current.since)
+		s.proposeSilence()
 	}
 }
 
-// heard notes that the node answers.
-func (s *Slot) heard() {
-	s.attempts = 0
-	s.pausedUntil = time.Time{}
-	s.options.Judge.answers(s.options.NodeID)
+// onAnswer resets the back-off, and clears the node's silence.
+func (s *Slot) onAnswer() {
+	s.failureCount = 0
+	s.backoffUntil = time.Time{}
+	s.options.Silence.recordAnswer(s.options.NodeID)
 	if s.silent {
 		s.silent = false
 		s.options.Logger.Info("node answers again")
-		s.reportSilence()
+		s.proposeSilence()
 	}
 }
 
-// reportSilence puts into the log whether the node is silent now. One such proposal is out at a time, since
-// two could be applied in the wrong order.
-func (s *Slot) reportSilence() {
-	if s.report == reportOut {
+// proposeSilence proposes whether the node is silent now. One such proposal is in flight at a time,
+// since two could be applied in the wrong order.
+func (s *Slot) proposeSilence() {
+	if s.silenceReport == reportInFlight {
 		return
 	}
-	s.report = reportOut
+	s.silenceReport = reportInFlight
 	reported := s.silent
 	dial := ""
-	if s.flight != nil {
-		dial = s.flight.unboundedDial
+	if s.current != nil {
+		dial = s.current.unboundedDialLinkID
 	}
-	s.options.Propose(s.options.SilenceReport(reported, dial), func(result fsm.Result, err error) {
+	s.options.Propose(s.options.SilenceCommand(reported, dial), func(result fsm.Result, err error) {
 		s.options.Lock.Lock()
 		defer s.options.Lock.Unlock()
-		s.report = reportSettled
+		s.silenceReport = reportIdle
 		switch {
 		case s.stopped:
 		case err != nil && result.Err == nil:
-			s.report = reportDue
-			s.options.CheckSilenceAfter(retryPause)
+			s.silenceReport = reportDue
+			s.options.CheckSilenceAfter(retryInterval)
 		case s.silent != reported:
-			s.reportSilence()
+			s.proposeSilence()
 		}
 	})
 }

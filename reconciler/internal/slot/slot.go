@@ -17,282 +17,297 @@ import (
 type Options struct {
 	NodeID  string
 	Session fsm.SessionName
-	// Lock is the driver's. Callers hold it, and the slot takes it when an answer or an outcome arrives.
+	// Lock is the driver's lock. Callers hold it, and the slot takes it when an answer or a proposal's
+	// result arrives.
 	Lock   sync.Locker
 	Logger hclog.Logger
-	// Reads gets a request for the node's lists whenever the slot does not know what became of a request.
-	Reads *resync.Schedule
-	Judge *Judge
-	// Silent is what the state says of the node at first.
-	Silent bool
-	// Strict makes a handler's mistake a panic.
+	// ReadSchedule is told to read the node's connections and routes whenever the slot does not know
+	// what became of a request.
+	ReadSchedule *resync.Schedule
+	Silence      *SilenceDetector
+	// InitiallySilent is true if the state has the node as silent when the slot is created.
+	InitiallySilent bool
+	// Strict makes the slot panic if a handler returns the zero Next.
 	Strict bool
 
-	// MaxAttempts bounds the failures in a row that are tried again, the first of them after BaseDelay.
-	MaxAttempts int
-	BaseDelay   time.Duration
+	// MaxAttempts bounds the retries after failures in a row. The first retry waits for BaseRetryDelay.
+	MaxAttempts    int
+	BaseRetryDelay time.Duration
 
-	// Call and Propose call done from another goroutine.
+	// Call sends a call to the node, and Propose proposes a command to the Raft log. Both call done
+	// from another goroutine.
 	Call    func(call southbound.Call, done func(southbound.Answer))
 	Propose func(command *slimcppb.Command, done func(fsm.Result, error))
-	// Queue has the driver look at some work after a delay.
-	Queue func(work Work, delay time.Duration)
-	// CheckSilenceAfter has CheckSilence called after a delay.
+	// Requeue schedules a pass of the driver after a delay.
+	Requeue func(work Work, delay time.Duration)
+	// CheckSilenceAfter schedules a call of CheckSilence.
 	CheckSilenceAfter func(delay time.Duration)
 
-	// Probe returns the lists that an overdue node is asked for. They hold no place of the resync.Limiter.
-	Probe func() Request
-	// LeaveLimiter gives back the place that a Request with Lists has held.
-	LeaveLimiter func()
-	// LeaveRoom gives back the place that a Request with Room has held.
-	LeaveRoom func()
-	// MayStillDial reports whether a request that has been out for some time may be a dial within its timeout.
+	// ProbeRequest returns the request for the connections and routes of a node whose last request has
+	// timed out. It needs no permit of the resync.Limiter.
+	ProbeRequest func() Request
+	// ReleaseListPermit gives the permit to read the node's lists back to the resync.Limiter.
+	ReleaseListPermit func()
+	// ReleaseQuota gives the memory quota of a request back to the resync.Limiter.
+	ReleaseQuota func()
+	// MayStillDial reports whether a node that has not answered for the given time may just be busy
+	// with a dial that has not timed out yet.
 	MayStillDial func(out time.Duration) bool
-	// SilenceReport returns the command that tells the log whether the node is silent.
-	SilenceReport func(silent bool, unboundedDial string) *slimcppb.Command
+	// SilenceCommand returns the command that records whether the node is silent.
+	SilenceCommand func(silent bool, unboundedDial string) *slimcppb.Command
 
-	// These three learn how a request has ended, how a proposal has, and that the attempts are used up.
-	OnAnswer  func(err error)
-	OnOutcome func(result fsm.Result, err error)
-	OnGiveUp  func()
+	// OnAnswer gets the result of each request, and OnProposalResult that of each proposal about an
+	// answer. OnGiveUp is called when the attempts are used up.
+	OnAnswer         func(err error)
+	OnProposalResult func(result fsm.Result, err error)
+	OnGiveUp         func()
 }
 
-// Slot is the one place for a request to a node, or for a proposal about its answer.
+// Slot limits a driver to one operation in flight: a request to its node, or a proposal about the answer.
 type Slot struct {
 	options Options
 	stopped bool
-	// flight is nil while the slot is free. Only Follow changes it.
-	flight  *flight
-	pending Work
+	// current is the request or proposal that occupies the slot, or nil while the slot is free. Only
+	// Execute changes it.
+	current       *operation
+	workToRequeue Work
 
-	// attempts counts the failures in a row, and pausedUntil is the end of the back-off after the last one.
-	attempts    int
-	pausedUntil time.Time
+	// failureCount counts the failed requests in a row, and backoffUntil is the end of the back-off
+	// after the last one.
+	failureCount int
+	backoffUntil time.Time
 
-	silent bool
-	report silenceReport
+	silent        bool
+	silenceReport silenceReportState
 }
 
-// flight is what has the slot. An answer or an outcome counts only while its flight still does.
-type flight struct {
+// operation is the request or proposal that occupies the slot. Its answer or result is ignored once it
+// no longer does.
+type operation struct {
 	since time.Time
-	phase phase
-	// These four are as in the Request.
-	room          bool
-	failed        func(error)
-	sets          []mirror.Key
-	unboundedDial string
-	// overdue says that the node has not answered in time, and that a probe is out.
+	phase operationPhase
+	// These four fields are copied from the Request.
+	hasQuota            bool
+	onFailure           func(error)
+	routesToSet         []mirror.Key
+	unboundedDialLinkID string
+	// overdue is true if the request has timed out, and the node's lists have been requested to see
+	// what became of it.
 	overdue bool
 }
 
-func newFlight(request Request) *flight {
-	f := &flight{since: time.Now(), room: request.Room, failed: request.Failed, sets: request.Sets, unboundedDial: request.UnboundedDial}
-	if request.Lists {
-		f.phase = listing
+func newOperation(request Request) *operation {
+	f := &operation{since: time.Now(), hasQuota: request.KeepsMemoryQuota, onFailure: request.OnFailure, routesToSet: request.RoutesToSet, unboundedDialLinkID: request.UnboundedDialLinkID}
+	if request.HasListPermit {
+		f.phase = awaitingLists
 	}
 	return f
 }
 
-// fail tells whoever has made the request that no answer will come.
-func (f *flight) fail(err error) {
-	if f != nil && f.failed != nil {
-		f.failed(err)
+// fail passes an error to the request's OnFailure, if it has one. The receiver may be nil.
+func (f *operation) fail(err error) {
+	if f != nil && f.onFailure != nil {
+		f.onFailure(err)
 	}
 }
 
-// phase says what a flight waits for.
-type phase uint8
+// operationPhase is what the request or proposal in the slot waits for.
+type operationPhase uint8
 
 const (
-	asking     phase = iota // The node owes an answer.
-	listing                 // The node owes lists, which hold a place of the resync.Limiter.
-	unanswered              // The node has said nothing for long, which CheckSilence judges.
-	proposing               // The outcome is on its way to the log, and no phase follows.
+	awaitingAnswer operationPhase = iota // The node has yet to answer.
+	awaitingLists                        // The node has yet to send its lists, and the request has a permit of the resync.Limiter.
+	unanswered                           // The node has not answered for long, which CheckSilence evaluates.
+	proposing                            // The proposal about the answer is in flight, and no phase follows.
 )
 
 // New returns a free slot.
-func New(options Options) *Slot { return &Slot{options: options, silent: options.Silent} }
+func New(options Options) *Slot { return &Slot{options: options, silent: options.InitiallySilent} }
 
-// Follow carries an outcome out. It is the only function that takes or frees the slot. The caller has just
-// found the slot free, unless it is the slot itself, with the outcome of what has had it.
-func (s *Slot) Follow(next Next) {
-	s.pending |= next.pending
-	if !next.request.Room {
-		s.leaveRoom()
+// Execute carries out an action. It is the only function that takes or frees the slot. A driver calls
+// it only after it has found the slot free. The slot calls it itself when a request or proposal has
+// ended.
+func (s *Slot) Execute(next Next) {
+	s.workToRequeue |= next.workToRequeue
+	if !next.request.KeepsMemoryQuota {
+		s.releaseQuota()
 	}
 	switch next.kind {
-	case kindAsk:
-		s.flight = newFlight(next.request)
-		s.send(s.flight, next.request)
+	case kindSend:
+		s.current = newOperation(next.request)
+		s.send(s.current, next.request)
 	case kindPropose:
-		if s.flight == nil {
-			s.flight = &flight{since: time.Now()}
+		if s.current == nil {
+			s.current = &operation{since: time.Now()}
 		}
-		s.propose(s.flight, next.command)
+		s.propose(s.current, next.command)
 	case kindKeep:
 	case kindIdle, kindDone:
-		if s.flight == nil && next.kind == kindIdle {
+		if s.current == nil && next.kind == kindIdle {
 			return
 		}
-		s.flight = nil
-		if s.options.Reads.Wanted() {
-			s.pending |= Links
+		s.current = nil
+		if s.options.ReadSchedule.IsReadWanted() {
+			s.workToRequeue |= Links
 		}
 		s.queuePending(0)
 	case kindLater:
-		s.flight = nil
+		s.current = nil
 		s.queuePending(next.delay)
 	case kindGiveUp:
-		s.flight = nil
+		s.current = nil
 	default:
-		s.Follow(s.mistake())
+		s.Execute(s.onZeroNext())
 	}
 }
 
-// mistake is the outcome of a handler that has returned none. A strict slot panics. A leader carries on as
-// after a failed request, since the next leader would meet the same mistake.
-func (s *Slot) mistake() Next {
+// onZeroNext handles a handler that has returned the zero Next. A strict slot panics. Otherwise the
+// leader carries on as after a failed request, since the next leader would meet the same bug.
+func (s *Slot) onZeroNext() Next {
 	if s.options.Strict {
 		panic("slot: a handler has returned the zero Next")
 	}
 	s.options.Logger.Error("a handler did not say what follows its request: report this as a bug of slim-cp")
-	s.options.Reads.Request(resync.RequestFailed)
-	return Later(Links|Routes, retryPause)
+	s.options.ReadSchedule.Request(resync.RequestFailed)
+	return Later(Links|Routes, retryInterval)
 }
 
 func (s *Slot) queuePending(delay time.Duration) {
-	if s.pending != Nothing {
-		s.options.Queue(s.pending, delay)
-		s.pending = Nothing
+	if s.workToRequeue != Nothing {
+		s.options.Requeue(s.workToRequeue, delay)
+		s.workToRequeue = Nothing
 	}
 }
 
-// send makes the calls of a request on behalf of a flight.
-func (s *Slot) send(f *flight, request Request) {
-	late := func() { s.answeredLate(f) }
-	silent := func() { s.saidNothing(f) }
-	out := &exchange{slot: s, flight: f, lists: request.Lists, handle: request.Handle}
+// send makes the calls of a request. Their answers count only while f occupies the slot.
+func (s *Slot) send(f *operation, request Request) {
+	late := func() { s.onLateAnswer(f) }
+	silent := func() { s.onNoAnswer(f) }
+	out := &answerCollector{slot: s, operation: f, hasListPermit: request.HasListPermit, handle: request.Handle}
 	out.answers = make([]southbound.Answer, max(len(request.Calls), 1))
-	if request.inFlight != nil {
-		request.inFlight(func(answer southbound.Answer) { out.take(0, answer) }, late, silent)
+	if request.awaitSentCommand != nil {
+		request.awaitSentCommand(func(answer southbound.Answer) { out.handleAnswer(0, answer) }, late, silent)
 	}
 	for i, call := range request.Calls {
-		// A node answers in order, so the last command stands for all. Of lists each counts, since the
-		// first one already shows that the node works.
-		if request.Lists || i == len(request.Calls)-1 {
+		// Register the callbacks for a late or missing answer. A node answers commands in order, so
+		// only the last command needs them. Each list gets them, since an answer to the first list
+		// already shows that the node works.
+		if request.HasListPermit || i == len(request.Calls)-1 {
 			call.Late, call.Silent = late, silent
 		}
-		s.options.Call(call, func(answer southbound.Answer) { out.take(i, answer) })
+		s.options.Call(call, func(answer southbound.Answer) { out.handleAnswer(i, answer) })
 	}
 }
 
-// exchange gathers the answers to the calls of one request.
-type exchange struct {
-	slot   *Slot
-	flight *flight
-	lists  bool
-	handle Handler
+// answerCollector gathers the answers to the calls of one request.
+type answerCollector struct {
+	slot          *Slot
+	operation     *operation
+	hasListPermit bool
+	handle        Handler
 
 	// The driver's lock guards the following fields.
-	answers []southbound.Answer
-	taken   int
+	answers       []southbound.Answer
+	receivedCount int
 	// err is the failure that has arrived last.
 	err error
 }
 
-func (e *exchange) take(place int, answer southbound.Answer) {
+func (e *answerCollector) handleAnswer(index int, answer southbound.Answer) {
 	s := e.slot
 	s.options.Lock.Lock()
 	defer s.options.Lock.Unlock()
-	e.answers[place] = answer
-	e.taken++
+	e.answers[index] = answer
+	e.receivedCount++
 	if answer.Err != nil {
 		e.err = answer.Err
 	}
-	if e.taken < len(e.answers) || !s.holds(e.flight) {
+	if e.receivedCount < len(e.answers) || !s.isCurrent(e.operation) {
 		return
 	}
-	if e.lists {
-		s.leaveLimiter()
-		s.options.Reads.End(e.flight.since, time.Now())
+	if e.hasListPermit {
+		s.releaseListPermit()
+		s.options.ReadSchedule.EndRead(e.operation.since, time.Now())
 	}
 	s.options.OnAnswer(e.err)
 	if e.err != nil {
-		s.Follow(s.failed(e.err))
+		s.Execute(s.onRequestFailed(e.err))
 		return
 	}
-	s.heard()
-	s.Follow(e.handle(e.answers))
+	s.onAnswer()
+	s.Execute(e.handle(e.answers))
 }
 
-func (s *Slot) propose(f *flight, command *slimcppb.Command) {
+func (s *Slot) propose(f *operation, command *slimcppb.Command) {
 	f.phase = proposing
 	s.options.Propose(command, func(result fsm.Result, err error) {
 		s.options.Lock.Lock()
 		defer s.options.Lock.Unlock()
-		if !s.holds(f) {
+		if !s.isCurrent(f) {
 			return
 		}
-		s.options.OnOutcome(result, err)
+		s.options.OnProposalResult(result, err)
 		if err != nil {
-			s.Follow(s.notRecorded(err))
+			s.Execute(s.onProposalFailed(err))
 			return
 		}
-		s.Follow(Done(Nothing))
+		s.Execute(Done(Nothing))
 	})
 }
 
-// holds reports whether a flight still has the slot.
-func (s *Slot) holds(f *flight) bool { return !s.stopped && s.flight == f }
+// isCurrent reports whether a request or proposal still occupies the slot.
+func (s *Slot) isCurrent(f *operation) bool { return !s.stopped && s.current == f }
 
-// leaveLimiter gives back the place of lists that have come, or that are no longer waited for.
-func (s *Slot) leaveLimiter() {
-	if s.Listing() {
-		s.flight.phase = asking
-		s.options.LeaveLimiter()
+// releaseListPermit gives the permit to read the node's lists back to the limiter, once the lists have
+// arrived or are no longer waited for.
+func (s *Slot) releaseListPermit() {
+	if s.HasListPermit() {
+		s.current.phase = awaitingAnswer
+		s.options.ReleaseListPermit()
 	}
 }
 
-// leaveRoom gives back the room of a request that has ended, or that is no longer waited for.
-func (s *Slot) leaveRoom() {
-	if s.HasRoom() {
-		s.flight.room = false
-		s.options.LeaveRoom()
+// releaseQuota gives a request's memory quota back to the limiter, once the request has ended or is no
+// longer waited for.
+func (s *Slot) releaseQuota() {
+	if s.HasQuota() {
+		s.current.hasQuota = false
+		s.options.ReleaseQuota()
 	}
 }
 
-// HasRoom reports whether the request in flight is one with Room, and has not given that back.
-func (s *Slot) HasRoom() bool { return s.flight != nil && s.flight.room }
+// HasQuota reports whether the request in flight has KeepsMemoryQuota set, and has not given that quota
+// back to the limiter yet.
+func (s *Slot) HasQuota() bool { return s.current != nil && s.current.hasQuota }
 
-// Stop ends the slot's work. Answers and outcomes that come later are ignored.
+// Stop ends the slot's work. Answers and results of proposals that come later are ignored.
 func (s *Slot) Stop(why error) {
 	s.stopped = true
-	s.options.Judge.forget(s.options.NodeID)
-	s.flight.fail(why)
+	s.options.Silence.forget(s.options.NodeID)
+	s.current.fail(why)
 }
 
-// Taken reports whether a request or a proposal has the slot.
-func (s *Slot) Taken() bool { return s.flight != nil }
+// IsTaken reports whether a request or a proposal occupies the slot.
+func (s *Slot) IsTaken() bool { return s.current != nil }
 
-// Postpone notes work that has found the slot taken. It is queued when the slot is freed.
-func (s *Slot) Postpone(work Work) { s.pending |= work }
+// Postpone records a pass that has found the slot taken, so that it is queued again when the slot is freed.
+func (s *Slot) Postpone(work Work) { s.workToRequeue |= work }
 
-// Since returns when the slot was taken, and false if it is free.
-func (s *Slot) Since() (since time.Time, taken bool) {
-	if s.flight == nil {
+// TakenSince returns when the slot was taken, and false if it is free.
+func (s *Slot) TakenSince() (since time.Time, taken bool) {
+	if s.current == nil {
 		return time.Time{}, false
 	}
-	return s.flight.since, true
+	return s.current.since, true
 }
 
-// Listing reports whether the request in flight holds a place of the resync.Limiter.
-func (s *Slot) Listing() bool { return s.flight != nil && s.flight.phase == listing }
+// HasListPermit reports whether the request in flight has a list permit of the resync.Limiter.
+func (s *Slot) HasListPermit() bool { return s.current != nil && s.current.phase == awaitingLists }
 
-// Setting returns the routes that the request in flight sets.
-func (s *Slot) Setting() []mirror.Key {
-	if s.flight == nil {
+// RoutesBeingSet returns the routes that the request in flight sets.
+func (s *Slot) RoutesBeingSet() []mirror.Key {
+	if s.current == nil {
 		return nil
 	}
-	return s.flight.sets
+	return s.current.routesToSet
 }

@@ -39,8 +39,8 @@ type sentCall struct {
 func newRig() *rig {
 	r := &rig{}
 	r.Slot = New(Options{
-		NodeID: "a/1", Lock: &sync.Mutex{}, Logger: hclog.NewNullLogger(), Reads: &r.reads, Judge: NewJudge(hclog.NewNullLogger()),
-		MaxAttempts: 2, BaseDelay: 100 * time.Millisecond, Strict: true,
+		NodeID: "a/1", Lock: &sync.Mutex{}, Logger: hclog.NewNullLogger(), ReadSchedule: &r.reads, Silence: NewSilenceDetector(hclog.NewNullLogger()),
+		MaxAttempts: 2, BaseRetryDelay: 100 * time.Millisecond, Strict: true,
 		Call: func(call southbound.Call, done func(southbound.Answer)) {
 			r.calls = append(r.calls, sentCall{call, done})
 			r.note("call")
@@ -49,20 +49,20 @@ func newRig() *rig {
 			r.proposals = append(r.proposals, done)
 			r.note("propose")
 		},
-		Queue: func(work Work, delay time.Duration) {
+		Requeue: func(work Work, delay time.Duration) {
 			r.note("queue %s after %v", map[Work]string{Links: "links", Routes: "routes", Links | Routes: "both"}[work], delay)
 		},
 		CheckSilenceAfter: func(time.Duration) { r.note("check silence") },
-		Probe:             func() Request { return r.lists(Done(Routes)) },
-		LeaveLimiter:      func() { r.note("leave limiter") },
+		ProbeRequest:      func() Request { return r.lists(Done(Routes)) },
+		ReleaseListPermit: func() { r.note("leave limiter") },
 		MayStillDial:      func(out time.Duration) bool { return r.dialTimeout > 0 && out < r.dialTimeout },
-		SilenceReport: func(silent bool, dial string) *slimcppb.Command {
+		SilenceCommand: func(silent bool, dial string) *slimcppb.Command {
 			r.note("silent %t in %q", silent, dial)
 			return &slimcppb.Command{}
 		},
-		OnAnswer:  func(error) {},
-		OnOutcome: func(fsm.Result, error) {},
-		OnGiveUp:  func() { r.note("give up") },
+		OnAnswer:         func(error) {},
+		OnProposalResult: func(fsm.Result, error) {},
+		OnGiveUp:         func() { r.note("give up") },
 	})
 	return r
 }
@@ -86,13 +86,13 @@ func (r *rig) request(calls int, then Next) Request {
 
 func (r *rig) lists(then Next) Request {
 	request := r.request(2, then)
-	request.Lists = true
+	request.HasListPermit = true
 	return request
 }
 
 // These return steps.
-func (r *rig) asks(then Next) func()      { return func() { r.Follow(Ask(r.request(1, then))) } }
-func (r *rig) asksLists(then Next) func() { return func() { r.Follow(Ask(r.lists(then))) } }
+func (r *rig) asks(then Next) func()      { return func() { r.Execute(Send(r.request(1, then))) } }
+func (r *rig) asksLists(then Next) func() { return func() { r.Execute(Send(r.lists(then))) } }
 func (r *rig) ends(call int, err error) func() {
 	return func() { r.calls[call].done(southbound.Answer{Err: err}) }
 }
@@ -105,20 +105,20 @@ func passes(d time.Duration) func()       { return func() { <-time.After(d) } }
 
 // silenced leads to a node that the log is being told is silent.
 func (r *rig) silenced() {
-	r.given(passes(silenceHold), r.asks(Done(Nothing)), r.saysNothing(0), r.CheckSilence)
+	r.given(passes(electionGrace), r.asks(Done(Nothing)), r.saysNothing(0), r.CheckSilence)
 }
 
 func (r *rig) state() string {
 	state := "free"
-	if r.flight != nil {
-		state = map[phase]string{asking: "asking", listing: "listing", unanswered: "unanswered", proposing: "proposing"}[r.flight.phase]
+	if r.current != nil {
+		state = map[operationPhase]string{awaitingAnswer: "asking", awaitingLists: "listing", unanswered: "unanswered", proposing: "proposing"}[r.current.phase]
 	}
 	for _, more := range []struct {
 		text  string
 		holds bool
 	}{
-		{"lists wanted", r.reads.Wanted()}, {"work pending", r.pending != Nothing}, {"paused", r.Pause() > 0},
-		{"silent", r.silent}, {"report out", r.report == reportOut}, {"report due", r.report == reportDue},
+		{"lists wanted", r.reads.IsReadWanted()}, {"work pending", r.workToRequeue != Nothing}, {"paused", r.BackoffLeft() > 0},
+		{"silent", r.silent}, {"report out", r.silenceReport == reportInFlight}, {"report due", r.silenceReport == reportDue},
 	} {
 		if more.holds {
 			state += ", " + more.text
@@ -136,13 +136,13 @@ func TestTransitions(t *testing.T) {
 	}{
 		"a look has nothing to send": {func(r *rig) func() {
 			r.reads.Request(resync.Sweep)
-			return func() { r.Follow(Idle().Then(Routes)) }
+			return func() { r.Execute(Idle().ThenRequeue(Routes)) }
 		}, "", "free, lists wanted, work pending"},
 		"a look comes too early": {func(r *rig) func() {
-			return func() { r.Follow(Later(Routes, time.Minute)) }
+			return func() { r.Execute(Later(Routes, time.Minute)) }
 		}, "queue routes after 1m0s", "free"},
 		"a look has something to record": {func(r *rig) func() {
-			return func() { r.Follow(proposes) }
+			return func() { r.Execute(proposes) }
 		}, "propose", "proposing, work pending"},
 		"a request goes out":  {func(r *rig) func() { return r.asks(done) }, "call", "asking"},
 		"lists are asked for": {func(r *rig) func() { return r.asksLists(done) }, "call; call", "listing"},
@@ -168,7 +168,7 @@ func TestTransitions(t *testing.T) {
 			return r.ends(0, nil)
 		}, "handle; queue both after 1m0s", "free"},
 		"a handler asks again": {func(r *rig) func() {
-			r.given(r.asks(Ask(r.request(1, done)).Then(Routes)))
+			r.given(r.asks(Send(r.request(1, done)).ThenRequeue(Routes)))
 			return r.ends(0, nil)
 		}, "handle; call", "asking, work pending"},
 		"one of two lists comes": {func(r *rig) func() {
@@ -257,14 +257,14 @@ func TestTransitions(t *testing.T) {
 		}, "", "asking"},
 		"the node hangs in a dial": {func(r *rig) func() {
 			dial := r.request(1, done)
-			dial.UnboundedDial = "link"
-			r.given(passes(silenceHold), func() { r.Follow(Ask(dial)) }, r.saysNothing(0))
+			dial.UnboundedDialLinkID = "link"
+			r.given(passes(electionGrace), func() { r.Execute(Send(dial)) }, r.saysNothing(0))
 			return r.CheckSilence
 		}, `silent true in "link"; propose`, "asking, silent, report out"},
 		"many nodes have been silent for too long": {func(r *rig) func() {
-			r.given(r.asks(done), passes(silenceLimit+time.Second), r.saysNothing(0))
-			for i := range 2 * silentFew {
-				r.options.Judge.note(fmt.Sprint(i))
+			r.given(r.asks(done), passes(maxSuspension+time.Second), r.saysNothing(0))
+			for i := range 2 * maxSilentNodes {
+				r.options.Silence.recordUnanswered(fmt.Sprint(i))
 			}
 			return r.CheckSilence
 		}, `silent true in ""; propose`, "asking, silent, report out"},
@@ -305,7 +305,7 @@ func TestTransitions(t *testing.T) {
 			first := southbound.First{OnAnswer: func(done func(southbound.Answer), _, _ func()) {
 				answer = func() { done(southbound.Answer{}) }
 			}}
-			r.Follow(Adopt(first, r.request(0, Done(Links)).Handle))
+			r.Execute(AwaitFirstCommand(first, r.request(0, Done(Links)).Handle))
 			return answer
 		}, "handle; queue links after 0s", "free"},
 	} {
@@ -329,8 +329,8 @@ func TestWhoeverAsksLearnsOfAFailure(t *testing.T) {
 		r := newRig()
 		var got error
 		request := r.request(1, Done(Nothing))
-		request.Failed = func(err error) { got = err }
-		r.Follow(Ask(request))
+		request.OnFailure = func(err error) { got = err }
+		r.Execute(Send(request))
 		fail(r)
 		if !errors.Is(got, errOther) {
 			t.Errorf("%s: got %v", name, got)
@@ -342,19 +342,19 @@ func TestWhoeverAsksLearnsOfAFailure(t *testing.T) {
 func TestRoutesBeingSetAreSeenUntilTheSlotIsFree(t *testing.T) {
 	r := newRig()
 	request := r.request(2, Propose(&slimcppb.Command{}, Nothing))
-	request.Sets = []mirror.Key{{LinkID: "link"}}
-	r.Follow(Ask(request))
+	request.RoutesToSet = []mirror.Key{{LinkID: "link"}}
+	r.Execute(Send(request))
 	if r.calls[0].Late != nil || r.calls[1].Late == nil {
 		t.Error("the late answer to the first of two commands would free the slot")
 	}
 	for _, step := range []func(){r.ends(0, nil), r.ends(1, nil), r.logs(0, nil)} {
-		if len(r.Setting()) != 1 || !r.Taken() {
-			t.Errorf("in the state %q the slot sets %v", r.state(), r.Setting())
+		if len(r.RoutesBeingSet()) != 1 || !r.IsTaken() {
+			t.Errorf("in the state %q the slot sets %v", r.state(), r.RoutesBeingSet())
 		}
 		step()
 	}
-	if len(r.Setting()) != 0 || r.Taken() {
-		t.Errorf("in the state %q the slot sets %v", r.state(), r.Setting())
+	if len(r.RoutesBeingSet()) != 0 || r.IsTaken() {
+		t.Errorf("in the state %q the slot sets %v", r.state(), r.RoutesBeingSet())
 	}
 }
 
@@ -363,7 +363,7 @@ func TestCommandsGetATurnAfterSlowLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		r.given(r.asksLists(Done(Nothing)), passes(time.Second), r.ends(0, nil), r.ends(1, nil))
-		if r.reads.Delay(time.Now()) == 0 {
+		if r.reads.ReadDelay(time.Now()) == 0 {
 			t.Error("the next lists may be asked for at once")
 		}
 	})
@@ -372,12 +372,12 @@ func TestCommandsGetATurnAfterSlowLists(t *testing.T) {
 // A fault of the network must not cost the whole fleet its links.
 func TestNodesThatFallSilentTogetherAreNotBlamed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		judge := NewJudge(hclog.NewNullLogger())
-		passes(silenceHold)()
+		judge := NewSilenceDetector(hclog.NewNullLogger())
+		passes(electionGrace)()
 		var rigs []*rig
-		for i := range silentFew + 1 {
+		for i := range maxSilentNodes + 1 {
 			r := newRig()
-			r.options.NodeID, r.options.Judge = fmt.Sprint("a/", i), judge
+			r.options.NodeID, r.options.Silence = fmt.Sprint("a/", i), judge
 			r.given(r.asks(Done(Nothing)), r.saysNothing(0))
 			rigs = append(rigs, r)
 		}

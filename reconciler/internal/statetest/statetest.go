@@ -13,10 +13,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Name is what Linked announces.
+// Name is the name that a node announces in the state of NewLinked.
 var Name = fsm.Name{C0: "org", C1: "ns", C2: "app", ID: fsm.NoInstance}
 
-// Log is a store to which commands are applied at once.
+// Log stands in for the Raft log in tests: it applies each proposed command to its store at once.
 type Log struct {
 	*fsm.Store
 	tb testing.TB
@@ -27,16 +27,16 @@ type Log struct {
 func New(tb testing.TB, graces *slimcppb.Graces, links ...*slimcppb.Adjacency) *Log {
 	tb.Helper()
 	l := &Log{Store: fsm.New(), tb: tb}
-	l.Do(&slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion})
-	l.Do(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{
+	l.MustApply(&slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion})
+	l.MustApply(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{
 		Graces: graces, Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{{Name: "default", Links: links}}},
 	}})
 	return l
 }
 
-// Linked returns a state with one link that is up, from a/n1 to b/z. The source has the siblings a/x and
+// NewLinked returns a state with one link that is up, from a/n1 to b/z. The source has the siblings a/x and
 // a/y. The node b/z announces Name, and has the sibling b/n1.
-func Linked(tb testing.TB, graces *slimcppb.Graces) (*Log, *fsm.Link) {
+func NewLinked(tb testing.TB, graces *slimcppb.Graces) (*Log, *fsm.Link) {
 	tb.Helper()
 	l := New(tb, graces, &slimcppb.Adjacency{Group: "a", Neighbors: []string{"b"}})
 	l.register("b", "z", &slimcppb.ConnectionDetail{ExternalEndpoint: new("b:1")})
@@ -46,24 +46,24 @@ func Linked(tb testing.TB, graces *slimcppb.Graces) (*Log, *fsm.Link) {
 	}
 	link, _ := l.View().LinkBetween("a", "b")
 	dialled := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: true}
-	l.Do(&slimcppb.NodeReconciled{NodeId: "a/n1", Session: Session("a/n1"), Links: []*slimcppb.LinkAck{dialled}})
-	l.Do(&slimcppb.ClaimLink{Session: Session("b/z"), Sequence: 1, LinkId: link.ID, MessageId: "m"})
-	l.Do(&slimcppb.Announce{Session: Session("b/z"), Sequence: 2, Changes: []*slimcppb.NameChange{{Name: Name.Proto()}}})
+	l.MustApply(&slimcppb.NodeReconciled{NodeId: "a/n1", Session: Session("a/n1"), Links: []*slimcppb.LinkAck{dialled}})
+	l.MustApply(&slimcppb.ClaimLink{Session: Session("b/z"), Sequence: 1, LinkId: link.ID, MessageId: "m"})
+	l.MustApply(&slimcppb.Announce{Session: Session("b/z"), Sequence: 2, Changes: []*slimcppb.NameChange{{Name: Name.Proto()}}})
 	link, _ = l.View().Link(link.ID)
 	return l, link
 }
 
-// Session returns that of a node of Linked.
+// Session returns the session name that NewLinked gives a node.
 func Session(nodeID string) *slimcppb.SessionName {
 	return &slimcppb.SessionName{ReplicaId: "cp", BootId: nodeID, Counter: 1}
 }
 
 func (l *Log) register(group, node string, details ...*slimcppb.ConnectionDetail) {
-	l.Do(&slimcppb.RegisterNode{Session: Session(fsm.NodeID(group, node)), Group: group, Node: node, Details: details})
+	l.MustApply(&slimcppb.RegisterNode{Session: Session(fsm.NodeID(group, node)), Group: group, Node: node, Details: details})
 }
 
-// Do applies the command that has a message as its payload, and fails the test if that is refused.
-func (l *Log) Do(payload proto.Message) {
+// MustApply applies a command with the given payload, and fails the test if that is refused.
+func (l *Log) MustApply(payload proto.Message) {
 	l.tb.Helper()
 	command := &slimcppb.Command{}
 	fields := command.ProtoReflect().Descriptor().Fields()

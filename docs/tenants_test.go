@@ -24,7 +24,7 @@ func TestRulesOfThePlatformKeepItsTenantsApart(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hashes := func(name string) (h guard.Hashes) {
+	hashes := func(name string) (h guard.NameHashes) {
 		for i, part := range strings.Split(name, "/") {
 			h[i] = fsm.HashComponent(part)
 		}
@@ -35,7 +35,7 @@ func TestRulesOfThePlatformKeepItsTenantsApart(t *testing.T) {
 			"hub/api/chat": true, "hub-a/app/client": true, tenant + "/app/a-channel": true,
 			"hub/internal/db": false, other + "/app/client": false, other + "/pay/ledger": false,
 		} {
-			if why := policy.Publication(tenant, hashes(tenant+"/app/client"), hashes(to)); (why == slimcppb.GuardReason_GUARD_REASON_NONE) != want {
+			if why := policy.PublishVerdict(tenant, hashes(tenant+"/app/client"), hashes(to)); (why == slimcppb.GuardReason_GUARD_REASON_NONE) != want {
 				t.Errorf("from %s to %s: %v", tenant, to, why)
 			}
 		}

@@ -70,7 +70,7 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 	in := c.service.input(c.service.reader.View())
 	for node, r := range in.Refusals() {
 		reason := strings.ToLower(strings.TrimPrefix(r.GetReason().String(), "GUARD_REASON_"))
-		ch <- prometheus.MustNewConstMetric(c.refusals, prometheus.CounterValue, float64(r.GetCount()), node.ID, r.GetTenant(), reason, note.ModeOf(r))
+		ch <- prometheus.MustNewConstMetric(c.refusals, prometheus.CounterValue, float64(r.GetCount()), node.ID, r.GetTenant(), reason, note.GuardModeOf(r))
 	}
 	for link, traffic := range in.CountedLinks() {
 		show(traffic.GetReceived(), link.DestNode, link.SourceGroup, link.DestGroup)

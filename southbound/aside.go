@@ -16,32 +16,37 @@ import (
 // state alone, so the sidecar may move to another replica meanwhile, and the leader may change.
 
 const (
-	// stopPause is the least time between two requests of one sidecar, since an answer may cost the links of the fleet.
-	stopPause = 50 * time.Millisecond
-	// electionTime is how long a replica may know no leader before it tells a hub not to wait for one.
-	electionTime = 2 * time.Second
-	// stepAsideTimeout bounds the proposal. The sidecar's next request repeats it.
+	// minStopRequestInterval is the least time between two answered requests of one sidecar whether its
+	// node may stop, since an answer may need a pass over all links of the fleet.
+	minStopRequestInterval = 50 * time.Millisecond
+	// stopNoLeaderTimeout is how long a replica may be without a leader before it answers a stopping
+	// hub that it should not wait.
+	stopNoLeaderTimeout = 2 * time.Second
+	// stepAsideTimeout bounds proposing that a hub steps aside. After a timeout, the sidecar's next
+	// request proposes it again.
 	stepAsideTimeout = time.Second
-	// renewAfter keeps a hub from stopping under a mark that the leader is about to end (protocol B3). It is
-	// longer than one wait, since all neighbours have to confirm a renewed mark again.
-	renewAfter = 90 * time.Second
+	// renewAsideAfter is the age at which a hub's StepAside is proposed again, so that the hub does not
+	// stop just as the leader lets the old one expire (protocol B3). It is longer than one wait to step
+	// aside, since after a renewal all neighbours must confirm their routes again.
+	renewAsideAfter = 90 * time.Second
 )
 
-// takeStopRequest never blocks. It drops a request that comes too soon.
-func (st *stream) takeStopRequest(request *slimcppb.StopRequest) {
-	if !st.sidecar.stopping.CompareAndSwap(false, true) {
+// handleStopRequest answers a sidecar's StopRequest in the background. It drops a request that comes
+// too soon after the previous one.
+func (st *stream) handleStopRequest(request *slimcppb.StopRequest) {
+	if !st.sidecar.answeringStop.CompareAndSwap(false, true) {
 		return
 	}
 	st.service.running.Go(func() {
-		defer st.sidecar.stopping.Store(false)
-		st.outbox.offer(note.Message(&slimcppb.SidecarNote{StopAnswer: st.answerStop(request)}))
-		sleep.For(st.ctx, stopPause)
+		defer st.sidecar.answeringStop.Store(false)
+		st.outbox.offer(note.NewAckMessage(&slimcppb.SidecarNote{StopAnswer: st.answerStop(request)}))
+		sleep.For(st.ctx, minStopRequestInterval)
 	})
 }
 
 func (st *stream) answerStop(request *slimcppb.StopRequest) *slimcppb.StopAnswer {
 	view, session := st.service.store.View(), st.sessionName()
-	if known, since := st.service.proposer.LeaderKnown(); !known && time.Since(since) >= electionTime {
+	if known, since := st.service.proposer.LeaderKnown(); !known && time.Since(since) >= stopNoLeaderTimeout {
 		return &slimcppb.StopAnswer{WhyNot: "the cluster has no leader"}
 	}
 	node, registered := view.SessionNode(session)
@@ -51,22 +56,23 @@ func (st *stream) answerStop(request *slimcppb.StopRequest) *slimcppb.StopAnswer
 	if command, _ := node.CommandSession(); command.Name != session && node.SharesID() {
 		return &slimcppb.StopAnswer{WhyNot: "another process has its id, and gets the commands"}
 	}
-	if answer := judgeStop(view, node, request.GetImpatient(), time.Since(st.sidecar.steppedAt) < renewAfter); answer != nil {
+	if answer := evaluateStop(view, node, request.GetImpatient(), time.Since(st.sidecar.steppedAsideAt) < renewAsideAfter); answer != nil {
 		return answer
 	}
 	ctx, cancel := context.WithTimeout(st.ctx, stepAsideTimeout)
 	defer cancel()
 	step := &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}
 	if result, err := st.service.propose(ctx, &slimcppb.Command{Schema: fsm.BypassSchema, Payload: step}); err == nil && result.Err == nil {
-		st.sidecar.steppedAt = time.Now()
+		st.sidecar.steppedAsideAt = time.Now()
 		st.log.Info("a hub steps aside, since it is about to stop")
 	}
 	return &slimcppb.StopAnswer{WaitsFor: "the leader to take the step aside"}
 }
 
-// judgeStop returns nil if the node should step aside now.
-func judgeStop(view *fsm.View, node *fsm.Node, impatient, justStepped bool) *slimcppb.StopAnswer {
-	// The successor of an evicted pod starts at once. It stays aside, so the stop goes on as it has begun.
+// evaluateStop returns the answer to a node's stop request, or nil if StepAside should be proposed now.
+func evaluateStop(view *fsm.View, node *fsm.Node, impatient, justStepped bool) *slimcppb.StopAnswer {
+	// The pod that replaces an evicted one starts at once, but routes still avoid it. So a hub that has
+	// begun to step aside goes on, although its group now has another node.
 	isUnderWay := node.Aside.State == fsm.Stopping && view.Bypassed(node.Group)
 	if group, _ := view.Group(node.Group); node.State != fsm.NodePresent || group.Present > 1 && !isUnderWay {
 		return &slimcppb.StopAnswer{WhyNot: "its group has other nodes"}
@@ -85,7 +91,7 @@ func judgeStop(view *fsm.View, node *fsm.Node, impatient, justStepped bool) *sli
 	if waiting := view.Unconfirmed(node); len(waiting) > 0 {
 		return &slimcppb.StopAnswer{
 			WaitsFor:   fmt.Sprintf("the routes of node %s (neighbours left: %d)", waiting[0].ID, len(waiting)),
-			RoutesMove: slices.ContainsFunc(waiting, movesRoutes),
+			RoutesMove: slices.ContainsFunc(waiting, isStillApplyingRoutes),
 		}
 	}
 	if pair, found := view.StillJoins(node.Group); found {
@@ -94,8 +100,9 @@ func judgeStop(view *fsm.View, node *fsm.Node, impatient, justStepped bool) *sli
 	return &slimcppb.StopAnswer{}
 }
 
-// movesRoutes reports whether a neighbour that has not confirmed its routes gets on with them. The log has no
-// count of those, but it does tell of a node that has ceased to answer, refuses routes, or waits for another.
-func movesRoutes(node *fsm.Node) bool {
+// isStillApplyingRoutes reports whether a stopping hub's neighbour, which has not confirmed its new
+// routes yet, is probably still applying them. The state shows no progress, so this holds unless the
+// node is disconnected or silent, has failed routes or stale links, or waits for another node.
+func isStillApplyingRoutes(node *fsm.Node) bool {
 	return node.Connected() && !node.Silent && len(node.Failures)+len(node.StaleLinks) == 0 && node.Wait == fsm.RouteWait{}
 }

@@ -11,16 +11,17 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// incoming is a message of a node that is about to be decoded.
-type incoming struct {
+// incomingMessage is a message from a node that is about to be decoded.
+type incomingMessage struct {
 	*controllerpb.ControlMessage
 	stream *stream
 }
 
-var _ budget.Trimmer = incoming{}
+var _ budget.Trimmer = incomingMessage{}
 
-// Trim shortens the answer to a brief call. It runs in the stream's reader, as waiter.add does.
-func (m incoming) Trim(encoded []byte) []byte {
+// Trim removes the entries that the leader does not need from an encoded chunk of a list, if the
+// request had Call.Brief set. It runs in the stream's reader, as answerWaiter.add does.
+func (m incomingMessage) Trim(encoded []byte) []byte {
 	chunk, ok := brief.Open(encoded)
 	if !ok {
 		return encoded
@@ -28,28 +29,28 @@ func (m incoming) Trim(encoded []byte) []byte {
 	m.stream.mu.Lock()
 	w := m.stream.waiters[chunk.RequestID]
 	m.stream.mu.Unlock()
-	if w == nil || w.brief == nil || w.summed {
+	if w == nil || w.brief == nil || w.sidecarSendsChecksums {
 		return encoded
 	}
 	return w.brief.Trim(chunk)
 }
 
-// opening is the first message of a node, about to be decoded.
-type opening struct {
+// firstMessage is the first message from a node, about to be decoded.
+type firstMessage struct {
 	*controllerpb.ControlMessage
 	store *fsm.Store
 }
 
-var _ budget.Trimmer = opening{}
+var _ budget.Trimmer = firstMessage{}
 
-// Trim leaves out of a registration the connections of links that are not ours.
-func (m opening) Trim(encoded []byte) []byte {
+// Trim removes from an encoded registration the connections that are not links of this cluster.
+func (m firstMessage) Trim(encoded []byte) []byte {
 	view := m.store.View()
-	return brief.Registration(encoded, func(linkID string) bool { return isOurs(view, linkID) })
+	return brief.Registration(encoded, func(linkID string) bool { return isClusterLinkID(view, linkID) })
 }
 
-// addConnections takes a chunk of a list.
-func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
+// addConnections adds a chunk of a connection list to the answer.
+func (w *answerWaiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 	w.entries += len(entries)
 	if w.brief != nil {
 		entries = brief.Connections(entries)
@@ -57,9 +58,9 @@ func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 	w.answer.Connections = append(w.answer.Connections, entries...)
 }
 
-func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
+func (w *answerWaiter) addRoutes(entries []*controllerpb.RouteEntry) {
 	for _, entry := range entries {
-		w.entries += max(1, len(entry.GetConnections())) // each takes memory, even if it is empty
+		w.entries += max(1, len(entry.GetConnections())) // an entry takes memory even without connections
 	}
 	if w.brief != nil {
 		entries = brief.Routes(entries)
@@ -67,10 +68,11 @@ func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
 	w.answer.Routes = append(w.answer.Routes, entries...)
 }
 
-// askForSums notes in a brief request for routes that the sidecar is to sum the list, if it can
-// (protocol H7). It reports whether it has done so.
-func (s *sidecar) askForSums(call Call, request *controllerpb.RouteListRequest) bool {
-	if s == nil || !s.sums || !call.Brief || request == nil {
+// requestChecksums attaches a note to a route list request with Call.Brief set, so that the sidecar
+// replaces most of the list by checksums, if it can (protocol H7). It reports whether it has attached
+// one.
+func (s *sidecar) requestChecksums(call Call, request *controllerpb.RouteListRequest) bool {
+	if s == nil || !s.checksumsRouteLists || !call.Brief || request == nil {
 		return false
 	}
 	note.Attach(request, &slimcppb.SidecarNote{SumRoutes: &slimcppb.SumRoutes{Digest: call.Digest, PeerSeed: call.PeerSeed}})
@@ -81,9 +83,9 @@ func (s *sidecar) askForSums(call Call, request *controllerpb.RouteListRequest) 
 	return true
 }
 
-// askForShortAck notes beside a command that the sidecar is to shorten the acknowledgement, if it can
-// (protocol H7). It reports whether it has done so.
-func (s *sidecar) askForShortAck(call Call, message *controllerpb.ControlMessage) bool {
+// requestShortAck attaches a note to a command, so that the sidecar shortens the acknowledgement, if it
+// can (protocol H7). It reports whether it has attached one.
+func (s *sidecar) requestShortAck(call Call, message *controllerpb.ControlMessage) bool {
 	if s == nil || !s.shortensAcks || call.Encoded == nil || !call.Brief && call.RouteAcks == 0 {
 		return false
 	}
@@ -91,10 +93,11 @@ func (s *sidecar) askForShortAck(call Call, message *controllerpb.ControlMessage
 	return true
 }
 
-// takeSums completes a list that a sidecar has summed. Without its sums the list would pass for a
-// whole one, so the call fails then. Only a bound, here or in the sidecar, takes them away.
-func (w *waiter) takeSums(last *controllerpb.RouteListResponse) {
-	sums := note.OfList(last).GetRouteSums()
+// applyChecksums copies into the answer the checksums that a sidecar has attached to the last chunk of
+// a route list. If they are missing the call fails, since the shortened list would look complete. They
+// are missing only if they exceed a size limit, here or in the sidecar.
+func (w *answerWaiter) applyChecksums(last *controllerpb.RouteListResponse) {
+	sums := note.OfListMessage(last).GetRouteSums()
 	if sums == nil || !brief.Bounded(sums) {
 		w.answer = Answer{Err: ErrAnswerTooLarge, MessageID: w.answer.MessageID}
 		return

@@ -13,7 +13,7 @@ import (
 )
 
 func TestTrimmedEntriesAndConnectionsCountAgainstTheBoundOfAList(t *testing.T) {
-	w := &waiter{request: request{brief: &brief.Reader{Entries: maxAnswerEntries - 700}}}
+	w := &answerWaiter{request: request{brief: &brief.Reader{Entries: maxAnswerEntries - 700}}}
 	chunk := &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: &controllerpb.RouteListResponse{
 		Entries: []*controllerpb.RouteEntry{{Connections: slices.Repeat([]*controllerpb.ConnectionEntry{{}}, 500)}},
 	}}}
@@ -26,10 +26,10 @@ func TestTrimmedEntriesAndConnectionsCountAgainstTheBoundOfAList(t *testing.T) {
 }
 
 func TestOnlyTheAnswerToABriefCallIsTrimmed(t *testing.T) {
-	st := &stream{waiters: map[string]*waiter{"whole": {}, "brief": {request: request{brief: brief.NewReader(nil, nil)}}}}
+	st := &stream{waiters: map[string]*answerWaiter{"whole": {}, "brief": {request: request{brief: brief.NewReader(nil, nil)}}}}
 	for _, id := range []string{"whole", "brief", "unknown"} {
 		encoded, _ := proto.Marshal(connectionsOfAPeer(id))
-		if trimmed := (incoming{stream: st}).Trim(encoded); slices.Equal(trimmed, encoded) == (id == "brief") {
+		if trimmed := (incomingMessage{stream: st}).Trim(encoded); slices.Equal(trimmed, encoded) == (id == "brief") {
 			t.Errorf("%s: %q became %q", id, encoded, trimmed)
 		}
 	}
@@ -47,7 +47,7 @@ func TestConnectionsToPeersAreDroppedFromARegistration(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if left := (opening{store: fsm.New()}).Trim(encoded); string(left) != "\x42\x00" {
+	if left := (firstMessage{store: fsm.New()}).Trim(encoded); string(left) != "\x42\x00" {
 		t.Errorf("left is %q", left)
 	}
 }

@@ -7,168 +7,183 @@ import (
 )
 
 const (
-	// burstMessages come in a row, at least, when a node has dropped some: it queues
-	// 128 for a stream, answers among them, and drops what comes then (protocol N8).
+	// burstMessages is the number of messages in quick succession above which a node may have dropped
+	// some. A node queues 128 messages for a stream, including answers, and drops any further ones
+	// (protocol N8).
 	burstMessages = 64
-	// burstQuiet ends a burst. It is also the length of the windows in which messages are counted.
+	// burstQuiet is the time without a message that ends a burst. It is also the length of the windows
+	// in which messages are counted.
 	burstQuiet = time.Second
-	// burstInterval is how often the leader is told of the bursts of a node that never pauses.
-	burstInterval = time.Minute
-	// burstSettledAfter is ample time for a leader to commit what a route list has shown it.
-	burstSettledAfter = time.Minute
+	// burstReportInterval is how often the leader is notified of the bursts of a node that never pauses.
+	burstReportInterval = time.Minute
+	// correctionCommitTime is ample time for a leader that has read a node's route list to commit the
+	// announcements that the node had dropped.
+	correctionCommitTime = time.Minute
 )
 
-// burst notices when a node has said very much at once. A full queue arrives within a second, so two
-// windows hold all of it. A node that changes ten names each second never pauses, but drops nothing, and
-// has only 20 messages in them. One goroutine, the reader, calls begin and end around each message.
-type burst struct {
-	over     func()      // called from another goroutine when a burst has ended, or has lasted long
-	happened atomic.Bool // It is true until a leader has made up for the burst.
-	// listedWithin reports whether the node has been sending a route list. It may be nil.
-	listedWithin func(time.Duration) bool
+// burstDetector detects that a node has sent so many messages at once that it may have dropped some. It
+// counts the messages in two successive windows of a second, which cover the arrival of a node's full
+// queue. A steady rate is no burst: a node that changes ten names each second has only 20 messages in
+// two windows. The stream's reader calls beginMessage and endMessage around each message.
+type burstDetector struct {
+	onBurst             func()      // called from another goroutine when a burst has ended, or has lasted long
+	needsRouteListCheck atomic.Bool // true until a leader has corrected the state from the node's route list
+	// sentRouteListWithin reports whether the node has been sending a route list within the given time. It may be nil.
+	sentRouteListWithin func(time.Duration) bool
 
 	mu sync.Mutex
-	// count and previous are the messages of this window and of the one before.
-	count, previous int
-	// waited is how long the reader has waited for messages in this window.
-	waited time.Duration
-	// untoldSince is the time of the first message of a burst since toldAt, or zero.
-	untoldSince time.Time
-	// toldAt is when the leader was last told of a burst.
-	toldAt time.Time
+	// count and previousCount are the numbers of messages in the current and the previous window.
+	count, previousCount int
+	// idleInWindow is how long the reader has waited for messages in the current window. The window
+	// ends when this reaches burstQuiet.
+	idleInWindow time.Duration
+	// unreportedSince is when the first burst since reportedAt began, or zero if there was none.
+	unreportedSince time.Time
+	// reportedAt is when the leader was last notified of a burst.
+	reportedAt time.Time
 
-	last     time.Time   // when the last message was dealt with
-	quiet    *time.Timer // runs between messages while a burst is untold
-	markedAt time.Time   // when something may last have been dropped
-	// listedAt is when the leader of listedTerm first got a route list that is newer than that.
-	listedAt   time.Time
-	listedTerm uint64
+	lastMessageAt  time.Time   // when the last message was handled
+	quietTimer     *time.Timer // runs between messages while a burst is unreported
+	possibleDropAt time.Time   // when a message may last have been dropped
+	// routesListedAt is when a leader first got a route list that was requested after the node may last
+	// have dropped a message. routesListedInTerm is that leader's term.
+	routesListedAt     time.Time
+	routesListedInTerm uint64
 }
 
-// begin counts a message that was read. The time for which the reader was held
-// up is no pause of the node's.
-func (b *burst) begin() {
+// beginMessage counts a message that was read. Time that the reader has spent on handling messages does
+// not count as a pause of the node.
+func (b *burstDetector) beginMessage() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch gap := time.Since(b.last); {
+	switch gap := time.Since(b.lastMessageAt); {
 	case gap >= burstQuiet:
-		b.count, b.previous, b.waited = 0, 0, 0
-	case b.waited+gap >= burstQuiet:
-		b.count, b.previous, b.waited = 0, b.count, 0
+		b.count, b.previousCount, b.idleInWindow = 0, 0, 0
+	case b.idleInWindow+gap >= burstQuiet:
+		b.count, b.previousCount, b.idleInWindow = 0, b.count, 0
 	default:
-		b.waited += gap
+		b.idleInWindow += gap
 	}
 	b.count++
-	if b.quiet != nil {
-		b.quiet.Stop()
+	if b.quietTimer != nil {
+		b.quietTimer.Stop()
 	}
 }
 
-// goesOn reports whether the present message belongs to a burst. b.mu is held.
-func (b *burst) goesOn() bool { return b.count+b.previous > burstMessages }
+// inBurst reports whether the current message belongs to a burst. b.mu is held.
+func (b *burstDetector) inBurst() bool { return b.count+b.previousCount > burstMessages }
 
-// dropped makes a burst of the present message: this replica drops a part of it.
-func (b *burst) dropped() {
+// forceBurst counts the current message as a burst, so that the leader reads the node's route list. It
+// is called when this replica drops a part of the message.
+func (b *burstDetector) forceBurst() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.count = burstMessages + 1
 }
 
-// end begins the wait for the next message.
-func (b *burst) end() {
+// endMessage records that a message has been handled. It reports a burst that is due, or starts the
+// timer for its end.
+func (b *burstDetector) endMessage() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.last = time.Now()
-	if b.goesOn() {
-		b.markLocked()
-		if b.untoldSince.IsZero() {
-			b.untoldSince = b.last
+	b.lastMessageAt = time.Now()
+	if b.inBurst() {
+		b.requireRouteListCheckLocked()
+		if b.unreportedSince.IsZero() {
+			b.unreportedSince = b.lastMessageAt
 		}
 	}
 	switch {
-	case b.untoldSince.IsZero():
-	case b.dueWithoutPause():
-		b.tellLocked()
-	case b.quiet == nil:
-		b.quiet = time.AfterFunc(burstQuiet, b.paused)
+	case b.unreportedSince.IsZero():
+	case b.isReportDueWhileSending():
+		b.reportLocked()
+	case b.quietTimer == nil:
+		b.quietTimer = time.AfterFunc(burstQuiet, b.onQuiet)
 	default:
-		b.quiet.Reset(burstQuiet)
+		b.quietTimer.Reset(burstQuiet)
 	}
 }
 
-// dueWithoutPause reports whether to tell of a burst although the node goes on talking. That must be rare:
-// announcements bunch up behind the list that the leader then reads, and look like the next burst. b.mu is held.
-func (b *burst) dueWithoutPause() bool {
-	ended, long := time.Since(b.markedAt) >= burstQuiet, time.Since(b.untoldSince) >= burstInterval
-	return (ended || long) && time.Since(b.toldAt) >= burstInterval
+// isReportDueWhileSending reports whether to notify the leader of a burst although the node has not
+// paused. That must be rare: the leader then reads the node's route list, and the announcements that
+// pile up behind it look like the next burst. b.mu is held.
+func (b *burstDetector) isReportDueWhileSending() bool {
+	ended, long := time.Since(b.possibleDropAt) >= burstQuiet, time.Since(b.unreportedSince) >= burstReportInterval
+	return (ended || long) && time.Since(b.reportedAt) >= burstReportInterval
 }
 
-// paused runs after a second without an announcement. That is no pause if they wait behind a route list.
-func (b *burst) paused() {
-	listing := b.listedWithin != nil && b.listedWithin(burstQuiet)
+// onQuiet runs after a second without an announcement, and reports the burst. It waits longer if
+// announcements may be queued behind a route list.
+func (b *burstDetector) onQuiet() {
+	listing := b.sentRouteListWithin != nil && b.sentRouteListWithin(burstQuiet)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch {
-	case b.untoldSince.IsZero():
-	case listing && time.Since(b.toldAt) < burstInterval:
-		b.quiet.Reset(burstQuiet)
+	case b.unreportedSince.IsZero():
+	case listing && time.Since(b.reportedAt) < burstReportInterval:
+		b.quietTimer.Reset(burstQuiet)
 	default:
-		b.tellLocked()
+		b.reportLocked()
 	}
 }
 
-func (b *burst) tellLocked() {
-	b.untoldSince, b.toldAt = time.Time{}, time.Now()
-	go b.over()
+func (b *burstDetector) reportLocked() {
+	b.unreportedSince, b.reportedAt = time.Time{}, time.Now()
+	go b.onBurst()
 }
 
-// mark notes that the state may lack something that only the node's route list shows.
-func (b *burst) mark() {
+// requireRouteListCheck records that the state may lack announcements of the node, so that a leader
+// must read the node's route list.
+func (b *burstDetector) requireRouteListCheck() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.markLocked()
+	b.requireRouteListCheckLocked()
 }
 
-func (b *burst) markLocked() {
-	b.happened.Store(true)
-	b.markedAt, b.listedAt = time.Now(), time.Time{}
+func (b *burstDetector) requireRouteListCheckLocked() {
+	b.needsRouteListCheck.Store(true)
+	b.possibleDropAt, b.routesListedAt = time.Now(), time.Time{}
 }
 
-// answered forgets the burst once a leader has got a later route list, and has gone on leading for
-// burstSettledAfter. Otherwise each election would read the lists of all nodes that were ever busy.
-func (b *burst) answered(term uint64, askedAt time.Time, routes bool) {
+// onCallAnswered records that the node has answered a leader's request. It clears needsRouteListCheck
+// once a leader has read the route list after the last burst, and has stayed leader for
+// correctionCommitTime. Otherwise each new leader would read the lists of all nodes that ever had a
+// burst.
+func (b *burstDetector) onCallAnswered(term uint64, requestedAt time.Time, routes bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	switch listed := !b.listedAt.IsZero() && term == b.listedTerm; {
-	case listed && askedAt.Sub(b.listedAt) >= burstSettledAfter:
-		b.happened.Store(false)
-	case !listed && routes && askedAt.After(b.markedAt):
-		b.listedAt, b.listedTerm = time.Now(), term
+	switch listed := !b.routesListedAt.IsZero() && term == b.routesListedInTerm; {
+	case listed && requestedAt.Sub(b.routesListedAt) >= correctionCommitTime:
+		b.needsRouteListCheck.Store(false)
+	case !listed && routes && requestedAt.After(b.possibleDropAt):
+		b.routesListedAt, b.routesListedInTerm = time.Now(), term
 	}
 }
 
-// watch returns what to call in place of done. Only the reconciler makes brief calls.
-func (b *burst) watch(call Call, done func(Answer)) func(Answer) {
-	if !call.Brief || !b.happened.Load() {
+// observeCallAnswer wraps a call's callback, so that onCallAnswered sees the answer. It does so only
+// for a call with Call.Brief set, which identifies the reconciler's calls.
+func (b *burstDetector) observeCallAnswer(call Call, done func(Answer)) func(Answer) {
+	if !call.Brief || !b.needsRouteListCheck.Load() {
 		return done
 	}
-	term, askedAt, routes := call.Term, time.Now(), call.ListRoutes
+	term, requestedAt, routes := call.Term, time.Now(), call.ListRoutes
 	return func(answer Answer) {
 		if answer.Err == nil {
-			b.answered(term, askedAt, routes)
+			b.onCallAnswered(term, requestedAt, routes)
 		}
 		done(answer)
 	}
 }
 
-// tellBurst has the node's lists looked at, if it is still there.
-func (st *stream) tellBurst() {
+// reportBurst calls the Burst hooks, so that the leader reads the node's lists. It does nothing if the
+// stream has no session to which the leader can send requests.
+func (st *stream) reportBurst() {
 	s := st.service
 	s.mu.Lock()
-	session := st.name
-	_, callable := s.sessions[session]
+	session := st.currentSession
+	_, callable := s.callableSessions[session]
 	s.mu.Unlock()
 	if callable {
-		st.service.sessionBurst(st.registration.nodeID, session)
+		st.service.notifyBurst(st.registration.nodeID, session)
 	}
 }

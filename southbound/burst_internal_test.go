@@ -13,18 +13,18 @@ import (
 func TestBurstThatIsHeldUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int32
-		b := &burst{over: func() { told.Add(1) }}
+		b := &burstDetector{onBurst: func() { told.Add(1) }}
 		for range burstMessages + 1 {
-			b.begin()
+			b.beginMessage()
 			pass(10 * burstQuiet)
-			b.end()
+			b.endMessage()
 		}
-		b.begin()
+		b.beginMessage()
 		pass(10 * burstQuiet)
 		if told.Load() != 0 {
 			t.Error("told before it was over")
 		}
-		b.end()
+		b.endMessage()
 		pass(burstQuiet)
 		synctest.Wait()
 		if told.Load() != 1 {
@@ -36,19 +36,19 @@ func TestBurstThatIsHeldUp(t *testing.T) {
 func TestBurstIsForgottenOnlyBehindALaterListOfTheSameLeader(t *testing.T) {
 	soon, later := time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
 	for what, test := range map[string]struct {
-		meanwhile func(*burst)
+		meanwhile func(*burstDetector)
 		kept      bool
 	}{
-		"a list":           {func(b *burst) { b.answered(2, soon, true) }, false},
-		"no list":          {func(b *burst) { b.answered(2, soon, false) }, true},
-		"an earlier list":  {func(b *burst) { b.answered(2, time.Time{}, true) }, true},
-		"another leader's": {func(b *burst) { b.answered(1, soon, true) }, true},
-		"a second burst":   {func(b *burst) { b.answered(2, soon, true); b.mark() }, true},
+		"a list":           {func(b *burstDetector) { b.onCallAnswered(2, soon, true) }, false},
+		"no list":          {func(b *burstDetector) { b.onCallAnswered(2, soon, false) }, true},
+		"an earlier list":  {func(b *burstDetector) { b.onCallAnswered(2, time.Time{}, true) }, true},
+		"another leader's": {func(b *burstDetector) { b.onCallAnswered(1, soon, true) }, true},
+		"a second burst":   {func(b *burstDetector) { b.onCallAnswered(2, soon, true); b.requireRouteListCheck() }, true},
 	} {
-		b := &burst{}
-		b.mark()
+		b := &burstDetector{}
+		b.requireRouteListCheck()
 		test.meanwhile(b)
-		if b.answered(2, later, false); b.happened.Load() != test.kept {
+		if b.onCallAnswered(2, later, false); b.needsRouteListCheck.Load() != test.kept {
 			t.Errorf("%s: the burst is kept: %v", what, !test.kept)
 		}
 	}
@@ -69,7 +69,7 @@ func TestBurstsOfANodeWithChurn(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var told atomic.Int32
-			b := &burst{over: func() { told.Add(1) }}
+			b := &burstDetector{onBurst: func() { told.Add(1) }}
 			hear(b, test.atOnce, 0)
 			hear(b, int(test.time/test.gap), test.gap)
 			pass(test.pause)
@@ -85,7 +85,7 @@ func TestBurstsOfANodeWithChurn(t *testing.T) {
 func TestBurstsAmidChurnAreToldOnceAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int32
-		b := &burst{over: func() { told.Add(1) }}
+		b := &burstDetector{onBurst: func() { told.Add(1) }}
 		wantTold := func(when string, want int32) {
 			if synctest.Wait(); told.Load() != want {
 				t.Errorf("%s: told %d times, want %d", when, told.Load(), want)
@@ -107,20 +107,20 @@ func TestBurstsAmidChurnAreToldOnceAMinute(t *testing.T) {
 func TestABurstIsNoticedWheneverItBegins(t *testing.T) {
 	for earlier := range 20 {
 		synctest.Test(t, func(t *testing.T) {
-			b := &burst{over: func() {}}
+			b := &burstDetector{onBurst: func() {}}
 			hear(b, earlier, 100*time.Millisecond)
 			hear(b, burstMessages+1, 15*time.Millisecond)
-			if !b.happened.Load() {
+			if !b.needsRouteListCheck.Load() {
 				t.Errorf("not after %d slow messages", earlier)
 			}
 		})
 	}
 }
 
-func hear(b *burst, messages int, gap time.Duration) {
+func hear(b *burstDetector, messages int, gap time.Duration) {
 	for range messages {
-		b.begin()
-		b.end()
+		b.beginMessage()
+		b.endMessage()
 		pass(gap)
 	}
 }
@@ -128,10 +128,10 @@ func hear(b *burst, messages int, gap time.Duration) {
 func TestALaterBurstIsNotTakenForALongOne(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int32
-		b := &burst{over: func() { told.Add(1) }}
+		b := &burstDetector{onBurst: func() { told.Add(1) }}
 		for range 2 {
 			hear(b, burstMessages+1, 0)
-			pass(2 * burstInterval)
+			pass(2 * burstReportInterval)
 		}
 		if told.Load() != 2 {
 			t.Errorf("two bursts are told %d times", told.Load())
@@ -146,18 +146,18 @@ func TestBurstIsKeptUntilAListHasHadTimeToBeCommitted(t *testing.T) {
 		age  time.Duration
 		kept bool
 	}{
-		"an old list":   {Answer{}, burstSettledAfter, false},
-		"a recent list": {Answer{}, burstSettledAfter - time.Second, true},
-		"a failed list": {Answer{Err: context.DeadlineExceeded}, burstSettledAfter, true},
+		"an old list":   {Answer{}, correctionCommitTime, false},
+		"a recent list": {Answer{}, correctionCommitTime - time.Second, true},
+		"a failed list": {Answer{Err: context.DeadlineExceeded}, correctionCommitTime, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			b, ignore := &burst{}, func(Answer) {}
-			b.mark()
+			b, ignore := &burstDetector{}, func(Answer) {}
+			b.requireRouteListCheck()
 			pass(time.Second)
-			b.watch(Call{Brief: true, ListRoutes: true}, ignore)(test.list)
+			b.observeCallAnswer(Call{Brief: true, ListRoutes: true}, ignore)(test.list)
 			pass(test.age)
-			b.watch(Call{Brief: true}, ignore)(Answer{})
-			if b.happened.Load() != test.kept {
+			b.observeCallAnswer(Call{Brief: true}, ignore)(Answer{})
+			if b.needsRouteListCheck.Load() != test.kept {
 				t.Errorf("%s: the burst is kept: %v", what, !test.kept)
 			}
 		})

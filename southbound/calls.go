@@ -16,13 +16,12 @@ import (
 const (
 	// DefaultCallTimeout is how long a node may take to answer (protocol C9).
 	DefaultCallTimeout = 90 * time.Second
-	// MaxMessageBytes is what nodes accept in one message; a larger one breaks
-	// the stream. Their limit is 4 MiB, frame included.
+	// MaxMessageBytes is the largest message that is sent to a node; a larger one would break the
+	// stream. A node's limit is 4 MiB, frame included.
 	MaxMessageBytes = 4<<20 - 1024
 
-	// SilentAfter is how long a node may say nothing about a request, counted from
-	// when the request was handed to its stream, until it counts as silent (protocol
-	// C9).
+	// SilentAfter is how long a node may send no response to a request before it counts as silent
+	// (protocol C9). It is measured from when the request was written to the stream.
 	SilentAfter = 10 * time.Second
 
 	maxAnswerEntries = 2_000_000
@@ -34,57 +33,63 @@ const (
 type Call struct {
 	NodeID  string
 	Session fsm.SessionName
-	// Term is the leadership that asks (protocol C14).
+	// Term is the Raft term of the calling leader (protocol C14).
 	Term uint64
 
 	Command         *controllerpb.ConfigurationCommand
-	Encoded         []byte // a command, which is sent as it is
+	Encoded         []byte // an encoded command, which is sent as it is
 	ListConnections bool
 	ListRoutes      bool
 
 	// Timeout is DefaultCallTimeout if it is 0.
 	Timeout time.Duration
-	// Late, if set, is called once, from another goroutine, when the node
-	// answers after the call ended with ErrTimeout: the node is not wedged any
-	// more.
+	// Late, if set, is called once, from another goroutine, if the node answers after the call has
+	// ended with ErrTimeout. It shows that the node has recovered.
 	Late func()
-	// Silent, if set, is called, from another goroutine, whenever the node has said
-	// nothing about the request for SilentAfter. Time in which this process did not
-	// run, or did not take what the node said, does not count.
+	// Silent, if set, is called, from another goroutine, whenever the node has sent no response to the
+	// request for SilentAfter. Time in which this process did not run, or did not read the stream, does
+	// not count.
 	Silent func()
-	// Brief leaves out of a list what is of no use for a comparison: connections to
-	// peers, names reached over nothing else, and configurations. A node may list all
-	// names of the fleet as its peers', and that many times over. Of an Encoded command
-	// it leaves out an acknowledgement that says no more than Answer.AllRoutesDone, and of a
-	// full state all that the acknowledgement says about routes.
+	// Brief requests a shortened answer. A list then omits what the reconciler does not compare:
+	// connections to peers, names reached only over those, and the connections' configurations. That
+	// matters because a node may list every name of the fleet once for each peer. The acknowledgement
+	// of an Encoded command omits its per-route results if all routes succeeded (see
+	// Answer.AllRoutesDone), and always for a full state.
 	Brief bool
-	// Digest, in a brief call for routes, asks for sums in place of the routes over links.
+	// Digest requests checksums instead of the routes over links. It applies only with ListRoutes and Brief.
 	Digest *slimcppb.DigestRequest
-	// PeerSeed, unless it is 0, asks in a brief call for routes for Answer.PeerSums.
+	// PeerSeed, if not 0, requests Answer.PeerSums, and is the seed of its hashes. It applies only with
+	// ListRoutes and Brief.
 	PeerSeed uint64
-	// Recall, in a call for connections, asks the node's sidecar for Answer.Recall (protocol H10).
+	// Recall requests a summary of the node's routes from its sidecar's ledger, which comes as
+	// Answer.Recall (protocol H10). It applies only with ListConnections.
 	Recall *slimcppb.RecallRequest
-	// RouteAcks, unless it is 0, is how many routes an Encoded full state names or removes. If the node
-	// acknowledges so many as done, its sidecar may answer with Answer.AllRoutesDone. Such a call is not Brief.
+	// RouteAcks, if not 0, is how many per-route results to expect for an Encoded full state: one for
+	// each route that it lists or removes. If that many succeed, the sidecar may omit them, and
+	// Answer.AllRoutesDone is true. Do not combine it with Brief.
 	RouteAcks uint32
 }
 
-// Answer is what a node answered. Unless Err is nil the other fields are empty:
-// there are no partial answers.
+// Answer is a node's response to a Call. If Err is set, it has no data from the node: there are no
+// partial answers.
 type Answer struct {
 	Err error
-	// MessageID is that of the request.
+	// MessageID is the request's message id.
 	MessageID   string
 	Ack         *controllerpb.ConfigurationCommandAck
 	Connections []*controllerpb.ConnectionEntry
 	Routes      []*controllerpb.RouteEntry
-	// AllRoutesDone: the node has set or deleted every route, and Ack lists none.
+	// AllRoutesDone is true if the node has set or deleted every route of the command. Ack then lists none.
 	AllRoutesDone bool
-	// Digest is nil if Routes has the routes over links. An older replica sends these always.
+	// Digest has the checksums that replace the routes over links. It is nil if Routes has those
+	// routes, as it always does from an older replica.
 	Digest *slimcppb.Digest
-	// PeerSums is nil unless they were asked for. An older replica never sends them.
+	// PeerSums has checksums for comparing the routes between the nodes of a group: one of the names
+	// that the node offers its peers, and one of the names that it routes to each peer. It is set if
+	// Call.PeerSeed was, but never by an older replica.
 	PeerSums *slimcppb.PeerSums
-	// Recall is nil unless it was asked for. An older replica or sidecar never sends it.
+	// Recall is the summary from the sidecar's ledger, if Call.Recall was set. An older replica or
+	// sidecar never sends it.
 	Recall *slimcppb.Recall
 }
 
@@ -94,15 +99,15 @@ type Answer struct {
 // ErrAnswerTooLarge. Calls of one session reach the node in their order.
 func (s *Service) Call(call Call, done func(Answer)) {
 	message := call.message()
-	if err := s.call(call, message, done); err != nil {
+	if err := s.enqueueCall(call, message, done); err != nil {
 		s.stats.callsFailed.Add(1)
 		go done(Answer{Err: err, MessageID: message.GetMessageId()})
 	}
 }
 
-// call sends, or returns why it did not. The fence and the hand-over are under
-// one lock, so that no call of an older leader follows one of a newer.
-func (s *Service) call(call Call, message *controllerpb.ControlMessage, done func(Answer)) error {
+// enqueueCall queues the request, or returns why it did not. The term check and the queueing are under one
+// lock, so that no call of an older leader follows one of a newer.
+func (s *Service) enqueueCall(call Call, message *controllerpb.ControlMessage, done func(Answer)) error {
 	if proto.Size(message) > MaxMessageBytes {
 		return ErrTooLarge
 	}
@@ -113,28 +118,29 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.fence(call.Term); err != nil {
+	if err := s.checkTerm(call.Term); err != nil {
 		return err
 	}
-	st, ok := s.sessions[call.Session]
+	st, ok := s.callableSessions[call.Session]
 	if !ok || st.registration.nodeID != call.NodeID {
-		if s.denies(call.Session) {
+		if s.deniesLocked(call.Session) {
 			return ErrSessionDenied
 		}
 		return ErrNoSession
 	}
-	st.called.Store(true)
-	st.sidecar.askForRecall(call, message.GetConnectionListRequest())
+	st.calledSinceNewLink.Store(true)
+	st.sidecar.requestRecall(call, message.GetConnectionListRequest())
 	timeout := cmp.Or(call.Timeout, DefaultCallTimeout)
-	return st.request(message, request{
-		timeout: timeout, done: st.burst.watch(call, done), late: call.Late, silent: call.Silent,
-		brief: reader, summed: st.sidecar.askForSums(call, message.GetRouteListRequest()),
-		shortAck: st.sidecar.askForShortAck(call, message),
+	return st.sendRequest(message, request{
+		timeout: timeout, done: st.burst.observeCallAnswer(call, done), onLate: call.Late, onSilent: call.Silent,
+		brief: reader, sidecarSendsChecksums: st.sidecar.requestChecksums(call, message.GetRouteListRequest()),
+		mayGetShortAck: st.sidecar.requestShortAck(call, message),
 	})
 }
 
-// fence refuses what an older leader decided (protocol C14). s.mu is held.
-func (s *Service) fence(term uint64) error {
+// checkTerm returns ErrStaleTerm for a term below the highest seen, which fences off an older leader
+// (protocol C14). s.mu is held.
+func (s *Service) checkTerm(term uint64) error {
 	s.leaderTerm = max(s.leaderTerm, s.store.View().LeaderTerm())
 	if term < s.leaderTerm {
 		return ErrStaleTerm
@@ -152,7 +158,7 @@ func (c *Call) message() *controllerpb.ControlMessage {
 		message.Payload = &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}
 	case c.Command == nil:
 		command := &controllerpb.ConfigurationCommand{}
-		command.ProtoReflect().SetUnknown(c.Encoded) // the encoder copies unknown fields
+		command.ProtoReflect().SetUnknown(c.Encoded) // Pass the encoded command as unknown fields, which the encoder copies unchanged.
 		message.Payload = &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}
 	default:
 		message.Payload = &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: c.Command}
@@ -167,8 +173,8 @@ func (c *Call) message() *controllerpb.ControlMessage {
 // session is not registered again.
 func (s *Service) End(term uint64, session fsm.SessionName, notify bool, done func(error)) {
 	s.mu.Lock()
-	err := s.fence(term)
-	st, ok := s.sessions[session]
+	err := s.checkTerm(term)
+	st, ok := s.callableSessions[session]
 	s.mu.Unlock()
 	if err != nil || !ok {
 		go done(err)

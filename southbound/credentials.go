@@ -12,39 +12,41 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Credentials are what a node says of itself when it registers, and its proof.
+// Credentials are the identity that a node claims when it registers, and the token that proves it.
 type Credentials struct {
 	Group string // empty: a node without a group
 	Node  string // the node's own id, without the group
 	Token string
-	// ReceivedAt is what a token's age is judged by, whenever it is judged.
+	// ReceivedAt is when the registration arrived. The token's age is measured against it, even if it
+	// is validated later.
 	ReceivedAt time.Time
 }
 
-// Authenticator judges the credentials of registrations.
+// Authenticator validates the credentials of registrations.
 type Authenticator interface {
-	// Authenticate returns nil if the credentials prove what they say, by the
-	// rules of the view, or else why not: that is logged and the node never told.
-	// The proof is zero if any number of sessions may use the credentials; under
-	// fsm.SharedSecret the state takes no registration without one. It must not
-	// block; it may be asked again with a newer view.
+	// Authenticate returns a nil error if the credentials are valid under the view. An error is logged,
+	// and never sent to the node. The returned Proof identifies a single-use token, and is zero if any
+	// number of sessions may use the credentials. With fsm.SharedSecret, the state refuses a
+	// registration without a Proof. Authenticate must not block; it may be called again with a newer
+	// view.
 	Authenticate(view *fsm.View, credentials Credentials) (auth.Proof, error)
 }
 
-// errNoGroup: without a group there is no secret.
+// errNoGroup refuses a node without a group, for which no shared secret exists.
 var errNoGroup = errors.New("a node without a group cannot prove who it is")
 
-// errNoAgent: this replica was started without one, and its listeners are about to pause.
+// errNoAgent means that this replica was started without a SPIRE agent, so it cannot validate tokens.
+// It is about to stop accepting nodes.
 var errNoAgent = fmt.Errorf("%w: this replica has no SPIRE agent", ErrAuthUnavailable)
 
-// SVIDs judges the JWT-SVIDs of nodes.
+// SVIDs validates the JWT-SVIDs of nodes.
 type SVIDs interface {
-	// Prove returns the SPIFFE id of a node's token if that is one of its group. It does
-	// not block. An error may wrap ErrAuthUnavailable.
+	// Prove validates a node's token, and returns its SPIFFE id if that belongs to the node's group. It
+	// does not block. An error may wrap ErrAuthUnavailable.
 	Prove(group, node, token string) (spiffeID string, err error)
 }
 
-// fleetAuthenticator goes by the kind of authentication in the state.
+// fleetAuthenticator authenticates nodes by the method that the fleet configuration in the state selects.
 type fleetAuthenticator struct {
 	svids   SVIDs // nil: there is no SPIRE agent
 	keyring keyring.Keyring
@@ -75,7 +77,7 @@ func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Pr
 	}
 }
 
-// errOldSecret is a kind of wrong secret.
+// errOldSecret refuses a token of a group's previous secret, once that has expired.
 var errOldSecret = fmt.Errorf("%w: it is of the old one, which has ended", auth.ErrBadMAC)
 
 func (a fleetAuthenticator) verify(secret *slimcppb.GroupSecret, exists bool, c Credentials) (auth.Proof, error) {
@@ -90,9 +92,9 @@ func (a fleetAuthenticator) verify(secret *slimcppb.GroupSecret, exists bool, c 
 	return proof, err
 }
 
-// credentialOf says what a node has presented, as fsm.Session.Credential does. A token that nobody
-// had to check is told by its form: a JWT has no colon.
-func credentialOf(token string, proof auth.Proof) string {
+// describeCredential describes the credential that a node has presented, in the format of
+// fsm.Session.Credential. An unverified token is classified by its form: a JWT has no colon.
+func describeCredential(token string, proof auth.Proof) string {
 	switch {
 	case proof.Secret != "":
 		return fsm.SharedSecret + ":" + proof.Secret
@@ -104,21 +106,22 @@ func credentialOf(token string, proof auth.Proof) string {
 	return fsm.SPIREAuth
 }
 
-// judge says why the registration is to be refused by a view, nil if it is not. It
-// is called by the handler until propose runs, and by propose from then on.
-func (st *stream) judge(view *fsm.View) error {
+// authenticate checks the registration against a view, and returns the reason to refuse it, or nil. It
+// is not safe for concurrent use: the RPC handler calls it until runProposals starts, and after that
+// only the goroutine of runProposals.
+func (st *stream) authenticate(view *fsm.View) error {
 	r := st.registration
-	if r.fault != nil {
-		return r.fault
+	if r.parseErr != nil {
+		return r.parseErr
 	}
-	if view.Evicted(r.credentials.Group, r.credentials.Node) { // A sidecar goes on trying, which must not cost a write.
+	if view.Evicted(r.credentials.Group, r.credentials.Node) { // Refuse an evicted node here, so that its sidecar's retries cause no writes to the Raft log.
 		return fmt.Errorf("node %s %w", r.nodeID, fsm.ErrEvicted)
 	}
 	proof, err := st.service.authenticator.Authenticate(view, r.credentials)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDenied, err)
 	}
-	r.command.Credential = credentialOf(r.credentials.Token, proof)
+	r.command.Credential = describeCredential(r.credentials.Token, proof)
 	if proof != (auth.Proof{}) {
 		r.command.TokenHash = proof.Hash[:]
 		r.command.TokenExpiresUnixNanos = proof.Expires.UnixNano()

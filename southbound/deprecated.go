@@ -27,7 +27,7 @@ type Listener = pausable.Listener
 // Deprecated: Use [pausable.Listen].
 func Listen(network, address string) (*Listener, error) { return pausable.Listen(network, address) }
 
-// ClientConfig renders a link for an increment.
+// ClientConfig renders a link's configuration for a delta command.
 //
 // Deprecated: Use [push.ClientConfig].
 func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string {
@@ -53,7 +53,7 @@ func Connection(link *fsm.Link, config string) *controllerpb.Connection {
 // Deprecated: Use [push.Route].
 func Route(name fsm.Name, linkID string) *controllerpb.Route { return push.Route(name, linkID) }
 
-// EndpointURL is what the source of a link dials.
+// EndpointURL returns the URL that the source of a link dials.
 //
 // Deprecated: Use [push.EndpointURL].
 func EndpointURL(link *fsm.Link) string { return push.EndpointURL(link) }

@@ -10,36 +10,33 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Errors that answer a Call.
+// These errors can end a Call.
 var (
-	// ErrNoSession: the session is not, or not yet, on this replica. Nothing was
-	// sent.
+	// ErrNoSession means that the session is not, or not yet, on this replica. Nothing was sent.
 	ErrNoSession = errors.New("no such session on this replica")
-	// ErrSessionDenied: the session's replica does not hold its stream any more
-	// (protocol S4). It is an ErrNoSession.
+	// ErrSessionDenied means that the session's own replica confirms that its stream has ended
+	// (protocol S2). It wraps ErrNoSession.
 	ErrSessionDenied = fmt.Errorf("%w: its replica does not hold the stream", ErrNoSession)
-	// ErrUnreachable: the replica that holds the stream cannot be reached, or could
-	// not before it answered. What was sent may have had its effect; the node is
-	// not to blame.
+	// ErrUnreachable means that the replica with the node's stream could not be reached, or was lost
+	// before it answered. The request may have taken effect; the node is not to blame.
 	ErrUnreachable = errors.New("replica that holds the stream cannot be reached")
-	// ErrStreamEnded: the stream ended before the answer was complete. What was
-	// sent may have had its effect.
+	// ErrStreamEnded means that the stream ended before the answer was complete. The request may have
+	// taken effect.
 	ErrStreamEnded = errors.New("stream ended")
-	// ErrTimeout: no complete answer in time. The node may be dialling; it will
-	// answer later, or its stream will end.
+	// ErrTimeout means that no complete answer came in time. The node may be dialling; it will answer
+	// later, or its stream will end.
 	ErrTimeout = errors.New("node did not answer in time")
-	// ErrQueueFull: the node does not read its stream. Nothing was sent.
+	// ErrQueueFull means that the stream's outbox is full, since the node does not read. Nothing was sent.
 	ErrQueueFull = errors.New("queue of the stream is full")
-	// ErrStaleTerm: a newer leader has called already (protocol C14). Nothing
-	// was sent.
+	// ErrStaleTerm means that a newer leader has already made a call (protocol C14). Nothing was sent.
 	ErrStaleTerm = errors.New("call of an older leadership")
-	// ErrTooLarge: the message is larger than nodes accept. Nothing was sent.
+	// ErrTooLarge means that the message is larger than nodes accept. Nothing was sent.
 	ErrTooLarge = errors.New("message is too large")
-	// ErrAnswerTooLarge: the node's list exceeds the bounds of an answer.
+	// ErrAnswerTooLarge means that the node's list exceeds the size limits of an answer.
 	ErrAnswerTooLarge = errors.New("answer is too large")
 )
 
-// Why this replica ends a stream.
+// These errors are the reasons why this replica ends a stream.
 var (
 	errBadRegistration = errors.New("registration refused")
 	errLogin           = errors.New("login refused")
@@ -53,11 +50,10 @@ var (
 	errUpgraded        = errors.New("the cluster has been upgraded: register again")
 	errDraining        = errors.New("replica is shutting down")
 	errOrphaned        = errors.New("replica has no leader, but others have one")
-	errCorrupt         = errors.New("replica is out of service")
+	errOutOfService    = errors.New("replica is out of service")
 )
 
-// statusCodes is the one table from errors to what ends an RPC. The first match
-// counts.
+// statusCodes maps errors to the gRPC status code that ends the RPC. The first match counts.
 var statusCodes = []struct {
 	err  error
 	code codes.Code
@@ -68,7 +64,7 @@ var statusCodes = []struct {
 	{errLogin, codes.Unauthenticated},
 	{errBadRegistration, codes.InvalidArgument},
 	{errDenied, codes.PermissionDenied},
-	{errRoom, codes.Unavailable},
+	{errRetryAfterLimit, codes.Unavailable},
 	{errUndecided, codes.Unavailable},
 	{errNotConfirmed, codes.PermissionDenied},
 	{errNotRegistered, codes.DeadlineExceeded},
@@ -76,12 +72,12 @@ var statusCodes = []struct {
 	{errUpgraded, codes.Unavailable},
 	{errDraining, codes.Unavailable},
 	{errOrphaned, codes.Unavailable},
-	{errCorrupt, codes.Unavailable},
+	{errOutOfService, codes.Unavailable},
 	{context.Canceled, codes.Canceled},
 	{context.DeadlineExceeded, codes.DeadlineExceeded},
 }
 
-// statusOf returns the error that ends an RPC; nil ends it with OK.
+// statusOf converts err to the gRPC status error that ends an RPC; nil means OK.
 func statusOf(err error) error {
 	for _, row := range statusCodes {
 		if !errors.Is(err, row.err) {
@@ -90,7 +86,7 @@ func statusOf(err error) error {
 		switch row.code {
 		case codes.OK:
 			return nil
-		case codes.PermissionDenied: // a stranger does not learn why
+		case codes.PermissionDenied: // an unauthenticated client does not learn why
 			return status.Error(row.code, row.err.Error())
 		}
 		return status.Error(row.code, err.Error())

@@ -8,34 +8,35 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// First is the first message behind a registration's answer, written by this
-// replica from its own copy of the state (protocol C3).
+// First describes the first command that a node gets after registering, which restores the links that
+// it dials and their routes. This replica builds it from its own copy of the state (protocol C3).
 type First struct {
 	MessageID string
-	// Index of the view from which all of it was built.
+	// Index is the log index of the view from which the command was built.
 	Index uint64
-	// Links as they were pushed, source revisions included, in the order of the
-	// command.
+	// Links are the links in the command, in the command's order, as they were in that view (including
+	// their source revisions).
 	Links []*fsm.Link
-	// Command is nil if there was nothing to push: the message then asks for the
-	// node's connections (protocol N7). It is sent in parts, and MessageID is the first one's.
+	// Command is nil if the node has no link that it dials without credentials, or if its sidecar has
+	// kept its links (protocol H2). The node is then sent a request for its connections instead
+	// (protocol N7). A command is sent in parts, and MessageID is the id of the first part.
 	Command *controllerpb.ConfigurationCommand
-	// Continued: the stream was registered before under another name and has
-	// answered its first message then, so that there is none to take over.
+	// Continued is true if the node has already answered its first command, in an earlier session of
+	// the same stream. The leader then has no first command to wait for.
 	Continued bool
-	// Burst: the node may have dropped some of what it had to say, and no leader is
-	// known to have made up for it (see Hooks).
+	// Burst is true if the node may have dropped announcements in a burst of messages, and no leader is
+	// known to have read its route list since (see Hooks.Burst).
 	Burst bool
 
-	// OnAnswer has done called once, from another goroutine, with the node's answer
-	// or an error as in Service.Call; also if it came already. late and silent are as
-	// in Call.
+	// OnAnswer subscribes to the node's answer to the first command. done is called once, from another
+	// goroutine, with the answer or an error as in Service.Call, even if the answer has already come.
+	// late and silent work like Call.Late and Call.Silent.
 	OnAnswer func(done func(Answer), late, silent func())
 }
 
-// FirstCommand returns the first message of a session. It returns false if there
-// is none: before the stream is ready for calls (see Hooks), and for a stream that
-// can be called and has answered its first message before (see First.Continued).
+// FirstCommand returns the first command of a session. It returns false before the stream is ready for
+// calls (see Hooks), and if the stream has answered its first command in an earlier session (see
+// First.Continued).
 func (s *Service) FirstCommand(session fsm.SessionName) (First, bool) {
 	if described, ok := s.Session(session); ok {
 		return described.FirstCommand()
@@ -43,13 +44,13 @@ func (s *Service) FirstCommand(session fsm.SessionName) (First, bool) {
 	return First{}, false
 }
 
-// maxFirstParts leaves half of a stream's outbox to other messages.
+// maxFirstParts bounds the parts of a first command, and leaves half of a stream's outbox to other messages.
 const maxFirstParts = outboxMessages / 2
 
-// firstMessages cuts a first command into one for each link, with the routes over that link.
-// A node makes all dials of a command before it sets any of its routes, so in one command the
-// first link would carry nothing until the last one stands.
-func firstMessages(command *controllerpb.ConfigurationCommand) []*controllerpb.ControlMessage {
+// splitFirstCommand splits a first command into one message for each link, with the routes over that
+// link. A node makes all dials of a command before it sets any of its routes, so with a single command
+// the first link would carry nothing until the last one is up.
+func splitFirstCommand(command *controllerpb.ConfigurationCommand) []*controllerpb.ControlMessage {
 	if command == nil {
 		return []*controllerpb.ControlMessage{(&Call{ListConnections: true}).message()}
 	}
@@ -71,96 +72,96 @@ func firstMessages(command *controllerpb.ConfigurationCommand) []*controllerpb.C
 	return messages
 }
 
-// requestFirst sends the parts of a first command, one right behind the other. The future
-// gets their answers as one. A node answers in order, so the last part tells of its silence.
-func (st *stream) requestFirst(messages []*controllerpb.ControlMessage, answer *future) error {
-	answer.parts = len(messages)
+// sendFirstCommand sends the parts of a first command without waiting between them, and merges their
+// answers into the future. A node answers in order, so only the last part is watched for silence.
+func (st *stream) sendFirstCommand(messages []*controllerpb.ControlMessage, answer *firstAnswerFuture) error {
+	answer.partsLeft = len(messages)
 	for i, message := range messages {
 		part := request{timeout: DefaultCallTimeout, done: answer.completePart, brief: brief.NewReader(nil, nil)}
 		if i == len(messages)-1 {
-			part.late, part.silent = answer.answeredLate, answer.silent
+			part.onLate, part.onSilent = answer.notifyLate, answer.notifySilent
 		}
-		if err := st.request(message, part); err != nil {
+		if err := st.sendRequest(message, part); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// future is an answer that several may wait for.
-type future struct {
-	mu       sync.Mutex
-	parts    int     // that are not answered yet
-	gathered *Answer // of the others
-	answer   *Answer
-	late     bool
-	waiting  []func(Answer)
-	lateness []func()
-	silence  []func()
+// firstAnswerFuture merges the answers to the parts of a first command. Several callers may wait for it.
+type firstAnswerFuture struct {
+	mu              sync.Mutex
+	partsLeft       int     // the parts that are not answered yet
+	partialAnswer   *Answer // merged from the parts answered so far
+	answer          *Answer
+	wasAnsweredLate bool
+	onDone          []func(Answer)
+	onLate          []func()
+	onSilent        []func()
 }
 
-func (f *future) then(done func(Answer), late, silent func()) {
+func (f *firstAnswerFuture) subscribe(done func(Answer), late, silent func()) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.answer == nil {
-		f.waiting = append(f.waiting, done)
+		f.onDone = append(f.onDone, done)
 		if silent != nil {
-			f.silence = append(f.silence, silent)
+			f.onSilent = append(f.onSilent, silent)
 		}
 	} else {
 		go done(*f.answer)
 	}
 	switch {
 	case late == nil:
-	case f.late:
+	case f.wasAnsweredLate:
 		go late()
 	default:
-		f.lateness = append(f.lateness, late)
+		f.onLate = append(f.onLate, late)
 	}
 }
 
-func (f *future) completePart(answer Answer) {
+func (f *firstAnswerFuture) completePart(answer Answer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if answer.Ack != nil {
-		answer.Ack.RoutesStatus = nil // the lists tell; this is kept for every later leader
+		answer.Ack.RoutesStatus = nil // Drop the per-route results: the answer is kept for every later leader, and the route list shows them anyway.
 	}
 	switch {
-	case f.gathered == nil || answer.Err != nil:
-		f.gathered = &answer
-	case f.gathered.Ack != nil:
-		f.gathered.Ack.ConnectionsStatus = append(f.gathered.Ack.ConnectionsStatus, answer.Ack.GetConnectionsStatus()...)
+	case f.partialAnswer == nil || answer.Err != nil:
+		f.partialAnswer = &answer
+	case f.partialAnswer.Ack != nil:
+		f.partialAnswer.Ack.ConnectionsStatus = append(f.partialAnswer.Ack.ConnectionsStatus, answer.Ack.GetConnectionsStatus()...)
 	}
-	if f.parts--; f.parts > 0 {
+	if f.partsLeft--; f.partsLeft > 0 {
 		return
 	}
-	f.answer = f.gathered
-	for _, done := range f.waiting {
+	f.answer = f.partialAnswer
+	for _, done := range f.onDone {
 		go done(*f.answer)
 	}
-	f.waiting, f.silence = nil, nil
+	f.onDone, f.onSilent = nil, nil
 }
 
-func (f *future) silent() {
+func (f *firstAnswerFuture) notifySilent() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	for _, silent := range f.silence {
+	for _, silent := range f.onSilent {
 		go silent()
 	}
 }
 
-func (f *future) answeredLate() {
+func (f *firstAnswerFuture) notifyLate() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.late = true
-	for _, late := range f.lateness {
+	f.wasAnsweredLate = true
+	for _, late := range f.onLate {
 		go late()
 	}
-	f.lateness = nil
+	f.onLate = nil
 }
 
-// answered reports whether the call has ended, by an answer or otherwise.
-func (f *future) answered() bool {
+// isDone reports whether all parts have ended, with an answer or an error.
+func (f *firstAnswerFuture) isDone() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.answer != nil

@@ -10,7 +10,7 @@ import (
 )
 
 func TestFirstCommandFailsIfALaterPartDoes(t *testing.T) {
-	first := &future{parts: 2}
+	first := &firstAnswerFuture{partsLeft: 2}
 	first.completePart(Answer{Ack: &controllerpb.ConfigurationCommandAck{}})
 	first.completePart(Answer{Err: io.EOF})
 	if !errors.Is(first.answer.Err, io.EOF) {
@@ -23,7 +23,7 @@ func TestFirstCommandOfManyLinksFitsTheOutbox(t *testing.T) {
 	for i := range 2 * outboxMessages {
 		command.ConnectionsToCreate = append(command.ConnectionsToCreate, &controllerpb.Connection{LinkId: strconv.Itoa(i)})
 	}
-	messages, dials := firstMessages(command), 0
+	messages, dials := splitFirstCommand(command), 0
 	for _, message := range messages {
 		dials += len(message.GetConfigCommand().GetConnectionsToCreate())
 	}

@@ -10,127 +10,130 @@ import (
 )
 
 const (
-	// flapBurstBytes of withdrawals, and of names that come back, a node may have
-	// proposed at once: some 50,000 names of an application that stops.
+	// flapBurstBytes is the burst size of a node's rate limit on withdrawals and re-announced names. It
+	// covers some 50,000 names of an application that stops.
 	flapBurstBytes = 4 << 20
-	// flapBytesPerSecond is what it may have proposed in the long run. Each replica
-	// writes all of it to its disk.
+	// flapBytesPerSecond is the sustained rate of a node's withdrawals and re-announced names. Each
+	// replica writes all of them to its disk.
 	flapBytesPerSecond = 128 << 10
-	// flapMostDebt is up to which debt the final messages of a stream do not wait.
-	flapMostDebt = 2 * flapBurstBytes
-	// maxFlapping bounds how many nodes are remembered without a stream.
-	maxFlapping = 10_000
+	// maxFinalFlapDebt limits a flapping node's last messages after its stream has ended. They are
+	// proposed at once if the node's debt at its rate limiter is below this many bytes, and are dropped
+	// otherwise.
+	maxFinalFlapDebt = 2 * flapBurstBytes
+	// maxFlappingNodes bounds the disconnected nodes whose rate limiter state is remembered.
+	maxFlappingNodes = 10_000
 )
 
-// flapping slows a node that withdraws and announces names again and again: what it
-// has proposed beyond its allowance is a debt, which time pays. Meanwhile only the latest
-// operation on each name is kept, so that nothing is lost and the node is read on.
-type flapping struct {
-	mu     sync.Mutex
-	debt   float64   // bytes
-	at     time.Time // debt was true then
-	logged atomic.Bool
+// flapLimiter is a leaky bucket that slows a node which withdraws and announces names again and again.
+// Proposed bytes add to a debt, which drains over time. While the node waits, only the latest operation
+// on each name is kept, so nothing is lost and its stream is still read.
+type flapLimiter struct {
+	mu               sync.Mutex
+	debtBytes        float64 // proposed bytes that have not drained yet
+	debtUpdatedAt    time.Time
+	loggedThrottling atomic.Bool
 }
 
-// charge counts what is about to be proposed.
-func (f *flapping) charge(bytes int) {
+// charge adds the bytes that are about to be proposed to the debt.
+func (f *flapLimiter) charge(bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settle()
-	f.debt += float64(bytes)
+	f.decayDebt()
+	f.debtBytes += float64(bytes)
 }
 
-// wait is how long nothing more may be proposed.
-func (f *flapping) wait() time.Duration {
+// delay returns how long the node must wait before its next proposal.
+func (f *flapLimiter) delay() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settle()
-	return time.Duration(max(f.debt-flapBurstBytes, 0) / flapBytesPerSecond * float64(time.Second))
+	f.decayDebt()
+	return time.Duration(max(f.debtBytes-flapBurstBytes, 0) / flapBytesPerSecond * float64(time.Second))
 }
 
-// owed returns the debt.
-func (f *flapping) owed() float64 {
+// currentDebt returns the debt in bytes.
+func (f *flapLimiter) currentDebt() float64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.settle()
-	return f.debt
+	f.decayDebt()
+	return f.debtBytes
 }
 
-// settle lets time pay. f.mu is held.
-func (f *flapping) settle() {
+// decayDebt reduces the debt by the time that has passed. f.mu is held.
+func (f *flapLimiter) decayDebt() {
 	now := time.Now()
-	f.debt = max(f.debt-now.Sub(f.at).Seconds()*flapBytesPerSecond, 0)
-	f.at = now
+	f.debtBytes = max(f.debtBytes-now.Sub(f.debtUpdatedAt).Seconds()*flapBytesPerSecond, 0)
+	f.debtUpdatedAt = now
 }
 
-// flappingNodes remembers what nodes owe, so that another stream does not begin anew.
-type flappingNodes struct {
-	mu    sync.Mutex
-	nodes map[string]*flappingNode
-	gone  int // of nodes: without a stream
+// flapLimiters keeps each node's rate limit across its streams, so that reconnecting does not reset it.
+type flapLimiters struct {
+	mu                 sync.Mutex
+	nodes              map[string]*sharedFlapLimiter
+	nodesWithoutStream int // how many of the nodes have no stream
 }
 
-type flappingNode struct {
-	flapping
-	streams int // that use it; guarded by flappingNodes.mu
+type sharedFlapLimiter struct {
+	flapLimiter
+	streamCount int // streams that use the entry; guarded by flapLimiters.mu
 }
 
-// enter returns what a node owes, for one of its streams. leave follows.
-func (f *flappingNodes) enter(nodeID string) *flappingNode {
+// acquire returns a node's rate limit for use by one of its streams. The stream must call release.
+func (f *flapLimiters) acquire(nodeID string) *sharedFlapLimiter {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	node, ok := f.nodes[nodeID]
 	if !ok {
-		node = &flappingNode{}
+		node = &sharedFlapLimiter{}
 		if f.nodes == nil {
-			f.nodes = map[string]*flappingNode{}
+			f.nodes = map[string]*sharedFlapLimiter{}
 		}
 		f.nodes[nodeID] = node
-	} else if node.streams == 0 {
-		f.gone--
+	} else if node.streamCount == 0 {
+		f.nodesWithoutStream--
 	}
-	node.streams++
+	node.streamCount++
 	return node
 }
 
-// leave forgets a node that owes nothing and has no other stream. If there are
-// too many, those that owe nothing any more go, and some of the others.
-func (f *flappingNodes) leave(nodeID string) {
+// release ends a stream's use of a node's rate limiter, and drops the limiter if it has fully drained
+// and has no other stream. If more than maxFlappingNodes limiters have no stream, it drops the drained
+// ones, and enough others to free a tenth.
+func (f *flapLimiters) release(nodeID string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	node := f.nodes[nodeID]
-	if node.streams--; node.streams > 0 {
+	if node.streamCount--; node.streamCount > 0 {
 		return
 	}
-	if node.owed() == 0 {
+	if node.currentDebt() == 0 {
 		delete(f.nodes, nodeID)
 		return
 	}
-	if f.gone++; f.gone <= maxFlapping {
+	if f.nodesWithoutStream++; f.nodesWithoutStream <= maxFlappingNodes {
 		return
 	}
 	for id, other := range f.nodes {
-		if other.streams == 0 && (other.owed() == 0 || f.gone > maxFlapping-maxFlapping/10) {
+		if other.streamCount == 0 && (other.currentDebt() == 0 || f.nodesWithoutStream > maxFlappingNodes-maxFlappingNodes/10) {
 			delete(f.nodes, id)
-			f.gone--
+			f.nodesWithoutStream--
 		}
 	}
 }
 
-// slow waits while the node has flapped too much; it returns false if the context ended
-// first. The final messages of a stream that has ended do not wait. Those of a node
-// that owes very much are dropped: its lists are read when it comes back, and its names
-// go if it does not.
-func (p *proposals) slow(ctx context.Context) bool {
-	delay := p.flapping.wait()
+// throttleFlapping waits while the node is over its rate limit for withdrawals and re-announced names.
+// It returns false if the context ends first. After the stream has ended it does not wait, but returns
+// false from a debt of maxFinalFlapDebt on, which drops the last messages. That is safe: the node's
+// lists are read if it comes back, and its names are removed if it does not.
+func (p *sessionProposer) throttleFlapping(ctx context.Context) bool {
+	delay := p.flapping.delay()
 	if delay > 0 && p.ctx.Err() != nil {
-		return p.flapping.owed() < flapMostDebt
+		return p.flapping.currentDebt() < maxFinalFlapDebt
 	}
 	if delay == 0 {
 		return true
 	}
-	p.service.stats.slowed.Add(1)
-	if !p.flapping.logged.Swap(true) {
+	p.service.stats.flapDelays.Add(1)
+	if !p.flapping.loggedThrottling.Swap(true) {
 		p.log.Warn("node flaps names: slowing it down; further flaps are only counted")
 	}
 	return retry.Pause(ctx, delay)

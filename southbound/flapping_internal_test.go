@@ -11,10 +11,10 @@ import (
 // good.
 func TestTimePaysForFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f flapping
+		var f flapLimiter
 		wait := func(when string, want time.Duration) {
 			t.Helper()
-			if got := f.wait(); got != want {
+			if got := f.delay(); got != want {
 				t.Errorf("%s: nothing is proposed for %s, want %s", when, got, want)
 			}
 		}
@@ -34,30 +34,30 @@ func TestTimePaysForFlapping(t *testing.T) {
 // for.
 func TestFlappingNodesAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f flappingNodes
+		var f flapLimiters
 		visit := func(id string, bytes int) {
-			f.enter(id).charge(bytes)
-			f.leave(id)
+			f.acquire(id).charge(bytes)
+			f.release(id)
 		}
 		visit("none", 0)
 		visit("some", flapBytesPerSecond)
 		if len(f.nodes) != 1 {
 			t.Errorf("%d nodes are remembered, one owes something", len(f.nodes))
 		}
-		staying := f.enter("staying")
+		staying := f.acquire("staying")
 		staying.charge(flapBurstBytes)
-		for i := range 2*maxFlapping + 1 {
+		for i := range 2*maxFlappingNodes + 1 {
 			visit(fmt.Sprint(i), flapBytesPerSecond)
-			if len(f.nodes) > maxFlapping+1 || f.gone != len(f.nodes)-1 {
-				t.Fatalf("%d nodes are remembered, %d without a stream", len(f.nodes), f.gone)
+			if len(f.nodes) > maxFlappingNodes+1 || f.nodesWithoutStream != len(f.nodes)-1 {
+				t.Fatalf("%d nodes are remembered, %d without a stream", len(f.nodes), f.nodesWithoutStream)
 			}
 		}
-		if f.enter("staying") != staying {
+		if f.acquire("staying") != staying {
 			t.Error("a node with a stream is forgotten")
 		}
 		pass(time.Minute)
-		f.leave("staying")
-		f.leave("staying")
+		f.release("staying")
+		f.release("staying")
 		if _, ok := f.nodes["staying"]; ok {
 			t.Error("a node that owes nothing is remembered")
 		}

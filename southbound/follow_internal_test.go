@@ -58,18 +58,18 @@ func TestSessionLostBeforeTheAnswerIsNoticed(t *testing.T) {
 		st := s.newStream(t.Context())
 		st.registration = &registration{nodeID: "g/n"}
 		s.mu.Lock()
-		st.name = s.drawName()
-		s.addName(st)
+		st.currentSession = s.nextSessionName()
+		s.indexStream(st)
 		s.mu.Unlock()
 		l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
-			Session: st.name.Proto(), Group: "g", Node: "n",
+			Session: st.currentSession.Proto(), Group: "g", Node: "n",
 		}}})
-		(&proposals{stream: st}).setCommitted()
+		(&sessionProposer{stream: st}).setCommitted()
 		<-st.sessionLost // it looks once by itself
 		synctest.Wait()
-		l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: st.name.Proto()}}})
+		l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: st.currentSession.Proto()}}})
 		synctest.Wait()
-		if len(st.sessionLost) == 0 || !st.needsSession() {
+		if len(st.sessionLost) == 0 || !st.needsNewSession() {
 			t.Error("the stream goes on without a session")
 		}
 	})
@@ -97,9 +97,9 @@ func TestReportedLinksAreBounded(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(r.listed) != maxListedLinks || len(r.command.GetLinks())+len(r.unreported) != maxListedLinks || len(r.skipped) != 1 {
+	if len(r.knownLinks) != maxListedLinks || len(r.command.GetLinks())+len(r.overflowLinks) != maxListedLinks || len(r.skippedPartErrs) != 1 {
 		t.Errorf("%d links are kept, %d are told and %d claimed, %d are left out with a reason",
-			len(r.listed), len(r.command.GetLinks()), len(r.unreported), len(r.skipped))
+			len(r.knownLinks), len(r.command.GetLinks()), len(r.overflowLinks), len(r.skippedPartErrs))
 	}
 }
 
@@ -110,11 +110,11 @@ func TestANewStreamIsStillFollowedWhenTheOldOneEnds(t *testing.T) {
 	old, fresh := s.newStream(t.Context()), s.newStream(t.Context())
 	s.mu.Lock()
 	for _, st := range []*stream{old, fresh} {
-		st.registration, st.name = &registration{nodeID: "g/n"}, s.drawName()
-		s.addName(st)
+		st.registration, st.currentSession = &registration{nodeID: "g/n"}, s.nextSessionName()
+		s.indexStream(st)
 	}
 	s.mu.Unlock()
-	s.removeName(old)
+	s.unindexStream(old)
 	for what, changes := range map[string]fsm.Changes{"its node": {Nodes: []string{"g/n"}}, "everything": {All: true}} {
 		if got := s.streamsOf(changes); len(got) != 1 || got[0] != fresh {
 			t.Errorf("a change of %s concerns the streams %v, want the new one", what, got)
@@ -130,7 +130,7 @@ func TestAFullOutboxRefusesMessagesButCanBeFlushed(t *testing.T) {
 			o.offer(&controllerpb.ControlMessage{})
 			synctest.Wait()
 		}
-		if o.offerNoted(&controllerpb.ControlMessage{}, nil) {
+		if o.tryOffer(&controllerpb.ControlMessage{}, nil) {
 			t.Error("a full outbox took a message")
 		}
 		time.AfterFunc(time.Second, func() { close(reads) })

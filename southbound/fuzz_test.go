@@ -51,20 +51,20 @@ func FuzzNodeMessage(f *testing.F) {
 		peer := &net.TCPAddr{IP: net.IPv6loopback, Port: 1}
 		asked, err := parseRegistration(log.store.View(), message, peer)
 		if err == nil {
-			log.apply(asked.build(s.drawName(), false, 0))
+			log.apply(asked.buildCommand(s.nextSessionName(), false, 0))
 		}
 		good, err := parseRegistration(log.store.View(), messagesOfNodes()["registration"], peer)
 		if err != nil {
 			t.Fatal(err)
 		}
-		st.registration, st.name = good, s.drawName()
-		log.apply(good.build(st.name, false, 0))
+		st.registration, st.currentSession = good, s.nextSessionName()
+		log.apply(good.buildCommand(st.currentSession, false, 0))
 
-		st.handle(message) // early
+		st.handleMessage(message) // early
 		st.phase.advance(phaseServing)
-		st.handle(message)
-		p := &proposals{stream: st}
-		for p.inFlight = st.pending.take(p.announces); p.inFlight != nil; p.inFlight = st.pending.take(p.announces) {
+		st.handleMessage(message)
+		p := &sessionProposer{stream: st}
+		for p.inFlight = st.pending.takeBatch(p.isRedundantAnnouncement); p.inFlight != nil; p.inFlight = st.pending.takeBatch(p.isRedundantAnnouncement) {
 			p.sequence++
 			log.apply(p.batchCommand())
 		}

@@ -19,67 +19,69 @@ import (
 
 // This file is the replica's end of the heartbeat (protocol H8).
 
-// beats is the heartbeat of one stream whose sidecar understands it.
-type beats struct {
+// heartbeatSender is the heartbeat state of one stream whose sidecar supports heartbeats.
+type heartbeatSender struct {
 	heartbeat.Sender
-	// queued says that a beat waits in the outbox. A second one would only take the place of a command.
+	// queued is true while a heartbeat is in the outbox. A second one would only take up capacity that
+	// commands need.
 	queued atomic.Bool
 }
 
-// beatingStreams are those whose terms promise beats. One timer serves them all, since waking the
-// process costs more than a beat.
-type beatingStreams struct {
+// heartbeatStreams is the set of streams that get heartbeats. One timer serves them all, since waking
+// the process costs more than a heartbeat.
+type heartbeatStreams struct {
 	mu      sync.Mutex
 	streams map[*stream]struct{}
 }
 
-// add begins the beats of a stream. They end with it.
-func (b *beatingStreams) add(st *stream) {
-	st.sidecar.beats.Announced() // A sidecar that registers may repeat its node's names.
+// add starts the heartbeats of a stream. They end with the stream.
+func (b *heartbeatStreams) add(st *stream) {
+	st.sidecar.heartbeats.OnAnnouncement() // Send heartbeats from the start, since a sidecar that registers may announce its node's names again.
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.streams[st] = struct{}{}
 }
 
-// run beats until the context ends.
-func (b *beatingStreams) run(ctx context.Context, store *fsm.Store) {
+// run sends the heartbeats until the context ends.
+func (b *heartbeatStreams) run(ctx context.Context, store *fsm.Store) {
 	sleep.Every(ctx, heartbeat.Period, func() {
 		view := store.View()
-		for _, st := range b.living() {
-			st.reportMissedBeat(view)
-			st.beat(view)
+		for _, st := range b.liveStreams() {
+			st.reportMissedHeartbeat(view)
+			st.sendHeartbeat(view)
 		}
 	})
 }
 
-func (b *beatingStreams) living() []*stream {
+func (b *heartbeatStreams) liveStreams() []*stream {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	maps.DeleteFunc(b.streams, func(st *stream, _ struct{}) bool { return st.ctx.Err() != nil })
 	return slices.Collect(maps.Keys(b.streams))
 }
 
-// beat sends a beat if the stream owes one.
-func (st *stream) beat(view *fsm.View) {
-	beats := st.sidecar.beats
+// sendHeartbeat queues a heartbeat if one is due on the stream.
+func (st *stream) sendHeartbeat(view *fsm.View) {
+	beats := st.sidecar.heartbeats
 	if beats.queued.Load() {
 		return
 	}
-	next := beats.Next(isGateway(view, st.registration.nodeID) || st.mayHideAnnouncement())
+	next := beats.Next(isGateway(view, st.registration.nodeID) || st.mayHaveQueuedAnnouncement())
 	if next == nil {
 		return
 	}
 	beats.queued.Store(true)
-	if !st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Beat: next}), func() { beats.queued.Store(false) }) {
+	if !st.outbox.tryOffer(note.NewAckMessage(&slimcppb.SidecarNote{Beat: next}), func() { beats.queued.Store(false) }) {
 		beats.queued.Store(false)
-		beats.Announced() // The sidecar still waits for the last beat.
+		beats.OnAnnouncement() // The heartbeat was not queued, and may have been the final one that the sidecar waits for. So keep sending.
 	}
 }
 
-// reportMissedBeat is for a leader of 0.5.0, which does not ask the hubs by itself (protocol B4).
-func (st *stream) reportMissedBeat(view *fsm.View) {
-	if view.ActiveSchema() >= fsm.BypassSchema && st.sidecar.beats.Missed() && isGateway(view, st.registration.nodeID) {
-		st.service.tell(func(hooks *Hooks) sessionHook { return hooks.MissedBeat }, st.registration.nodeID, st.sessionName())
+// reportMissedHeartbeat calls the MissedBeat hooks if a gateway's echo is late. A leader of 0.5.0 needs
+// that, since it does not probe the hubs itself (protocol B4).
+func (st *stream) reportMissedHeartbeat(view *fsm.View) {
+	if view.ActiveSchema() >= fsm.BypassSchema && st.sidecar.heartbeats.IsEchoLate() && isGateway(view, st.registration.nodeID) {
+		st.service.callHooks(func(hooks *Hooks) sessionHook { return hooks.MissedBeat }, st.registration.nodeID, st.sessionName())
 	}
 }
 
@@ -90,19 +92,20 @@ func isGateway(view *fsm.View, nodeID string) bool {
 	return false
 }
 
-// mayHideAnnouncement reports whether an announcement could be waiting behind what the replica reads
-// now. The sidecar would expect beats for it.
-func (st *stream) mayHideAnnouncement() bool {
+// mayHaveQueuedAnnouncement reports whether an unread announcement could be queued behind the route
+// list or message that the replica is reading. The sidecar expects heartbeats once it has sent an
+// announcement, so they must be sent meanwhile.
+func (st *stream) mayHaveQueuedAnnouncement() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.routeLists > 0 || st.handling.Load()
+	return st.pendingRouteLists > 0 || st.handlingMessage.Load()
 }
 
-// greeting returns the first message of a stream (protocol A4). It tells a sidecar that probes which
-// replica it has reached, before that sidecar registers anything.
+// greeting returns the replica's first message on a stream (protocol A4). It lets a probing sidecar see
+// which replica it has reached, before it registers anything.
 func (st *stream) greeting() *controllerpb.ControlMessage {
 	ack := &controllerpb.Ack{Success: true}
-	if s := st.service; st.sidecar.hasBeats() {
+	if s := st.service; st.sidecar.hasHeartbeats() {
 		ready := !s.isDraining() && (s.ready == nil || s.ready())
 		note.Attach(ack, &slimcppb.SidecarNote{Greeting: &slimcppb.Greeting{ReplicaId: s.proposer.ReplicaID(), Ready: ready}})
 	}

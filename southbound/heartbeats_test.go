@@ -29,7 +29,7 @@ func (n *node) beatsWithin(seconds int) (spelt string) {
 		<-time.After(time.Second)
 		for synctest.Wait(); len(n.inbox) > 0; {
 			m := <-n.inbox
-			switch said := note.OfReplica(m.GetAck()); {
+			switch said := note.OfReplicaAck(m.GetAck()); {
 			case said.GetTerms().GetBeatMs() > 0:
 				spelt += "T"
 			case said.GetBeat().GetLast():
@@ -86,13 +86,13 @@ func TestBeatTellsTheRoundTripOfAnEarlierOne(t *testing.T) {
 		n := r.behindSidecar("a", withBeats)
 		nextBeat := func() (beat *slimcppb.Beat) {
 			for beat == nil {
-				beat = note.OfReplica((<-n.inbox).GetAck()).GetBeat()
+				beat = note.OfReplicaAck((<-n.inbox).GetAck()).GetBeat()
 			}
 			return beat
 		}
 		first := nextBeat()
 		<-time.After(300 * time.Millisecond)
-		n.send(note.Message(&slimcppb.SidecarNote{Beat: first}))
+		n.send(note.NewAckMessage(&slimcppb.SidecarNote{Beat: first}))
 		if second := nextBeat(); second.GetRoundTripMs() != 300 {
 			t.Errorf("the second beat is %v", second)
 		}
@@ -106,11 +106,11 @@ func TestProbeIsGreetedAndRegistersNothing(t *testing.T) {
 		greeted := func(headers ...string) *controllerpb.Ack { return r.open(true, headers...).next().GetAck() }
 		for _, want := range []bool{false, true} {
 			ready.Store(want)
-			if greeting := note.OfReplica(greeted(withBeats...)).GetGreeting(); greeting.GetReplicaId() != "cp-1" || greeting.GetReady() != want {
+			if greeting := note.OfReplicaAck(greeted(withBeats...)).GetGreeting(); greeting.GetReplicaId() != "cp-1" || greeting.GetReady() != want {
 				t.Errorf("the greeting is %v, want ready: %t", greeting, want)
 			}
 		}
-		if ack := greeted(); !ack.GetSuccess() || note.OfReplica(ack) != nil {
+		if ack := greeted(); !ack.GetSuccess() || note.OfReplicaAck(ack) != nil {
 			t.Errorf("a node without a sidecar is greeted with %v", ack)
 		}
 		if index := r.replica.store.View().Index(); index != before {
@@ -124,7 +124,7 @@ func TestReplicaThatDrainsIsNotReadyForAProbe(t *testing.T) {
 		if err := r.service.Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if greeting := note.OfReplica(r.open(true, withBeats...).next().GetAck()).GetGreeting(); greeting == nil || greeting.GetReady() {
+		if greeting := note.OfReplicaAck(r.open(true, withBeats...).next().GetAck()).GetGreeting(); greeting == nil || greeting.GetReady() {
 			t.Errorf("the greeting is %v", greeting)
 		}
 	})

@@ -8,82 +8,83 @@ import (
 )
 
 const (
-	// sendInterval and receiveInterval bound the time in which nothing goes over a
-	// stream that was answered, to the node and from it. A proxy that looks at HTTP
-	// requests does not count the pings of HTTP/2, and many end a request, and with
-	// it the node's links, after a minute without data in one direction.
+	// sendInterval and receiveInterval are the longest that a registered stream carries no message to
+	// the node, and from the node. Many HTTP proxies end a request after a minute without data in one
+	// direction, and do not count HTTP/2 pings. That would cost the node its links.
 	sendInterval    = 25 * time.Second
 	receiveInterval = 40 * time.Second
-	// idleStep aligns the timers: messages that are due within the same step are sent together
-	// at its start. Waking the process for each stream costs more than the message.
+	// idleStep is the granularity of the idle timers: messages that are due within the same step are
+	// sent together at its start. Waking the process for each stream costs more than the message.
 	idleStep = time.Second
 )
 
-// activity knows when something last went over a stream. stream.mu guards it.
+// activity records when a message last passed a stream in each direction. stream.mu guards it.
 type activity struct {
-	timer          *time.Timer // nil until the node was answered, and behind the end
-	sent, received time.Time
-	// asked: the node owes an answer to a command that only makes it speak.
-	asked bool
+	timer              *time.Timer // nil until the registration is answered
+	sentAt, receivedAt time.Time
+	// probePending is true while an empty command, sent only to get a response, is unanswered.
+	probePending bool
 }
 
-// noteMessage keeps the time of the last message in activity.sent or activity.received.
-func (st *stream) noteMessage(last *time.Time) {
+// touchActivity sets last, which is activity.sentAt or activity.receivedAt, to the current time.
+func (st *stream) touchActivity(last *time.Time) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	*last = time.Now()
 }
 
-// beginIdle watches a stream from the registration's answer on.
-func (st *stream) beginIdle() {
+// startIdleTimer starts keeping the stream from going idle. It is called once the registration is answered.
+func (st *stream) startIdleTimer() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if !st.closed {
-		st.activity.timer = time.AfterFunc(st.service.untilStep(sendInterval), st.endIdle)
+		st.activity.timer = time.AfterFunc(st.service.alignToIdleStep(sendInterval), st.onIdleTimer)
 	}
 }
 
-// endIdle sends something if nothing went over the stream for a while: to the node
-// an empty Ack, which nodes ignore without a line in their log, and for the other direction an empty
-// command, which they acknowledge. One of these is unanswered at most, and none is
-// sent before the first command was answered (protocol C3).
-func (st *stream) endIdle() {
+// onIdleTimer sends a keepalive in each direction that has been idle. Towards the node that is an empty
+// Ack, which nodes ignore without logging. For the other direction it is an empty command, which they
+// acknowledge. At most one such command is unanswered, and none is sent before the first command was
+// answered (protocol C3).
+func (st *stream) onIdleTimer() {
 	st.mu.Lock()
 	if st.closed {
 		st.mu.Unlock()
 		return
 	}
-	wait, untilAsk := sendInterval-time.Since(st.activity.sent), receiveInterval-time.Since(st.activity.received)
-	ask := !st.activity.asked && st.phase == phaseServing && untilAsk < idleStep
-	st.activity.asked = st.activity.asked || ask
+	wait, untilProbe := sendInterval-time.Since(st.activity.sentAt), receiveInterval-time.Since(st.activity.receivedAt)
+	probe := !st.activity.probePending && st.phase == phaseServing && untilProbe < idleStep
+	st.activity.probePending = st.activity.probePending || probe
 	if wait < idleStep {
-		// If the queue is full the node does not read, or is about to be sent more.
+		// The Ack may be dropped if the outbox is full. That does no harm: the node either does not
+		// read, or is about to get the queued messages.
 		st.outbox.offer(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{}}})
 		wait = sendInterval
 	}
-	if !st.activity.asked && untilAsk >= idleStep {
-		wait = min(wait, untilAsk)
+	if !st.activity.probePending && untilProbe >= idleStep {
+		wait = min(wait, untilProbe)
 	}
-	st.activity.timer.Reset(st.service.untilStep(wait))
+	st.activity.timer.Reset(st.service.alignToIdleStep(wait))
 	st.mu.Unlock()
-	if ask {
-		st.askToSpeak()
+	if probe {
+		st.sendIdleProbe()
 	}
 }
 
-// untilStep shortens a wait of at least idleStep so that it ends at the start of a step.
-func (s *Service) untilStep(wait time.Duration) time.Duration {
-	return wait - (time.Since(s.created)+wait)%idleStep
+// alignToIdleStep shortens a wait, which is at least idleStep, so that it ends on a multiple of
+// idleStep. The timers of many streams then fire together.
+func (s *Service) alignToIdleStep(wait time.Duration) time.Duration {
+	return wait - (time.Since(s.createdAt)+wait)%idleStep
 }
 
-func (st *stream) askToSpeak() {
+func (st *stream) sendIdleProbe() {
 	answered := func() {
 		st.mu.Lock()
 		defer st.mu.Unlock()
-		st.activity.asked = false
+		st.activity.probePending = false
 	}
 	call := Call{Command: &controllerpb.ConfigurationCommand{}}
-	err := st.request(call.message(), request{timeout: DefaultCallTimeout, late: answered, done: func(answer Answer) {
+	err := st.sendRequest(call.message(), request{timeout: DefaultCallTimeout, onLate: answered, done: func(answer Answer) {
 		if !errors.Is(answer.Err, ErrTimeout) {
 			answered()
 		}

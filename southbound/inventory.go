@@ -6,27 +6,27 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Inventory are the streams of this replica at one moment.
+// Inventory is a snapshot of the sessions on this replica.
 type Inventory struct {
 	BootID string
-	// Counter is that of the newest session name drawn.
+	// Counter is the number of the newest session that this replica has created.
 	Counter uint64
-	// Live are the counters of the sessions that have not ended: of open streams,
-	// and of those whose final messages are under way to the log.
+	// Live has the numbers of the sessions that have not ended: those with an open stream, and those
+	// whose final messages are still being proposed.
 	Live []uint64
-	// Callable are the sessions that can be called.
+	// Callable are the sessions to whose nodes the leader can send requests.
 	Callable []Session
 }
 
-// Session is a session that can be called.
+// Session describes a session to which calls can be sent.
 type Session struct {
 	NodeID string
 	Name   fsm.SessionName
-	First  *First // nil: see First.Continued
-	Burst  bool   // see First.Burst
+	First  *First // the first command; nil if the node has answered it in an earlier session
+	Burst  bool   // true if the node may have dropped announcements; see First.Burst
 }
 
-// FirstCommand is Service.FirstCommand of the session.
+// FirstCommand returns the session's first command, as Service.FirstCommand does.
 func (s Session) FirstCommand() (First, bool) {
 	if s.First == nil {
 		return First{Continued: true, Burst: s.Burst}, false
@@ -36,68 +36,68 @@ func (s Session) FirstCommand() (First, bool) {
 	return first, true
 }
 
-// Inventory returns the streams of this replica, for a leader that begins to reach
-// them.
+// Inventory returns the sessions on this replica, for a leader that connects to it.
 func (s *Service) Inventory() Inventory {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	i := Inventory{BootID: s.proposer.BootID(), Counter: s.counter.Load()}
-	for name := range s.names {
+	i := Inventory{BootID: s.proposer.BootID(), Counter: s.sessionCounter.Load()}
+	for name := range s.streamsBySession {
 		i.Live = append(i.Live, name.Counter)
 	}
-	for session, st := range s.sessions {
-		i.Callable = append(i.Callable, st.describe(session))
+	for session, st := range s.callableSessions {
+		i.Callable = append(i.Callable, st.describeSession(session))
 	}
 	return i
 }
 
-// Session returns a session if it can be called.
+// Session returns the session with this name. It returns false if no request can be sent to it.
 func (s *Service) Session(name fsm.SessionName) (Session, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st, ok := s.sessions[name]
+	st, ok := s.callableSessions[name]
 	if !ok {
 		return Session{}, false
 	}
-	return st.describe(name), true
+	return st.describeSession(name), true
 }
 
-// describe describes the stream's session. Service.mu is held.
-func (st *stream) describe(session fsm.SessionName) Session {
-	described := Session{NodeID: st.registration.nodeID, Name: session, Burst: st.burst.happened.Load()}
-	if st.firstOf == session {
-		described.First = st.first
+// describeSession returns the stream's Session. Service.mu is held.
+func (st *stream) describeSession(session fsm.SessionName) Session {
+	described := Session{NodeID: st.registration.nodeID, Name: session, Burst: st.burst.needsRouteListCheck.Load()}
+	if st.firstCommandSession == session {
+		described.First = st.firstCommand
 	}
 	return described
 }
 
-// denies is Denies for callers that hold s.mu.
-func (s *Service) denies(session fsm.SessionName) bool {
-	_, live := s.names[session]
-	return session.ReplicaID == s.proposer.ReplicaID() && !live && !s.lostSessions.holds(session) && !s.isDraining()
+// deniesLocked reports whether a session of this replica has ended, as Denies does. The caller holds s.mu.
+func (s *Service) deniesLocked(session fsm.SessionName) bool {
+	_, live := s.streamsBySession[session]
+	return session.ReplicaID == s.proposer.ReplicaID() && !live && !s.lostSessions.isPending(session) && !s.isDraining()
 }
 
-// Denies reports whether this replica drew the name of a session, holds no stream
-// for it, and is not about to say so itself (protocol S4).
+// Denies reports whether a session of this replica has ended, and this replica will not propose that
+// itself: the session has no stream, and no SessionLost is pending (protocol S2). It is false while the
+// replica drains.
 func (s *Service) Denies(session fsm.SessionName) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.denies(session)
+	return s.deniesLocked(session)
 }
 
-// addName enters a stream that is to be registered. s.mu is held.
-func (s *Service) addName(st *stream) {
+// indexStream indexes a stream that is about to be registered, by its session name and its node id. s.mu is held.
+func (s *Service) indexStream(st *stream) {
 	id := st.registration.nodeID
-	s.names[st.name], s.ofNode[id] = st, append(s.ofNode[id], st)
+	s.streamsBySession[st.currentSession], s.streamsByNode[id] = st, append(s.streamsByNode[id], st)
 }
 
-// removeName ends the time between a stream's end and that of its proposals.
-func (s *Service) removeName(st *stream) {
+// unindexStream undoes indexStream, once the stream has ended and its final proposals are done.
+func (s *Service) unindexStream(st *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.names, st.name)
+	delete(s.streamsBySession, st.currentSession)
 	id := st.registration.nodeID
-	if s.ofNode[id] = slices.DeleteFunc(s.ofNode[id], func(other *stream) bool { return other == st }); len(s.ofNode[id]) == 0 {
-		delete(s.ofNode, id)
+	if s.streamsByNode[id] = slices.DeleteFunc(s.streamsByNode[id], func(other *stream) bool { return other == st }); len(s.streamsByNode[id]) == 0 {
+		delete(s.streamsByNode, id)
 	}
 }

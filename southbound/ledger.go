@@ -15,94 +15,101 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// ledger is the replica's side of a sidecar's ledger (protocol H10, H11).
-type ledger struct {
-	// known is what the sidecar was told of the state. stream.mu guards it.
-	known *slimcppb.KnownNames
-	// heard is the number of the last notice that waits to be proposed, or has been.
-	heard atomic.Uint64
-	// confirmed is the last number that the sidecar was told. It belongs to the owner of the proposals.
-	confirmed uint64
+// ledgerSync tracks what a replica has exchanged with a sidecar's ledger about the node's names
+// (protocol H10, H11).
+type ledgerSync struct {
+	// sentKnownNames is the checksum of the node's names that the sidecar was sent. stream.mu guards it.
+	sentKnownNames *slimcppb.KnownNames
+	// lastReceivedNumber is the sequence number of the last announcement or withdrawal that was queued to be proposed.
+	lastReceivedNumber atomic.Uint64
+	// lastConfirmedNumber is the last sequence number that was confirmed to the sidecar. Only the
+	// goroutine that owns the sessionProposer uses it.
+	lastConfirmedNumber uint64
 }
 
 func (s *sidecar) hasLedger() bool { return s != nil && s.ledger != nil }
 
-// tellKnownNames must precede the answer to the registration. The sidecar then sends what the state lacks.
-func (st *stream) tellKnownNames() {
+// sendKnownNames sends the sidecar a checksum of the node's names in the state, so that it can send
+// what the state lacks. It must precede the response to the registration.
+func (st *stream) sendKnownNames() {
 	if !st.sidecar.hasLedger() {
 		return
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	known := knownNames(st.service.store.View(), st.registration.nodeID, rand.Uint64())
-	if st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{KnownNames: known}), nil) {
-		st.sidecar.ledger.known = known
+	known := checksumOfNames(st.service.store.View(), st.registration.nodeID, rand.Uint64())
+	if st.outbox.tryOffer(note.NewAckMessage(&slimcppb.SidecarNote{KnownNames: known}), nil) {
+		st.sidecar.ledger.sentKnownNames = known
 	}
 }
 
-// checkKnownNames is for the moment at which the session is committed. A sidecar that was answered
-// before has been told of a state that may have been out of date: its node may have departed. The leader
-// then reads the node's list, as after a burst. st.mu is held.
+// checkKnownNames checks, when the session is committed, that the checksum of the node's names which
+// the sidecar was sent is still right. It may not be, since the node may have departed in between. If
+// it differs, the leader is made to read the node's route list. st.mu is held.
 func (st *stream) checkKnownNames() {
-	if !st.sidecar.hasLedger() || st.sidecar.ledger.known == nil || !st.sidecar.continues() {
+	if !st.sidecar.hasLedger() || st.sidecar.ledger.sentKnownNames == nil || !st.sidecar.isContinued() {
 		return
 	}
-	told := st.sidecar.ledger.known
-	if knownNames(st.service.store.View(), st.registration.nodeID, told.GetSeed()).GetSum() != told.GetSum() {
-		st.burst.mark()
-		go st.tellBurst()
+	sent := st.sidecar.ledger.sentKnownNames
+	if checksumOfNames(st.service.store.View(), st.registration.nodeID, sent.GetSeed()).GetSum() != sent.GetSum() {
+		st.burst.requireRouteListCheck()
+		go st.reportBurst()
 	}
 }
 
-func knownNames(view *fsm.View, nodeID string, seed uint64) *slimcppb.KnownNames {
+func checksumOfNames(view *fsm.View, nodeID string, seed uint64) *slimcppb.KnownNames {
 	known := &slimcppb.KnownNames{Seed: seed}
-	doubted := func(a fsm.Announcer) bool { return a.NodeID == nodeID && a.DoubtedAt > 0 }
+	unverified := func(a fsm.Announcer) bool { return a.NodeID == nodeID && a.DoubtedAt > 0 }
 	for name := range view.NamesOf(nodeID) {
-		if record, ok := view.NameRecord(name); ok && !slices.ContainsFunc(record.Announcers, doubted) {
+		if record, ok := view.NameRecord(name); ok && !slices.ContainsFunc(record.Announcers, unverified) {
 			known.Sum += brief.HashName(seed, []byte(record.Key.Encoded()))
 		}
 	}
 	return known
 }
 
-// noticeOf returns what a sidecar has added to a message of its node, or nil.
-func (s *sidecar) noticeOf(command *controllerpb.ConfigurationCommand) *slimcppb.Notice {
+// sequenceNoteOf returns the note with the sequence number that a sidecar has attached to an announcement or
+// withdrawal, or nil.
+func (s *sidecar) sequenceNoteOf(command *controllerpb.ConfigurationCommand) *slimcppb.Notice {
 	if !s.hasLedger() {
 		return nil
 	}
 	return note.Of(command).GetNotice()
 }
 
-// noticeHeard must follow when all of a notice waits to be proposed.
-func (st *stream) noticeHeard(notice *slimcppb.Notice) {
+// recordNoticeNumber stores the sequence number of an announcement or withdrawal. Call it once all of
+// that message is queued to be proposed.
+func (st *stream) recordNoticeNumber(notice *slimcppb.Notice) {
 	if notice != nil && st.ctx.Err() == nil {
-		st.sidecar.ledger.heard.Store(notice.GetNumber())
+		st.sidecar.ledger.lastReceivedNumber.Store(notice.GetNumber())
 		sleep.Wake(st.pending.ready)
 	}
 }
 
-func (s *sidecar) lastNotice() uint64 {
+func (s *sidecar) lastNoticeNumber() uint64 {
 	if !s.hasLedger() {
 		return 0
 	}
-	return s.ledger.heard.Load()
+	return s.ledger.lastReceivedNumber.Load()
 }
 
-// confirmNotices tells the sidecar that the log has its notices up to a number. If the outbox is full, the
-// next confirmation stands for this one too.
-func (p *proposals) confirmNotices(number uint64) {
-	if number == 0 || number == p.sidecar.ledger.confirmed {
+// confirmNotices reports to the sidecar that the log has its announcements and withdrawals up to a
+// sequence number. If the outbox is full, the next confirmation covers this one too.
+func (p *sessionProposer) confirmNotices(number uint64) {
+	if number == 0 || number == p.sidecar.ledger.lastConfirmedNumber {
 		return
 	}
-	if p.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: number}}), nil) {
-		p.sidecar.ledger.confirmed = number
+	if p.outbox.tryOffer(note.NewAckMessage(&slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: number}}), nil) {
+		p.sidecar.ledger.lastConfirmedNumber = number
 	}
 }
 
-// markSecondAnnouncements is for a session that need not have repeated its names. Apply takes the first
-// announcement of a session for that repetition, and would miss that two applications now serve the name.
-// With the mark, the end of one of them is audited (protocol N7).
-func (p *proposals) markSecondAnnouncements(view *fsm.View, next *batch) {
+// flagRepeatedAnnouncements sets Replay on each announcement of a name that the state already has for
+// the node, if its sidecar has a ledger. Such a sidecar need not repeat the node's names after
+// registering, so the announcement may come from a second application. Apply would mistake it for the
+// usual repetition. With the flag, a later withdrawal of the name is first checked against the node's
+// route list (protocol N7).
+func (p *sessionProposer) flagRepeatedAnnouncements(view *fsm.View, next *batch) {
 	if !p.sidecar.hasLedger() {
 		return
 	}
@@ -113,8 +120,9 @@ func (p *proposals) markSecondAnnouncements(view *fsm.View, next *batch) {
 	}
 }
 
-// askForRecall notes a leader's question in a request for the connections, if the sidecar has a ledger.
-func (s *sidecar) askForRecall(call Call, request *controllerpb.ConnectionListRequest) {
+// requestRecall attaches the leader's request for the ledger's summary of routes to a request for the
+// node's connections, if the sidecar has a ledger.
+func (s *sidecar) requestRecall(call Call, request *controllerpb.ConnectionListRequest) {
 	if !s.hasLedger() || call.Recall == nil || request == nil {
 		return
 	}

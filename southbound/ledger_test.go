@@ -23,7 +23,7 @@ func TestAnOutdatedSumOfNamesHasTheListRead(t *testing.T) {
 			earlier := r.session("a/1")
 			resume := r.replica.stall()
 			n := r.behindSidecar("a", movedWithLedger)
-			for note.OfReplica(n.next().GetAck()).GetKnownNames() == nil {
+			for note.OfReplicaAck(n.next().GetAck()).GetKnownNames() == nil {
 				synctest.Wait()
 			}
 			if synctest.Wait(); outdated {

@@ -16,16 +16,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Limits bound what nodes may cost this replica; zero is no limit. Those of the fleet are
-// in the state. No limit refuses a node (protocol A7).
+// Limits bounds the load that nodes may put on this replica; zero means no limit. Fleet-wide limits are
+// in the state. A limit delays a node, but never refuses it (protocol A7).
 type Limits struct {
 	SessionsPerReplica     int
 	SessionsPerHost        int
-	RegistrationsPerSecond int // of one host
-	ConnectionDetails      int // of one node
+	RegistrationsPerSecond int // per host
+	ConnectionDetails      int // per node
 }
 
-// The limits as the configuration, the log and the metrics name them.
+// These are the names of the limits in the configuration, the log and the metrics.
 const (
 	limitReplicaSessions = "sessions_per_replica"
 	limitHostSessions    = "sessions_per_host"
@@ -34,45 +34,49 @@ const (
 )
 
 const (
-	// maxUnregisteredPerHost keeps a host whose streams say nothing from holding up the
-	// registrations of all others.
+	// maxUnregisteredPerHost bounds one host's streams that have not registered, so that they cannot
+	// block the registrations of all others.
 	maxUnregisteredPerHost = maxUnregistered / 4
-	// roomInterval is how often a node that waits for room in the state checks again. It
-	// draws between one and two of it.
-	roomInterval = time.Second
-	// maxRoomDelay bounds the back-off of a node whose names are kept out again and again.
-	maxRoomDelay = 30 * time.Second
-	// roomResetAfter is the time without such a name after which the back-off starts anew.
-	roomResetAfter = 10 * time.Second
-	// maxWaitingPerGroup nodes wait so. The streams of further ones end after one interval.
+	// capacityPollInterval is how often a node that waits for a fleet limit checks for capacity. Jitter
+	// makes a registration's wait up to twice as long.
+	capacityPollInterval = time.Second
+	// maxCapacityBackoff bounds the wait before checking for capacity, for a node whose names are
+	// dropped again and again because of a fleet limit.
+	maxCapacityBackoff = 30 * time.Second
+	// capacityBackoffReset is how long a node must have no name dropped by a fleet limit for its
+	// back-off to start over.
+	capacityBackoffReset = 10 * time.Second
+	// maxWaitingPerGroup bounds the nodes of a group that wait for a fleet limit. The streams of
+	// further nodes end after one capacityPollInterval.
 	maxWaitingPerGroup = 1000
-	// fullTimeout is how long a node waits for a replica that is full. Then it is sent
-	// away, because another replica may have room.
-	fullTimeout = 10 * time.Second
-	// thisReplica owns the quota of sessions.
+	// replicaFullTimeout is how long a node waits at a replica that has reached its limit of sessions.
+	// Its stream is then ended, because another replica may have capacity.
+	replicaFullTimeout = 10 * time.Second
+	// thisReplica is the key under which the replica's sessions are counted in their budget.Quota,
+	// which has no other key.
 	thisReplica = "replica"
 )
 
-// errRoom ends the stream of a node that waited for a limit. The node comes back at once.
-var errRoom = errors.New("a limit delayed the registration, register again")
+// errRetryAfterLimit ends the stream of a node that waited for a limit. The node reconnects at once.
+var errRetryAfterLimit = errors.New("a limit delayed the registration, register again")
 
 // limiter enforces Limits.
 type limiter struct {
-	sessions, hostSessions, hostUnregistered, waiting *budget.Quota
-	registrations                                     *budget.Rate
-	details                                           int
-	exceeded                                          *prometheus.CounterVec
+	sessions, hostSessions, hostUnregistered, waitingPerGroup *budget.Quota
+	registrations                                             *budget.Rate
+	maxConnectionDetails                                      int
+	limitHits                                                 *prometheus.CounterVec
 }
 
 func newLimiter(limits Limits) limiter {
 	return limiter{
-		sessions:         budget.NewQuota(limits.SessionsPerReplica),
-		hostSessions:     budget.NewQuota(limits.SessionsPerHost),
-		hostUnregistered: budget.NewQuota(maxUnregisteredPerHost),
-		waiting:          budget.NewQuota(maxWaitingPerGroup),
-		registrations:    budget.NewRate(limits.RegistrationsPerSecond),
-		details:          limits.ConnectionDetails,
-		exceeded: metrics.NewCounterVec("southbound", "limited_total",
+		sessions:             budget.NewQuota(limits.SessionsPerReplica),
+		hostSessions:         budget.NewQuota(limits.SessionsPerHost),
+		hostUnregistered:     budget.NewQuota(maxUnregisteredPerHost),
+		waitingPerGroup:      budget.NewQuota(maxWaitingPerGroup),
+		registrations:        budget.NewRate(limits.RegistrationsPerSecond),
+		maxConnectionDetails: limits.ConnectionDetails,
+		limitHits: metrics.NewCounterVec("southbound", "limited_total",
 			"Streams that a limit delayed, and names and connection details that it kept out.", "limit",
 			limitReplicaSessions, limitHostSessions, limitRegistrations, limitDetails,
 			string(fsm.LimitGroups), string(fsm.LimitSessionsPerGroup), string(fsm.LimitSessionsPerNode),
@@ -83,109 +87,112 @@ func newLimiter(limits Limits) limiter {
 // Full reports whether this replica has as many streams as it may have sessions.
 func (s *Service) Full() bool { return s.limits.sessions.Full(thisReplica) }
 
-// limited counts and logs what a limit did.
-func (st *stream) limited(limit string, count int, effect string) {
-	st.service.limits.exceeded.WithLabelValues(limit).Add(float64(count))
+// recordLimitHit counts and logs that a limit was reached.
+func (st *stream) recordLimitHit(limit string, count int, effect string) {
+	st.service.limits.limitHits.WithLabelValues(limit).Add(float64(count))
 	st.log.Warn("limit reached: "+effect, "limit", limit, "address", st.host())
 }
 
-// awaitTurn holds back the headers while the host or the replica is over a limit. The
-// limits of the host come first, so a host that waits takes nothing from others. A replica
-// that drains lets all through: it must answer them before it goes.
+// awaitPermits delays the response headers while the host or the replica is over a limit. The host's
+// limits come first, so a waiting host takes no permit from others. A draining replica lets all streams
+// through: it must answer them before it stops.
 //
-// The stream calls answered when it has its answer and ended at its end, each once. If
-// the replica stays full, it has to send the node away.
-func (st *stream) awaitTurn() (answered, ended func(), full bool) {
+// The caller calls answered when the registration is answered, and ended when the stream ends, each
+// once. If full is true, the replica has no capacity, and the caller must end the stream.
+func (st *stream) awaitPermits() (answered, ended func(), full bool) {
 	limits, host := st.service.limits, budget.Host(st.ctx)
-	ctx, cancel := st.untilDrain()
+	ctx, cancel := st.contextUntilDrain()
 	defer cancel()
 	acquire := func(ctx context.Context, quota *budget.Quota, owner, limit string) (func(), bool) {
 		release, ok := quota.TryAcquire(owner)
 		if !ok {
-			st.waitsFor(limit)
+			st.reportLimitWait(limit)
 			return quota.Acquire(ctx, owner)
 		}
 		return release, true
 	}
 	ofHost, _ := acquire(ctx, limits.hostSessions, host, limitHostSessions)
 	answered, _ = limits.hostUnregistered.Acquire(ctx, host)
-	limits.registrations.Wait(ctx, host, func() { st.limited(limitRegistrations, 1, "a node waits") })
-	briefly, stop := context.WithTimeout(ctx, fullTimeout)
+	limits.registrations.Wait(ctx, host, func() { st.recordLimitHit(limitRegistrations, 1, "a node waits") })
+	briefly, stop := context.WithTimeout(ctx, replicaFullTimeout)
 	defer stop()
 	ofReplica, ok := acquire(briefly, limits.sessions, thisReplica, limitReplicaSessions)
-	st.releaseSession = sync.OnceFunc(ofReplica)
-	return answered, func() { st.releaseSession(); ofHost() }, !ok && ctx.Err() == nil
+	st.releaseSessionPermit = sync.OnceFunc(ofReplica)
+	return answered, func() { st.releaseSessionPermit(); ofHost() }, !ok && ctx.Err() == nil
 }
 
-// sendAway ends the stream of a node that has been answered, so that it registers again.
-func (st *stream) sendAway() error {
+// endForRetry flushes the outbox of a node that has been answered, and returns the error that ends its
+// stream so that it registers again.
+func (st *stream) endForRetry() error {
 	st.flush()
-	return errRoom
+	return errRetryAfterLimit
 }
 
-// untilDrain returns a context that ends with the stream, or when the replica drains.
-func (st *stream) untilDrain() (context.Context, context.CancelFunc) {
+// contextUntilDrain returns a context that ends with the stream, or when the replica drains.
+func (st *stream) contextUntilDrain() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(st.ctx)
 	stop := context.AfterFunc(st.service.draining, cancel)
 	return ctx, func() { stop(); cancel() }
 }
 
-// limitDetails drops the connection details of a registration that are over the limit.
-func (st *stream) limitDetails() {
-	command, most := st.registration.command, st.service.limits.details
-	if over := len(command.GetDetails()) - most; most > 0 && over > 0 {
-		// Links need an external endpoint.
-		if at := slices.IndexFunc(command.GetDetails(), func(d *slimcppb.ConnectionDetail) bool { return d.GetExternalEndpoint() != "" }); at >= most {
-			command.Details[most-1] = command.Details[at]
+// limitConnectionDetails drops the connection details of a registration that are over the limit.
+func (st *stream) limitConnectionDetails() {
+	command, limit := st.registration.command, st.service.limits.maxConnectionDetails
+	if over := len(command.GetDetails()) - limit; limit > 0 && over > 0 {
+		// Keep a detail with an external endpoint, since links need one.
+		if at := slices.IndexFunc(command.GetDetails(), func(d *slimcppb.ConnectionDetail) bool { return d.GetExternalEndpoint() != "" }); at >= limit {
+			command.Details[limit-1] = command.Details[at]
 		}
-		command.Details = command.Details[:most]
-		st.limited(limitDetails, over, "connection details are ignored")
+		command.Details = command.Details[:limit]
+		st.recordLimitHit(limitDetails, over, "connection details are ignored")
 	}
 }
 
-// registrationLimit returns the limit of the fleet that the node has to wait for, "" if none.
-func (st *stream) registrationLimit() fsm.Limit {
+// blockingFleetLimit returns the limit that keeps the node from registering (on groups, or on the
+// sessions of a node or a group), or "" if there is none.
+func (st *stream) blockingFleetLimit() fsm.Limit {
 	node := st.registration.credentials
 	return st.service.store.View().RegistrationLimit(node.Group, node.Node)
 }
 
-// awaitRoom keeps a node for which the state has no room. It named its group only after it
-// had the headers, so it must be answered. When there is room its stream ends, and it
-// registers again. Meanwhile it holds nothing that other groups need.
-func (st *stream) awaitRoom() error {
-	if limit := st.registrationLimit(); limit != "" {
-		st.waitsFor(string(limit))
+// awaitFleetCapacity makes a node wait while a limit of the fleet configuration keeps it from
+// registering. The node is answered as if registered: its group is only known once it has the response
+// headers, and from then on it gives up if it gets no answer. When there is capacity its stream ends,
+// and it registers again. Meanwhile it uses no permit that other groups need.
+func (st *stream) awaitFleetCapacity() error {
+	if limit := st.blockingFleetLimit(); limit != "" {
+		st.reportLimitWait(string(limit))
 	}
-	st.releaseSession()
+	st.releaseSessionPermit()
 	budget.Registered(st.rpc.Context())
-	release, mayWait := st.service.limits.waiting.TryAcquire(st.registration.credentials.Group + "/")
+	release, mayWait := st.service.limits.waitingPerGroup.TryAcquire(st.registration.credentials.Group + "/")
 	defer release()
 	st.answerAndDiscard()
 	for {
 		select {
-		case <-time.After(roomInterval + rand.N(roomInterval)):
+		case <-time.After(capacityPollInterval + rand.N(capacityPollInterval)):
 		case <-st.service.draining.Done():
 			return st.drain()
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)
 		}
-		if !mayWait || st.registrationLimit() == "" {
-			return st.sendAway()
+		if !mayWait || st.blockingFleetLimit() == "" {
+			return st.endForRetry()
 		}
 	}
 }
 
-// takeBatch returns the next proposal, without the names that Apply would keep out: they
-// would cost every replica a write.
-func (p *proposals) takeBatch() *batch {
+// nextBatch returns the next proposal, or nil. It drops the names that are over a fleet limit, since
+// Apply would refuse them after every replica has written them to its disk.
+func (p *sessionProposer) nextBatch() *batch {
 	for {
-		next, view := p.pending.take(p.announces), p.service.store.View()
+		next, view := p.pending.takeBatch(p.isRedundantAnnouncement), p.service.store.View()
 		node, ok := view.Node(p.registration.nodeID)
 		if next == nil || !ok {
 			return next
 		}
-		p.markSecondAnnouncements(view, next)
-		room, limit := view.NameRoom(node, len(next.changes))
+		p.flagRepeatedAnnouncements(view, next)
+		capacity, limit := view.NameRoom(node, len(next.changes))
 		if limit == "" {
 			return next
 		}
@@ -193,18 +200,18 @@ func (p *proposals) takeBatch() *batch {
 		for i, change := range next.changes {
 			switch announced := view.Announces(node.ID, next.names[i]); {
 			case change.GetWithdraw() && announced:
-				room++
+				capacity++
 			case change.GetWithdraw() || announced:
-			case room == 0:
+			case capacity == 0:
 				continue
 			default:
-				room--
+				capacity--
 			}
 			kept = append(kept, change)
 		}
 		if over := len(next.changes) - len(kept); over > 0 {
-			p.limited(string(limit), over, "names get no routes")
-			p.noteKeptOut()
+			p.recordLimitHit(string(limit), over, "names get no routes")
+			p.onNamesOverLimit()
 		}
 		if next.changes = kept; len(kept) > 0 {
 			return next
@@ -212,33 +219,35 @@ func (p *proposals) takeBatch() *batch {
 	}
 }
 
-// noteKeptOut begins to look for room. It backs off, because churn in a full fleet makes room and keeps
-// names out all the time, and every node would have its list read each second.
-func (p *proposals) noteKeptOut() {
-	if time.Since(p.keptOutAt) > roomResetAfter {
-		p.roomDelay = roomInterval
+// onNamesOverLimit starts polling for capacity after names were dropped because of a fleet limit. It
+// backs off, because churn in a full fleet frees and uses up capacity all the time, and every node
+// would have its route list read each second.
+func (p *sessionProposer) onNamesOverLimit() {
+	if time.Since(p.overLimitAt) > capacityBackoffReset {
+		p.capacityBackoff = capacityPollInterval
 	}
-	p.keptOutAt = time.Now()
-	if !p.keptOut.Swap(true) {
-		time.AfterFunc(p.roomDelay, p.tellWhenRoom)
-		p.roomDelay = min(2*p.roomDelay, maxRoomDelay)
+	p.overLimitAt = time.Now()
+	if !p.namesOverLimit.Swap(true) {
+		time.AfterFunc(p.capacityBackoff, p.recoverNamesOnCapacity)
+		p.capacityBackoff = min(2*p.capacityBackoff, maxCapacityBackoff)
 	}
 }
 
-// tellWhenRoom has the leader read the node's list as soon as there is room for a name. Only this
-// replica knows that it has dropped some, and the node does not repeat them (protocol A12).
-func (p *proposals) tellWhenRoom() {
+// recoverNamesOnCapacity polls until the node may announce another name, and then has the leader read
+// its route list. That recovers the names that were dropped for a limit: only this replica knows of
+// them, and the node does not repeat them (protocol A12).
+func (p *sessionProposer) recoverNamesOnCapacity() {
 	if p.ctx.Err() != nil {
 		return
 	}
 	view := p.service.store.View()
 	if node, ok := view.Node(p.registration.nodeID); ok {
-		if room, _ := view.NameRoom(node, 1); room > 0 {
-			p.keptOut.Store(false)
-			p.burst.mark() // A leader that is not attached now learns it from the session.
-			p.tellBurst()
+		if capacity, _ := view.NameRoom(node, 1); capacity > 0 {
+			p.namesOverLimit.Store(false)
+			p.burst.requireRouteListCheck() // A leader that connects later sees this in Session.Burst.
+			p.reportBurst()
 			return
 		}
 	}
-	time.AfterFunc(roomInterval, p.tellWhenRoom)
+	time.AfterFunc(capacityPollInterval, p.recoverNamesOnCapacity)
 }

@@ -14,26 +14,29 @@ import (
 )
 
 const (
-	// lockoutPause follows each lockout that was proposed. Strangers can cause them, and must fill
-	// neither the log nor the events.
-	lockoutPause = 250 * time.Millisecond
-	// lockoutRenewal is when the same lockout is proposed again, for its time.
+	// lockoutInterval is the wait after proposing each record of a refused or delayed node (a lockout).
+	// Unauthenticated clients can cause such records, and must fill neither the Raft log nor the
+	// events.
+	lockoutInterval = 250 * time.Millisecond
+	// lockoutRenewal is the age after which the record of a node that is still refused or delayed is
+	// proposed again, to refresh its timestamp.
 	lockoutRenewal = 10 * time.Minute
-	// maxLockoutReason bounds the reason of one, in bytes.
-	maxLockoutReason = 400
+	// maxLockoutReasonBytes bounds the text of a lockout's reason.
+	maxLockoutReasonBytes = 400
 )
 
-// lockouts puts into the log whom this replica refuses or holds back (protocol A10).
-type lockouts struct {
+// lockoutReporter proposes a Lockout for each node that this replica refuses or delays, so that the
+// state records which node could not register, and why (protocol A10).
+type lockoutReporter struct {
 	store *fsm.Store
-	ready chan struct{} // It holds a token when something may wait.
+	ready chan struct{} // signalled when a lockout may be queued
 
-	mu      sync.Mutex
-	waiting fsm.Lockouts
+	mu     sync.Mutex
+	queued fsm.Lockouts
 }
 
-// add never blocks. It drops what the state has already.
-func (l *lockouts) add(lockout *slimcppb.Lockout) {
+// add queues a lockout without blocking, unless the state already has it.
+func (l *lockoutReporter) add(lockout *slimcppb.Lockout) {
 	view := l.store.View()
 	known := view.Lockouts(time.Now()).Of(lockout.GetNodeId(), lockout.GetAddress())
 	same := known.GetCode() == lockout.GetCode() && known.GetHeldBack() == lockout.GetHeldBack()
@@ -43,19 +46,19 @@ func (l *lockouts) add(lockout *slimcppb.Lockout) {
 	lockout.Index = view.Index()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting = view.WithLockout(l.waiting, lockout)
+	l.queued = view.WithLockout(l.queued, lockout)
 	sleep.Wake(l.ready)
 }
 
-// admitted drops what still waits about a node that has registered.
-func (l *lockouts) admitted(nodeID, address string) {
+// onAdmitted drops the queued lockouts of a node that has registered.
+func (l *lockoutReporter) onAdmitted(nodeID, address string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.waiting = l.waiting.Admitted(nodeID, address)
+	l.queued = l.queued.Admitted(nodeID, address)
 }
 
-// run proposes until the context ends. What could not be proposed waits on.
-func (l *lockouts) run(ctx context.Context, propose func(context.Context, *slimcppb.Command) (fsm.Result, error)) {
+// run proposes the queued lockouts until the context ends. Those that fail stay queued.
+func (l *lockoutReporter) run(ctx context.Context, propose func(context.Context, *slimcppb.Command) (fsm.Result, error)) {
 	for {
 		select {
 		case <-l.ready:
@@ -63,7 +66,7 @@ func (l *lockouts) run(ctx context.Context, propose func(context.Context, *slimc
 			return
 		}
 		l.mu.Lock()
-		batch := l.waiting
+		batch := l.queued
 		l.mu.Unlock()
 		if len(batch) == 0 {
 			continue
@@ -75,33 +78,34 @@ func (l *lockouts) run(ctx context.Context, propose func(context.Context, *slimc
 			continue
 		}
 		l.mu.Lock()
-		l.waiting = l.waiting.Without(batch...)
+		l.queued = l.queued.Without(batch...)
 		l.mu.Unlock()
-		retry.Pause(ctx, time.Duration(len(batch))*lockoutPause)
+		retry.Pause(ctx, time.Duration(len(batch))*lockoutInterval)
 	}
 }
 
-// countRefusal counts and reports that the node was refused.
+// countRefusal counts a refused registration in the metrics, and records it in the state as a lockout.
 func (st *stream) countRefusal(reason error) {
-	row := refusalReason(reason)
+	row := refusalReasonIndex(reason)
 	st.service.stats.refusals[row].Add(1)
-	st.lockedOut(false, refusalReasons[row].name, reason.Error())
+	st.reportLockout(false, refusalReasons[row].name, reason.Error())
 }
 
-// waitsFor counts, logs and reports that the node waits for a limit.
-func (st *stream) waitsFor(limit string) {
-	st.limited(limit, 1, "a node waits")
-	st.lockedOut(true, limit, "limits."+limit+" is reached")
+// reportLimitWait counts and logs that the node is delayed by a limit, and records that in the state as
+// a lockout.
+func (st *stream) reportLimitWait(limit string) {
+	st.recordLimitHit(limit, 1, "a node waits")
+	st.reportLockout(true, limit, "limits."+limit+" is reached")
 }
 
-func (st *stream) lockedOut(heldBack bool, code, reason string) {
+func (st *stream) reportLockout(delayed bool, code, reason string) {
 	lockout := &slimcppb.Lockout{
-		HeldBack: heldBack, Code: code, Reason: shorten.Text(strings.ToValidUTF8(reason, "?"), maxLockoutReason, "…"), ReplicaId: st.service.proposer.ReplicaID(),
+		HeldBack: delayed, Code: code, Reason: shorten.Text(strings.ToValidUTF8(reason, "?"), maxLockoutReasonBytes, "…"), ReplicaId: st.service.proposer.ReplicaID(),
 	}
 	if st.peer != nil {
 		lockout.Address = st.peer.String()
 	}
-	if r := st.registration; r != nil && r.fault == nil {
+	if r := st.registration; r != nil && r.parseErr == nil {
 		lockout.NodeId, lockout.Group = r.nodeID, r.credentials.Group
 	}
 	st.service.lockouts.add(lockout)

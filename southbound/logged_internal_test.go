@@ -26,8 +26,8 @@ func TestLoggedValuesAreBounded(t *testing.T) {
 		NodeId:            "n",
 		ConnectionDetails: []*controllerpb.ConnectionDetails{{Endpoint: long, AuthMethod: 99}},
 	})
-	if err != nil || len(taken.skipped) != 1 || len(taken.skipped[0].Error()) > 1000 {
-		t.Errorf("skipped %.200v, %v", taken.skipped, err)
+	if err != nil || len(taken.skippedPartErrs) != 1 || len(taken.skippedPartErrs[0].Error()) > 1000 {
+		t.Errorf("skipped %.200v, %v", taken.skippedPartErrs, err)
 	}
 	group := strings.Repeat("g", 253)
 	whole, err := register(&controllerpb.RegisterNodeRequest{DomainName: &group, NodeId: strings.Repeat("n", 253)})

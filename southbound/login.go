@@ -14,34 +14,34 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
-// ErrAuthUnavailable is wrapped by errors about credentials that cannot be judged yet. The node
-// waits: it would not come back after a refusal.
+// ErrAuthUnavailable is wrapped by errors about credentials that cannot be validated yet. The node
+// waits, since it would not come back after a refusal.
 var ErrAuthUnavailable = errors.New("credentials cannot be judged yet")
 
-// ErrLoginExpired is wrapped by errors of a Login about a token whose time is over.
+// ErrLoginExpired is wrapped by a Login's error about an expired token.
 var ErrLoginExpired = errors.New("the login has expired")
 
-// Login judges the headers of a stream, before the node gets any. It may block for some
-// seconds. An error that wraps ErrAuthUnavailable is no refusal: the login is asked again. An error
-// due to the end of the context has to wrap it, too.
+// Login authenticates the headers of a stream, before the node gets any response. It may block for some
+// seconds. If its error wraps ErrAuthUnavailable, the node is not refused, and the Login is called
+// again. An error due to the end of the context must wrap ErrAuthUnavailable too.
 type Login func(ctx context.Context) error
 
-// loginPause is how often a login that could not be judged is tried again.
-const loginPause = time.Second
+// loginRetryInterval is how often a login that could not be validated is retried.
+const loginRetryInterval = time.Second
 
-// listener serves the nodes of one listener.
-type listener struct {
+// listenerService serves the nodes of one listener, with that listener's Login.
+type listenerService struct {
 	*Service
 	login Login
 }
 
 // OpenControlChannel implements controllerpb.ControllerServiceServer.
-func (l listener) OpenControlChannel(rpc rpcStream) error { return l.open(rpc, l.login) }
+func (l listenerService) OpenControlChannel(rpc rpcStream) error { return l.serveStream(rpc, l.login) }
 
-// Register adds the service for a listener. With a login only nodes that it accepts are
-// served; nil: all are.
+// Register adds the service to a listener's gRPC server. Only nodes that login accepts are served; a
+// nil login accepts all.
 func (s *Service) Register(registrar grpc.ServiceRegistrar, login Login) {
-	controllerpb.RegisterControllerServiceServer(registrar, listener{s, login})
+	controllerpb.RegisterControllerServiceServer(registrar, listenerService{s, login})
 }
 
 // host returns the node's address without its port.
@@ -55,14 +55,14 @@ func (st *stream) host() string {
 	return st.peer.String()
 }
 
-// awaitLogin returns nil when the login accepts the node. It lets a node through that was not
-// judged if the replica drains, or if the token expired while the node waited. Judged is false
-// then: the node must be answered before its stream ends, so that it comes back.
-func (st *stream) awaitLogin(login Login) (judged bool, err error) {
+// awaitLogin blocks until the login accepts or refuses the node. If the replica drains, or the token
+// has expired while the node waited, it returns no error and verified is false. The node must then be
+// answered before its stream ends, so that it comes back.
+func (st *stream) awaitLogin(login Login) (verified bool, err error) {
 	if login == nil {
 		return true, nil
 	}
-	ctx, cancel := st.untilDrain()
+	ctx, cancel := st.contextUntilDrain()
 	defer cancel()
 	for waited := false; ; waited = true {
 		err := login(ctx)
@@ -77,17 +77,17 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 				return false, context.Cause(st.ctx)
 			}
 			err = fmt.Errorf("%w: %s%.0w", errLogin, strings.TrimPrefix(err.Error(), errLogin.Error()+": "), err)
-			// By address: a flood of others must not leave this one out of the log.
+			// The log entry names the address, so that a flood from other addresses does not suppress it.
 			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
 			st.countRefusal(err)
 			return false, err
 		}
 		if !waited && ctx.Err() == nil {
 			st.log.Warn("node kept waiting until its login is accepted", "address", st.host(), "reason", err)
-			st.lockedOut(true, "login", "its login is not accepted yet: "+err.Error())
+			st.reportLockout(true, "login", "its login is not accepted yet: "+err.Error())
 		}
-		if !retry.Pause(ctx, loginPause) {
-			return false, context.Cause(st.ctx) // It is nil if only a drain has begun.
+		if !retry.Pause(ctx, loginRetryInterval) {
+			return false, context.Cause(st.ctx) // The cause is nil if only a drain has begun.
 		}
 	}
 }

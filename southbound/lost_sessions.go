@@ -24,33 +24,33 @@ type Propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
 // LostSessions proposes SessionLost for sessions that are over, until each is
 // committed (protocol S2) or its context ends.
 type LostSessions struct {
-	ctx     context.Context
-	store   *fsm.Store
-	propose Propose
-	workers int // at most
-	running sync.WaitGroup
+	ctx        context.Context
+	store      *fsm.Store
+	propose    Propose
+	maxWorkers int
+	running    sync.WaitGroup
 
-	mu      sync.Mutex
-	queue   []lostSession
-	working int
-	waiting map[fsm.SessionName]struct{} // queued, or being proposed
+	mu            sync.Mutex
+	queue         []lostSession
+	activeWorkers int
+	pending       map[fsm.SessionName]struct{} // queued, or being proposed
 }
 
 type lostSession struct {
-	name     fsm.SessionName
-	reason   slimcppb.LossReason
-	goneNode string // The sidecar of this node has lost it.
-	goodbye  bool   // That node has ended for good.
+	name        fsm.SessionName
+	reason      slimcppb.LossReason
+	goneNodeID  string // set if the node's sidecar has reported that the node is gone
+	goneForGood bool   // true if that node will not return
 }
 
-// NewLostSessions returns an empty queue. Wait for it when its context has ended.
+// NewLostSessions returns an empty queue. Call Wait after the context has ended.
 func NewLostSessions(ctx context.Context, store *fsm.Store, workers int, propose Propose) *LostSessions {
 	return &LostSessions{
-		ctx: ctx, store: store, propose: propose, workers: workers, waiting: map[fsm.SessionName]struct{}{},
+		ctx: ctx, store: store, propose: propose, maxWorkers: workers, pending: map[fsm.SessionName]struct{}{},
 	}
 }
 
-// Add never blocks. A session that waits already is not added again.
+// Add queues the end of a session without blocking. A session that is already queued is not added again.
 func (l *LostSessions) Add(name fsm.SessionName, reason slimcppb.LossReason) {
 	l.add(lostSession{name: name, reason: reason})
 }
@@ -58,32 +58,32 @@ func (l *LostSessions) Add(name fsm.SessionName, reason slimcppb.LossReason) {
 func (l *LostSessions) add(lost lostSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, waiting := l.waiting[lost.name]; waiting {
+	if _, waiting := l.pending[lost.name]; waiting {
 		return
 	}
 	l.queue = append(l.queue, lost)
-	l.waiting[lost.name] = struct{}{}
-	if l.working < l.workers {
-		l.working++
+	l.pending[lost.name] = struct{}{}
+	if l.activeWorkers < l.maxWorkers {
+		l.activeWorkers++
 		l.running.Go(l.work)
 	}
 }
 
-// Len returns how many ends are not committed yet.
+// Len returns the number of session ends that are not committed yet.
 func (l *LostSessions) Len() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.waiting)
+	return len(l.pending)
 }
 
-// Wait returns when nothing is proposed any more. Nothing may be added meanwhile.
+// Wait blocks until all workers have stopped. Nothing may be added meanwhile.
 func (l *LostSessions) Wait() { l.running.Wait() }
 
-// holds reports whether the end of a session is not committed yet.
-func (l *LostSessions) holds(name fsm.SessionName) bool {
+// isPending reports whether the end of a session is queued or being proposed.
+func (l *LostSessions) isPending(name fsm.SessionName) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, waiting := l.waiting[name]
+	_, waiting := l.pending[name]
 	return waiting
 }
 
@@ -91,7 +91,7 @@ func (l *LostSessions) next() (lostSession, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.queue) == 0 {
-		l.working--
+		l.activeWorkers--
 		return lostSession{}, false
 	}
 	lost := l.queue[0]
@@ -101,17 +101,17 @@ func (l *LostSessions) next() (lostSession, bool) {
 
 func (l *LostSessions) work() {
 	for lost, ok := l.next(); ok; lost, ok = l.next() {
-		l.end(lost)
+		l.proposeLoss(lost)
 		l.mu.Lock()
-		delete(l.waiting, lost.name)
+		delete(l.pending, lost.name)
 		l.mu.Unlock()
 	}
 }
 
-// end proposes the end of one session.
-func (l *LostSessions) end(lost lostSession) {
+// proposeLoss proposes SessionLost for one session, and retries until it is committed or the context ends.
+func (l *LostSessions) proposeLoss(lost lostSession) {
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
-		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNode, Goodbye: lost.goodbye,
+		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNodeID, Goodbye: lost.goneForGood,
 	}}}
 	var tries retry.Backoff
 	for l.ctx.Err() == nil {
@@ -123,7 +123,7 @@ func (l *LostSessions) end(lost lostSession) {
 	}
 }
 
-// tryPropose is one try of a proposal, decided under the present generation.
+// tryPropose proposes a command once, with a timeout and the state's current generation.
 func tryPropose(ctx context.Context, store *fsm.Store, propose Propose, command *slimcppb.Command) (fsm.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposeTimeout)
 	defer cancel()
@@ -131,12 +131,12 @@ func tryPropose(ctx context.Context, store *fsm.Store, propose Propose, command 
 	return propose(ctx, command)
 }
 
-// propose is one try of a proposal.
+// propose proposes a command once, as tryPropose does.
 func (s *Service) propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 	return tryPropose(ctx, s.store, s.proposer.Propose, command)
 }
 
-// retriable reports whether Apply refused a command for what will pass.
+// retriable reports whether Apply has refused a command for a temporary reason.
 func retriable(err error) bool {
 	return errors.Is(err, fsm.ErrStaleGeneration) || errors.Is(err, fsm.ErrNotInitialised)
 }

@@ -13,139 +13,139 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// handle takes one message of a registered node. It may block while too much of
-// what the node said waits to be proposed.
-func (st *stream) handle(message *controllerpb.ControlMessage) {
+// handleMessage handles one message of a registered node. It may block while too many of the node's
+// changes wait to be proposed.
+func (st *stream) handleMessage(message *controllerpb.ControlMessage) {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommand:
-		if st.sidecar.hasBeats() {
-			st.sidecar.beats.Announced()
+		if st.sidecar.hasHeartbeats() {
+			st.sidecar.heartbeats.OnAnnouncement()
 		}
-		st.burst.begin()
-		st.learn(message.GetMessageId(), payload.ConfigCommand)
-		st.burst.end()
+		st.burst.beginMessage()
+		st.handleNotice(message.GetMessageId(), payload.ConfigCommand)
+		st.burst.endMessage()
 	case *controllerpb.ControlMessage_ConfigCommandAck,
 		*controllerpb.ControlMessage_ConnectionListResponse,
 		*controllerpb.ControlMessage_RouteListResponse:
-		st.deliver(message)
+		st.deliverAnswer(message)
 	case *controllerpb.ControlMessage_DeregisterNodeRequest:
 		st.beginDeregister(message.GetMessageId())
 	default:
-		if st.sidecar != nil && st.takeNote(note.OfSidecar(message.GetAck())) {
+		if st.sidecar != nil && st.handleNote(note.OfSidecarAck(message.GetAck())) {
 			return
 		}
-		st.service.stats.ignored.Add(1)
+		st.service.stats.ignoredMessages.Add(1)
 		st.log.Debug("ignored a message", "payload", payloadName(message))
 	}
 }
 
-// takeNote takes what a sidecar says of its own, and reports whether that was understood.
-func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
+// handleNote handles a note from the sidecar itself, and reports whether its kind is known.
+func (st *stream) handleNote(sidecarNote *slimcppb.SidecarNote) bool {
 	switch {
-	case said.GetNodeGone():
-		st.sidecar.goodbye.Store(said.GetGoodbye())
+	case sidecarNote.GetNodeGone():
+		st.sidecar.goneForGood.Store(sidecarNote.GetGoodbye())
 		st.sidecar.nodeGone.Store(true)
 		st.end(errNodeGone)
-	case said.GetBeat() != nil && st.sidecar.hasBeats():
-		st.sidecar.beats.Returned(said.GetBeat())
-	case said.GetReport() != nil:
-		st.takeReport(said.GetReport())
-	case said.GetTraffic() != nil:
-		st.takeTraffic(said.GetTraffic())
-	case said.GetRouteQueries() != nil:
-		st.takeRouteQueries(said.GetRouteQueries())
-	case said.GetStopRequest() != nil:
-		st.takeStopRequest(said.GetStopRequest())
+	case sidecarNote.GetBeat() != nil && st.sidecar.hasHeartbeats():
+		st.sidecar.heartbeats.OnEcho(sidecarNote.GetBeat())
+	case sidecarNote.GetReport() != nil:
+		st.handleReport(sidecarNote.GetReport())
+	case sidecarNote.GetTraffic() != nil:
+		st.handleTraffic(sidecarNote.GetTraffic())
+	case sidecarNote.GetRouteQueries() != nil:
+		st.handleRouteQueries(sidecarNote.GetRouteQueries())
+	case sidecarNote.GetStopRequest() != nil:
+		st.handleStopRequest(sidecarNote.GetStopRequest())
 	default:
 		return false
 	}
 	return true
 }
 
-// learn takes what a node says of itself: names first, then withdrawals, then
-// connections that arrived. Until the node has answered our first message a
-// withdrawal may be about a link that it lost long ago and does not count, and
-// an announcement may be the repetition of all its names (protocol N7).
-func (st *stream) learn(messageID string, command *controllerpb.ConfigurationCommand) {
-	now, notice := st.current().phase, st.sidecar.noticeOf(command)
+// handleNotice queues the changes that a node reports: announcements first, then withdrawals, then new
+// connections. Until the node has answered the first command, its withdrawals are dropped, since they
+// may be about a link that it lost long ago. Its announcements until then are flagged as possible
+// repetitions of names that it already had (protocol N7).
+func (st *stream) handleNotice(messageID string, command *controllerpb.ConfigurationCommand) {
+	now, notice := st.currentState().phase, st.sidecar.sequenceNoteOf(command)
 	early := now == phaseEarly && !notice.GetResumed()
 	if now == phaseLeaving {
-		return // a node that is leaving announces nothing any more
+		return // ignore the announcements of a node that is leaving
 	}
 	for _, route := range command.GetRoutesToSet() {
-		if route.LinkId == nil { // with one it is not an announcement
-			st.learnName(route, func(name fsm.Name) bool { return st.pending.announce(name, early) })
+		if route.LinkId == nil { // a route with a link id is not an announcement
+			st.parseAndQueueName(route, func(name fsm.Name) bool { return st.pending.announce(name, early) })
 		}
 	}
 	for _, route := range command.GetRoutesToDelete() {
 		if early {
 			st.service.stats.earlyWithdrawals.Add(1)
-			st.burst.dropped()
+			st.burst.forceBurst()
 			continue
 		}
-		st.learnName(route, st.pending.withdraw)
+		st.parseAndQueueName(route, st.pending.withdraw)
 	}
 	for _, entry := range command.GetConnectionsReceived() {
 		if id := entry.GetLinkId(); id != "" {
-			st.learnClaim(id, messageID, now == phaseEarly)
+			st.handleClaim(id, messageID, now == phaseEarly)
 		}
 	}
-	st.noticeHeard(notice)
+	st.recordNoticeNumber(notice)
 }
 
-func (st *stream) learnName(route *controllerpb.Route, add func(fsm.Name) bool) {
+func (st *stream) parseAndQueueName(route *controllerpb.Route, add func(fsm.Name) bool) {
 	name, err := fsm.ParseName(route.GetName())
 	if err != nil {
-		st.malformed("name", err)
+		st.recordMalformed("name", err)
 		return
 	}
-	st.put(func() bool { return add(name) })
+	st.addPending(func() bool { return add(name) })
 }
 
-// learnClaim takes a notice that a connection with a link id stands. Both ends
-// send it; that of the source says nothing (protocol L2).
-func (st *stream) learnClaim(linkID, messageID string, early bool) {
+// handleClaim queues a node's claim, its report that it has a connection with a link id. Both ends of a
+// link send one; that of the dialling end is ignored (protocol L2).
+func (st *stream) handleClaim(linkID, messageID string, early bool) {
 	view := st.service.store.View()
-	if _, listed := st.registration.listed[linkID]; !isOurs(view, linkID) || (early && !listed) {
+	if _, listed := st.registration.knownLinks[linkID]; !isClusterLinkID(view, linkID) || (early && !listed) {
 		return
 	}
 	if link, known := view.Link(linkID); known && link.DestGroup != st.registration.command.GetGroup() {
 		return
 	}
-	if len(messageID) > 128 || !utf8.ValidString(messageID) { // Such an id has no place in the log.
-		st.malformed("claim", errors.New("message id is longer than 128 bytes or not UTF-8"))
+	if len(messageID) > 128 || !utf8.ValidString(messageID) { // An oversized or invalid message id must not enter the Raft log.
+		st.recordMalformed("claim", errors.New("message id is longer than 128 bytes or not UTF-8"))
 		return
 	}
-	st.called.Store(false)
-	st.put(func() bool { return st.pending.addClaim(linkID, messageID) })
+	st.calledSinceNewLink.Store(false)
+	st.addPending(func() bool { return st.pending.addClaim(linkID, messageID) })
 }
 
-// put adds to what waits to be proposed. While there is no room the stream is
-// not read: the node's own queue then fills.
-func (st *stream) put(add func() bool) {
+// addPending calls add until the queue of pending changes accepts the change. While the queue is full
+// the stream is not read, so the node's own queue fills.
+func (st *stream) addPending(add func() bool) {
 	for !add() {
 		st.service.stats.backpressure.Add(1)
 		select {
-		case <-st.pending.room:
+		case <-st.pending.dequeued:
 		case <-st.ctx.Done():
 			return
 		}
 	}
 }
 
-// malformed skips and counts a bad entry. Only the first one of a stream is
-// logged: a node that sends one sends many.
-func (st *stream) malformed(kind string, reason error) {
+// recordMalformed counts a malformed entry or message that is skipped. Only the first on each stream is
+// logged, since a node that sends one sends many.
+func (st *stream) recordMalformed(kind string, reason error) {
 	st.service.stats.countMalformed(kind)
 	st.malformedOnce.Do(func() {
 		st.log.Warn("skipped malformed input of a node; more of this stream is only counted", "kind", kind, "reason", reason)
 	})
 }
 
-// receiveFailed says in the log if a node's message broke its stream.
-func (st *stream) receiveFailed(err error) {
+// logReceiveError records a receive error as malformed input, if the node's message caused it.
+func (st *stream) logReceiveError(err error) {
 	switch status.Code(err) {
 	case codes.ResourceExhausted, codes.Internal:
-		st.malformed("message", errors.New(status.Convert(err).Message()))
+		st.recordMalformed("message", errors.New(status.Convert(err).Message()))
 	}
 }

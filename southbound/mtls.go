@@ -9,10 +9,12 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/internal/neighbours"
 )
 
-// sendNeighbours begins to send a sidecar with a link key its lists, unless that has begun (protocol H6).
+// sendNeighbours starts sending lists of neighbours to a sidecar that uses mTLS for links, unless it
+// has started already (protocol H6).
 //
-// It does nothing until this replica has applied the registration. Its state is then newer than any list
-// that the sidecar had before, so a replica that lags cannot bring an evicted key back.
+// It does nothing until this replica has applied the registration. The replica's state is then newer
+// than any list that the sidecar had before, so a lagging replica cannot send it the key of an evicted
+// group again.
 func (st *stream) sendNeighbours() {
 	command := st.registration.command
 	if st.sidecar == nil || !command.GetLinkKey() {
@@ -21,20 +23,21 @@ func (st *stream) sendNeighbours() {
 	if session, ok := sessionIn(st.service.store.View(), st.sessionName()); !ok || !session.LinkKey {
 		return
 	}
-	st.sidecar.watching.Do(func() {
-		site := neighbours.Site{
-			Group:   command.GetGroup(),
-			Accepts: slices.ContainsFunc(command.GetDetails(), (*slimcppb.ConnectionDetail).GetMtls),
+	st.sidecar.neighboursOnce.Do(func() {
+		site := neighbours.Audience{
+			Group:        command.GetGroup(),
+			AcceptsLinks: slices.ContainsFunc(command.GetDetails(), (*slimcppb.ConnectionDetail).GetMtls),
 		}
 		st.service.neighbours.Watch(st.ctx, site, func(list *slimcppb.NeighbourList) bool {
-			return st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Neighbours: list}), nil)
+			return st.outbox.tryOffer(note.NewAckMessage(&slimcppb.SidecarNote{Neighbours: list}), nil)
 		})
 	})
 }
 
-// renewLinkKey has a sidecar register again whose link key the state could not record before an upgrade
-// was finalized. The sidecar has its terms by then, so its node notices nothing.
-func (st *stream) renewLinkKey(view *fsm.View) {
+// endIfLinkKeyUnrecorded ends the stream if the sidecar offered mTLS for links before the schema could
+// record that, and the upgrade has since been finalized. The sidecar then registers again. It already
+// has permission to keep its node's links meanwhile (HoldTerms), so the node notices nothing.
+func (st *stream) endIfLinkKeyUnrecorded(view *fsm.View) {
 	if !st.registration.command.GetLinkKey() || view.ActiveSchema() < fsm.LinkKeySchema {
 		return
 	}

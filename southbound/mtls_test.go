@@ -57,7 +57,7 @@ func (n *node) expectLists(within time.Duration, want string) {
 	var got []string
 	for len(n.inbox) > 0 {
 		m := <-n.inbox
-		if list := note.OfReplica(m.GetAck()).GetNeighbours(); list != nil {
+		if list := note.OfReplicaAck(m.GetAck()).GetNeighbours(); list != nil {
 			got = append(got, describeList(list))
 		} else if m.GetAck() == nil && m.GetRegisterNodeResponse() == nil {
 			n.answer(m)

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// maxBatchNames and maxBatchBytes bound one Announce (protocol N5).
+	// maxBatchNames and maxBatchBytes bound one proposal of announced and withdrawn names (protocol N5).
 	maxBatchNames = 1000
 	maxBatchBytes = 256 << 10
 	// DefaultMaxPending bounds the names and claims of one stream that wait to be
@@ -20,149 +20,150 @@ const (
 	DefaultMaxPending = 100_000
 )
 
-// pending holds what a node said and what is not proposed yet: the latest
-// operation per name and per link.
-type pending struct {
-	// ready holds a token when something was added, room one when something was
-	// taken.
-	ready, room chan struct{}
-	most        int // names and claims
+// pendingChanges queues a node's announcements, withdrawals and claims until they are proposed. It
+// keeps only the latest operation for each name and link.
+type pendingChanges struct {
+	// ready is signalled when a change was added, and dequeued when a batch was taken.
+	ready, dequeued chan struct{}
+	limit           int // the most names and claims, taken together, that may be queued
 
-	mu       sync.Mutex
-	names    map[fsm.Name]operation
-	claims   map[string]string // message id by link id
-	arrivals []arrival         // each name and claim once, in order of arrival
+	mu              sync.Mutex
+	operationByName map[fsm.Name]nameOperation
+	claimMessageIDs map[string]string // message id by link id
+	arrivals        []queueEntry      // each name and claim once, in order of arrival
 }
 
-// operation is the latest that a node did with a name.
-type operation struct {
+// nameOperation is a node's latest announcement or withdrawal of a name.
+type nameOperation struct {
 	withdraw bool
-	// needsAudit: announced by a replay only, or more than once. Its withdrawal
-	// will have to be looked into (protocol N7).
-	needsAudit bool
-	// reversed: it was withdrawn in between, so the state must hear of it even if it
-	// has the announcement.
-	reversed bool
+	// mayBeRepeated is true if the name was announced more than once, or only when the node
+	// reconnected. Several applications may then serve it, so its withdrawal must be checked against
+	// the node's route list (protocol N7).
+	mayBeRepeated bool
+	// wasWithdrawn is true if the name was withdrawn before this announcement. The announcement must
+	// then be proposed even if the state already has it.
+	wasWithdrawn bool
 }
 
-// arrival is a place in the order: of a claim, or else of a name.
-type arrival struct {
+// queueEntry keeps the position of a pending change in the queue. It is a claim if linkID is set, and
+// otherwise a name.
+type queueEntry struct {
 	linkID string
 	name   fsm.Name
 	at     time.Time
 }
 
-// batch is one proposal: names, or a claim.
+// batch is the content of one proposal: name changes, or one claim.
 type batch struct {
 	changes   []*slimcppb.NameChange
-	names     []fsm.Name // of the changes, as take returns them
+	names     []fsm.Name // the parsed name of each change, as takeBatch returns them
 	linkID    string
 	messageID string
-	arrived   time.Time // of its first change
-	// flapBytes of the changes are of withdrawals, and of names that came back.
-	flapBytes int
+	arrivedAt time.Time // when the batch's first change arrived
+	// rateLimitedBytes is the size of the changes that count towards the node's rate limit on flapping:
+	// withdrawals and re-announced names.
+	rateLimitedBytes int
 }
 
-func newPending(most int) *pending {
-	return &pending{
-		most:   most,
-		ready:  make(chan struct{}, 1),
-		room:   make(chan struct{}, 1),
-		names:  map[fsm.Name]operation{},
-		claims: map[string]string{},
+func newPendingChanges(limit int) *pendingChanges {
+	return &pendingChanges{
+		limit:           limit,
+		ready:           make(chan struct{}, 1),
+		dequeued:        make(chan struct{}, 1),
+		operationByName: map[fsm.Name]nameOperation{},
+		claimMessageIDs: map[string]string{},
 	}
 }
 
-// announce notes that a node announces a name. It returns false when there is no
-// room for it.
-func (p *pending) announce(name fsm.Name, replay bool) bool {
-	return p.addName(name, func(last operation, known bool) operation {
+// announce queues the announcement of a name. It returns false if the queue is full.
+func (p *pendingChanges) announce(name fsm.Name, replay bool) bool {
+	return p.addName(name, func(last nameOperation, known bool) nameOperation {
 		if known && !last.withdraw {
-			return operation{needsAudit: true, reversed: last.reversed}
+			return nameOperation{mayBeRepeated: true, wasWithdrawn: last.wasWithdrawn}
 		}
-		return operation{needsAudit: replay, reversed: known}
+		return nameOperation{mayBeRepeated: replay, wasWithdrawn: known}
 	})
 }
 
-// withdraw is like announce.
-func (p *pending) withdraw(name fsm.Name) bool {
-	return p.addName(name, func(operation, bool) operation { return operation{withdraw: true} })
+// withdraw queues the withdrawal of a name. It returns false if the queue is full.
+func (p *pendingChanges) withdraw(name fsm.Name) bool {
+	return p.addName(name, func(nameOperation, bool) nameOperation { return nameOperation{withdraw: true} })
 }
 
-func (p *pending) addName(name fsm.Name, next func(last operation, known bool) operation) bool {
+func (p *pendingChanges) addName(name fsm.Name, next func(last nameOperation, known bool) nameOperation) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last, known := p.names[name]
+	last, known := p.operationByName[name]
 	if !known {
-		if len(p.arrivals) >= p.most {
+		if len(p.arrivals) >= p.limit {
 			return false
 		}
-		p.arrivals = append(p.arrivals, arrival{name: name, at: time.Now()})
+		p.arrivals = append(p.arrivals, queueEntry{name: name, at: time.Now()})
 	}
-	p.names[name] = next(last, known)
+	p.operationByName[name] = next(last, known)
 	sleep.Wake(p.ready)
 	return true
 }
 
-// addClaim is like announce.
-func (p *pending) addClaim(linkID, messageID string) bool {
+// addClaim queues the claim of a link. It returns false if the queue is full.
+func (p *pendingChanges) addClaim(linkID, messageID string) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if _, known := p.claims[linkID]; !known {
-		if len(p.arrivals) >= p.most {
+	if _, known := p.claimMessageIDs[linkID]; !known {
+		if len(p.arrivals) >= p.limit {
 			return false
 		}
-		p.arrivals = append(p.arrivals, arrival{linkID: linkID, at: time.Now()})
+		p.arrivals = append(p.arrivals, queueEntry{linkID: linkID, at: time.Now()})
 	}
-	p.claims[linkID] = messageID
+	p.claimMessageIDs[linkID] = messageID
 	sleep.Wake(p.ready)
 	return true
 }
 
-// take returns the next proposal, nil if nothing waits. Announcements that
-// change nothing are dropped. A claim keeps its place among the names.
-func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
+// takeBatch removes and returns the next proposal, or nil if nothing is queued. Announcements that
+// change nothing are dropped. Claims and names are returned in their order of arrival.
+func (p *pendingChanges) takeBatch(unchanged func(fsm.Name) bool) *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer sleep.Wake(p.room)
+	defer sleep.Wake(p.dequeued)
 	next, size := &batch{}, 0
 	for len(p.arrivals) > 0 && len(next.changes) < maxBatchNames {
 		head := p.arrivals[0]
 		if len(next.changes) == 0 {
-			next.arrived = head.at
+			next.arrivedAt = head.at
 		}
 		if head.linkID != "" {
 			if len(next.changes) > 0 {
 				break
 			}
-			p.drop()
-			next.linkID, next.messageID = head.linkID, p.claims[head.linkID]
-			delete(p.claims, head.linkID)
+			p.dropOldest()
+			next.linkID, next.messageID = head.linkID, p.claimMessageIDs[head.linkID]
+			delete(p.claimMessageIDs, head.linkID)
 			return next
 		}
-		if latest := p.names[head.name]; latest.withdraw || latest.reversed || !unchanged(head.name) {
-			change := &slimcppb.NameChange{Name: head.name.Proto(), Withdraw: latest.withdraw, Replay: latest.needsAudit}
+		if latest := p.operationByName[head.name]; latest.withdraw || latest.wasWithdrawn || !unchanged(head.name) {
+			change := &slimcppb.NameChange{Name: head.name.Proto(), Withdraw: latest.withdraw, Replay: latest.mayBeRepeated}
 			bytes := proto.Size(change) + 4
 			if size += bytes; size > maxBatchBytes && len(next.changes) > 0 {
 				break
 			}
-			if latest.withdraw || latest.reversed {
-				next.flapBytes += bytes
+			if latest.withdraw || latest.wasWithdrawn {
+				next.rateLimitedBytes += bytes
 			}
 			next.changes, next.names = append(next.changes, change), append(next.names, head.name)
 		}
-		p.drop()
-		delete(p.names, head.name)
+		p.dropOldest()
+		delete(p.operationByName, head.name)
 	}
 	if len(next.changes) == 0 {
-		p.arrivals, p.names = nil, map[fsm.Name]operation{} // neither shrinks by itself
+		p.arrivals, p.operationByName = nil, map[fsm.Name]nameOperation{} // free the memory, since neither slice nor map shrinks
 		return nil
 	}
 	return next
 }
 
-// drop removes the oldest arrival. p.mu is held.
-func (p *pending) drop() {
-	p.arrivals[0] = arrival{}
+// dropOldest removes the oldest entry from the queue's order. p.mu is held.
+func (p *pendingChanges) dropOldest() {
+	p.arrivals[0] = queueEntry{}
 	p.arrivals = p.arrivals[1:]
 }

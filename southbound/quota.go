@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// maxQuarantined bounds the streams that wait for a leader to confirm their
-	// refusal (protocol A6).
+	// maxQuarantined bounds the streams in quarantine, whose nodes are not refused until a leader
+	// confirms the reason (protocol A6).
 	maxQuarantined = 100
-	// maxUnregistered bounds the streams that have their headers and have not been
-	// answered.
+	// maxUnregistered bounds the streams that have got their response headers, but no answer to a
+	// registration yet.
 	maxUnregistered = 1000
 )
 
-// room bounds streams that are in one state. When it is full new streams get no
-// headers: a node waits there without harm (protocol A7).
-type room struct {
+// streamLimiter bounds the streams that are in one state. While it is full, new streams get no response
+// headers, for which a node waits without harm (protocol A7).
+type streamLimiter struct {
 	limit int
 
 	mu    sync.Mutex
@@ -24,25 +24,27 @@ type room struct {
 	freed chan struct{} // closed and replaced when a stream leaves
 }
 
-func newRoom(limit int) *room { return &room{limit: limit, freed: make(chan struct{})} }
+func newStreamLimiter(limit int) *streamLimiter {
+	return &streamLimiter{limit: limit, freed: make(chan struct{})}
+}
 
-func (r *room) size() int {
+func (r *streamLimiter) size() int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.count
 }
 
-// enter never blocks: a stream that has its headers already must be answered,
-// so the bound may be passed by those.
-func (r *room) enter() {
+// enter counts a stream without blocking, even beyond the limit. Use it for a stream that has got its
+// response headers, since its node then cannot be kept waiting.
+func (r *streamLimiter) enter() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.count++
 }
 
-// tryEnter enters unless the room is full; then the channel is closed when a stream
-// leaves.
-func (r *room) tryEnter() (freed <-chan struct{}) {
+// tryEnter counts a stream and returns nil, unless the limiter is full. It then returns a channel that
+// is closed when a stream leaves.
+func (r *streamLimiter) tryEnter() (freed <-chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.count >= r.limit {
@@ -52,7 +54,7 @@ func (r *room) tryEnter() (freed <-chan struct{}) {
 	return nil
 }
 
-func (r *room) leave() {
+func (r *streamLimiter) leave() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.count--
@@ -60,9 +62,9 @@ func (r *room) leave() {
 	r.freed = make(chan struct{})
 }
 
-// waitRoom blocks a new stream while the room is full. A replica that drains lets
-// all through: it must answer them before it goes.
-func (r *room) waitRoom(ctx context.Context, draining <-chan struct{}) error {
+// waitUntilNotFull blocks a new stream while the limiter is full. A draining replica lets all streams
+// through: it must answer them before it stops.
+func (r *streamLimiter) waitUntilNotFull(ctx context.Context, draining <-chan struct{}) error {
 	if err := r.waitEnter(ctx, draining, nil); err != nil {
 		return err
 	}
@@ -70,9 +72,9 @@ func (r *room) waitRoom(ctx context.Context, draining <-chan struct{}) error {
 	return nil
 }
 
-// waitEnter enters the room, as soon as there is a place or the replica drains. It
-// calls full, if that is not nil, before it waits.
-func (r *room) waitEnter(ctx context.Context, draining <-chan struct{}, full func()) error {
+// waitEnter counts a stream as soon as there is capacity or the replica drains. It calls full, if not
+// nil, before it waits.
+func (r *streamLimiter) waitEnter(ctx context.Context, draining <-chan struct{}, full func()) error {
 	for {
 		freed := r.tryEnter()
 		if freed == nil {

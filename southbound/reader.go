@@ -2,52 +2,54 @@ package southbound
 
 import controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 
-// read receives until the stream ends. Each step runs in a new goroutine: decoding doubles a
-// stack, and the runtime would not shrink it while the node is silent.
-func (st *stream) read(receive func() bool) {
+// spawnReader receives messages until the stream ends. Each call of receive runs in a new goroutine, to
+// save memory: decoding doubles a goroutine's stack, and the runtime would not shrink it while the node
+// sends nothing.
+func (st *stream) spawnReader(receive func() bool) {
 	st.service.running.Go(func() {
 		if receive() {
-			st.read(st.receiveNext)
+			st.spawnReader(st.receiveNext)
 		} else {
-			close(st.unread)
+			close(st.readerDone)
 		}
 	})
 }
 
-// receiveFirst receives the registration request and waits for its answer. It is false when
+// receiveFirst receives the registration request, and waits until it is answered. It returns false if
 // the stream has ended.
 func (st *stream) receiveFirst(first chan<- *controllerpb.ControlMessage) bool {
-	// A node that reconnects may send notices of names and links ahead of its registration
-	// (protocol A6). They are dropped: it repeats its names, and its lists tell the rest.
+	// A node that reconnects may report names and links ahead of its registration (protocol A6). Those
+	// messages are dropped: the node repeats its names after registering, and its lists of connections
+	// and routes show the rest.
 	var request *controllerpb.ControlMessage
 	for notices := 0; notices == 0 || request.GetConfigCommand() != nil && notices <= maxEarlyNotices; notices++ {
 		request = &controllerpb.ControlMessage{}
-		if !st.receive(opening{request, st.service.store}) {
+		if !st.receive(firstMessage{request, st.service.store}) {
 			return false
 		}
 	}
 	first <- request
 	select {
-	case <-st.answered:
+	case <-st.registrationAnswered:
 		return true
 	case <-st.ctx.Done():
 		return false
 	}
 }
 
-// receiveNext handles a message. It goes on while a route list is unfinished, since that may
-// have hundreds of chunks. It is false when the stream has ended.
+// receiveNext receives and handles one message, or all chunks of a route list, which may have hundreds.
+// It returns false if the stream has ended.
 func (st *stream) receiveNext() bool {
 	for {
 		message := &controllerpb.ControlMessage{}
-		if !st.receive(incoming{message, st}) {
+		if !st.receive(incomingMessage{message, st}) {
 			return false
 		}
-		st.noteMessage(&st.activity.received)
-		if st.current().phase != phaseDiscarding {
-			st.handling.Store(true)
-			st.handle(message)
-			st.handling.Store(false)
+		st.touchActivity(&st.activity.receivedAt)
+		if st.currentState().phase != phaseDiscarding {
+			st.handlingMessage.Store(true)
+			st.handleMessage(message)
+			st.handlingMessage.Store(false)
 		}
 		if list := message.GetRouteListResponse(); list == nil || list.GetDone() {
 			return true
@@ -55,11 +57,11 @@ func (st *stream) receiveNext() bool {
 	}
 }
 
-// receive ends the stream if it fails.
+// receive reads one message. On an error it ends the stream and returns false.
 func (st *stream) receive(message any) bool {
 	err := st.rpc.RecvMsg(message)
 	if err != nil {
-		st.receiveFailed(err)
+		st.logReceiveError(err)
 		st.end(err)
 	}
 	return err == nil

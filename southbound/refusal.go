@@ -11,32 +11,32 @@ import (
 )
 
 const (
-	// decisionTimeout bounds the wait for a leader's decision about a node that it
-	// turned away before; a node gives up for good after 10 s (protocol A5).
+	// decisionTimeout bounds the wait for a leader's decision about a node that it has rejected before.
+	// A node gives up for good after 10 s (protocol A5).
 	decisionTimeout = 5 * time.Second
-	// maxRejected bounds the memory of nodes that were refused after all.
+	// maxRejected bounds the remembered nodes that the leader refused after they were answered.
 	maxRejected = 1000
 )
 
-// refuse turns a node away for good, so only if a linearizable view says so too:
-// a secret may just have been added. Without a leader the node is answered and
-// waits in quarantine (protocol A6).
-func (st *stream) refuse(reason error) error {
-	view, ok := st.leadersView()
+// refuseIfConfirmed refuses a node only if a linearizable view confirms the reason, since a refusal is
+// final and the node's secret may just have been added. Without a leader the node waits in quarantine:
+// it gets a successful answer, but its messages are discarded (protocol A6).
+func (st *stream) refuseIfConfirmed(reason error) error {
+	view, ok := st.linearizableView()
 	if !ok {
 		return st.waitInQuarantine(reason)
 	}
-	switch reason = st.judge(view); {
+	switch reason = st.authenticate(view); {
 	case reason == nil:
 		return st.serveNode()
 	case errors.Is(reason, ErrAuthUnavailable):
 		return st.waitInQuarantine(reason)
 	}
-	return st.sayRefused(reason)
+	return st.sendRefusal(reason)
 }
 
-// leadersView returns a linearizable view, false if no leader answers in time.
-func (st *stream) leadersView() (*fsm.View, bool) {
+// linearizableView reads the state through the leader. It returns false if no leader answers in time.
+func (st *stream) linearizableView() (*fsm.View, bool) {
 	if known, _ := st.service.proposer.LeaderKnown(); !known {
 		return nil, false
 	}
@@ -46,20 +46,20 @@ func (st *stream) leadersView() (*fsm.View, bool) {
 	return view, err == nil
 }
 
-// sayRefused answers a registration with failure.
-func (st *stream) sayRefused(reason error) error {
-	err := st.noteRefused(reason)
+// sendRefusal answers a registration with failure, and returns the error that ends the stream.
+func (st *stream) sendRefusal(reason error) error {
+	err := st.recordRefusal(reason)
 	st.service.forgetRejected(st.registration.nodeID)
 	st.outbox.offer(registerResponse(st.registration.requestID, false))
 	st.flush()
 	return err
 }
 
-// noteRefused logs and counts a refusal, and returns what ends the node's stream.
-func (st *stream) noteRefused(reason error) error {
+// recordRefusal logs and counts a refusal, and returns the error that ends the node's stream.
+func (st *stream) recordRefusal(reason error) error {
 	st.log.Warn("registration refused", "reason", reason)
 	st.countRefusal(reason)
-	st.tellEvicted()
+	st.notifyIfEvicted()
 	for _, denied := range []error{errDenied, fsm.ErrEvicted, fsm.ErrNoSecret, fsm.ErrReplayed} {
 		if errors.Is(reason, denied) {
 			return fmt.Errorf("%w: %w", errDenied, reason)
@@ -68,15 +68,15 @@ func (st *stream) noteRefused(reason error) error {
 	return fmt.Errorf("%w: %w", errBadRegistration, reason)
 }
 
-// waitInQuarantine keeps a node until a leader answers and it can be judged.
-// The end of the stream costs a node nothing now: if it is not refused it comes
-// back and is registered.
+// waitInQuarantine answers a node as if it were registered, and discards its messages until a leader is
+// available to authenticate it. The stream then ends. That does no harm to a valid node, which
+// reconnects and is registered.
 func (st *stream) waitInQuarantine(reason error) error {
 	defer st.enterQuarantine(reason)()
 	var tries retry.Backoff
 	for {
-		if view, ok := st.leadersView(); ok {
-			if reason = st.judge(view); !errors.Is(reason, ErrAuthUnavailable) {
+		if view, ok := st.linearizableView(); ok {
+			if reason = st.authenticate(view); !errors.Is(reason, ErrAuthUnavailable) {
 				break
 			}
 		}
@@ -91,23 +91,23 @@ func (st *stream) waitInQuarantine(reason error) error {
 	if reason == nil {
 		return errUndecided
 	}
-	return st.noteRefused(reason)
+	return st.recordRefusal(reason)
 }
 
-// holdUndecided keeps a node in quarantine whose registration was proposed and
-// is not decided yet.
-func (st *stream) holdUndecided() error {
+// quarantineUntilDecided answers a node whose registration has been proposed, and discards its messages
+// until the proposal is committed or refused. It returns the error that ends the stream.
+func (st *stream) quarantineUntilDecided() error {
 	defer st.enterQuarantine(errUndecided)()
 	select {
 	case <-st.committed:
 		st.service.forgetRejected(st.registration.nodeID)
 		st.flush()
 		return errUndecided
-	case reason := <-st.refused:
+	case reason := <-st.refusalReason:
 		if errors.Is(reason, fsm.ErrOverLimit) {
-			return st.sendAway()
+			return st.endForRetry()
 		}
-		return st.noteRefused(reason)
+		return st.recordRefusal(reason)
 	case <-st.service.draining.Done():
 		return st.drain()
 	case <-st.ctx.Done():
@@ -115,17 +115,17 @@ func (st *stream) holdUndecided() error {
 	}
 }
 
-// enterQuarantine answers a node about which nothing can be decided yet.
+// enterQuarantine answers a node whose registration cannot be decided yet, and counts it as quarantined
+// until leave is called.
 func (st *stream) enterQuarantine(reason error) (leave func()) {
 	st.log.Warn("a registration cannot be decided yet, the node waits in quarantine", "reason", reason)
-	st.lockedOut(true, "undecided", "its registration cannot be decided yet: "+reason.Error())
+	st.reportLockout(true, "undecided", "its registration cannot be decided yet: "+reason.Error())
 	st.service.quarantine.enter()
 	st.answerAndDiscard()
 	return st.service.quarantine.leave
 }
 
-// answerAndDiscard answers a node as if it were registered; nothing that it says from then
-// on counts.
+// answerAndDiscard answers a node as if it were registered, and discards all its further messages.
 func (st *stream) answerAndDiscard() {
 	st.mu.Lock()
 	st.phase.advance(phaseDiscarding)
@@ -134,25 +134,25 @@ func (st *stream) answerAndDiscard() {
 	st.setAnswered()
 }
 
-// isRejected reports whether a leader refused the node after it was answered:
-// its next registration is decided by a leader first (protocol A5).
-func (s *Service) isRejected(nodeID string) bool {
+// wasRejectedByLeader reports whether a leader refused the node after it was answered. Its next registration is
+// then not answered before a leader has decided (protocol A5).
+func (s *Service) wasRejectedByLeader(nodeID string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	_, known := s.rejected[nodeID]
+	_, known := s.rejectedNodeIDs[nodeID]
 	return known
 }
 
 func (s *Service) rememberRejected(nodeID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.rejected) < maxRejected {
-		s.rejected[nodeID] = struct{}{}
+	if len(s.rejectedNodeIDs) < maxRejected {
+		s.rejectedNodeIDs[nodeID] = struct{}{}
 	}
 }
 
 func (s *Service) forgetRejected(nodeID string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	delete(s.rejected, nodeID)
+	delete(s.rejectedNodeIDs, nodeID)
 }

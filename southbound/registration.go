@@ -21,46 +21,48 @@ import (
 )
 
 const (
-	// A registration must fit into one command, whatever the node sends. Links
-	// beyond that are claimed one by one.
+	// maxDetailBytes and maxReportedLinks make a registration fit into one log command, whatever the
+	// node sends. Further links are claimed one by one.
 	maxDetailBytes   = 64 << 10
 	maxReportedLinks = 10_000
-	// maxListedLinks bounds the memory of one stream: a link per other group.
+	// maxListedLinks bounds the link ids that one stream remembers from its registration. A node has at
+	// most one link per other group.
 	maxListedLinks = 100_000
 	linkIDBytes    = 36
-	// maxLogged is up to which length a node's value stands whole in a log line, in
-	// bytes; a good node id is no longer.
-	maxLogged = 512
+	// maxLoggedBytes is the length at which a value from a node is truncated in a log line. A valid
+	// node id is no longer.
+	maxLoggedBytes = 512
 )
 
-// registration is what a node asked for with its first message.
+// registration is the parsed first message of a node.
 type registration struct {
 	requestID   string
-	nodeID      string // for logs also if it is malformed
-	fault       error  // why it is refused whatever the state is
+	nodeID      string // set even if it is malformed, for the log
+	parseErr    error  // if set, the registration is refused whatever the state is
 	credentials Credentials
 	command     *slimcppb.RegisterNode
-	// listed are the links whose early claims count (protocol L2): ours that the node reported, and
-	// those of the first command. The set does not change once the stream is answered.
-	listed map[string]struct{}
-	// unreported are links for which the command had no room.
-	unreported []string
-	// skipped says what of the request was left out.
-	skipped []error
-	// undialable says why nobody is sent to an endpoint of the node.
-	undialable []error
-	// appliedIndex is the replica's when the request was read (protocol S1).
+	// knownLinks has the links whose claims are accepted before the node has answered the first command
+	// (protocol L2): this cluster's links that the registration lists, and those in the first command.
+	// The set does not change once the registration is answered.
+	knownLinks map[string]struct{}
+	// overflowLinks has the ids of the reported links that did not fit into the command.
+	overflowLinks []string
+	// skippedPartErrs has an error for each part of the request that was left out.
+	skippedPartErrs []error
+	// undialableErrs has an error for each external endpoint of the node that no other node can dial.
+	undialableErrs []error
+	// appliedIndex is the replica's applied log index when the request was read (protocol S1).
 	appliedIndex uint64
 	rosterEntry  rosterEntry
 }
 
-// errFirstMessage: the stream does not begin with a registration.
+// errFirstMessage means that the stream does not begin with a registration.
 var errFirstMessage = errors.New("expected register_node_request")
 
-// parseRegistration reads a node's first message. An error says why it is refused
-// whatever the state is; the registration then holds what is good for a log line.
+// parseRegistration parses a node's first message. An error means that it is refused whatever the state
+// is; the registration then has only what a log line needs.
 func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, peer net.Addr) (*registration, error) {
-	r := &registration{requestID: message.GetMessageId(), appliedIndex: view.Index(), listed: map[string]struct{}{}}
+	r := &registration{requestID: message.GetMessageId(), appliedIndex: view.Index(), knownLinks: map[string]struct{}{}}
 	payload, ok := message.GetPayload().(*controllerpb.ControlMessage_RegisterNodeRequest)
 	if !ok {
 		return r, fmt.Errorf("first message is %s, %w", payloadName(message), errFirstMessage)
@@ -68,7 +70,7 @@ func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, pee
 	request := payload.RegisterNodeRequest
 	group, node := request.GetDomainName(), request.GetNodeId()
 	if err := fsm.CheckNodeID(group, node); err != nil {
-		r.nodeID = fsm.NodeID(logged(group), logged(node))
+		r.nodeID = fsm.NodeID(truncateForLog(group), truncateForLog(node))
 		return r, err
 	}
 	r.nodeID = fsm.NodeID(group, node)
@@ -77,51 +79,53 @@ func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, pee
 	if peer != nil {
 		r.command.PeerAddress = peer.String()
 	}
-	said := note.Of(request)
-	if said.GetReport() != nil {
-		r.rosterEntry.report = note.Bounded(said.GetReport())
+	sidecarNote := note.Of(request)
+	if sidecarNote.GetReport() != nil {
+		r.rosterEntry.report = note.BoundedReport(sidecarNote.GetReport())
 	}
-	offer := said.GetMtls()
+	offer := sidecarNote.GetMtls()
 	r.command.LinkKey = offer != nil
-	r.readDetails(request.GetConnectionDetails(), peer, offer.GetListener())
+	r.readConnectionDetails(request.GetConnectionDetails(), peer, offer.GetListener())
 	r.readLinks(view, request.GetConnections())
 	return r, nil
 }
 
-// readDetails marks the listener for which a sidecar accepts links, if one is named.
-func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, peer net.Addr, behindSidecar string) {
+// readConnectionDetails converts the descriptions of the node's listeners for the state. It sets Mtls
+// on the one with the endpoint behindSidecar, for which a sidecar accepts links.
+func (r *registration) readConnectionDetails(details []*controllerpb.ConnectionDetails, peer net.Addr, behindSidecar string) {
 	size := 0
 	for _, detail := range details {
-		converted, err := convertDetail(detail, peer)
+		converted, err := convertConnectionDetail(detail, peer)
 		if err == nil {
 			if size += proto.Size(converted); size > maxDetailBytes {
 				err = fmt.Errorf("connection details of more than %d bytes", maxDetailBytes)
 			}
 		}
 		if err != nil {
-			r.skipped = append(r.skipped, err)
+			r.skippedPartErrs = append(r.skippedPartErrs, err)
 			continue
 		}
 		converted.Mtls = behindSidecar != "" && detail.GetEndpoint() == behindSidecar
 		r.command.Details = append(r.command.Details, converted)
 		if external := converted.GetExternalEndpoint(); external == redact.Mask || external != "" && !push.CanDial(external) {
 			converted.ExternalEndpointMalformed = true
-			r.undialable = append(r.undialable, fmt.Errorf("external endpoint %q: accepted is HOST:PORT", logged(external)))
+			r.undialableErrs = append(r.undialableErrs, fmt.Errorf("external endpoint %q: accepted is HOST:PORT", truncateForLog(external)))
 		}
 	}
 	slices.SortFunc(r.command.Details, compareDetails)
 }
 
-// convertDetail leaves out the metadata, and the logins in addresses: every reader sees the state. No
-// dial needs such a login, since a node takes its credentials from its own configuration.
-func convertDetail(detail *controllerpb.ConnectionDetails, peer net.Addr) (*slimcppb.ConnectionDetail, error) {
+// convertConnectionDetail converts the description of a node's listener for the state. It omits the
+// metadata, and any user name and password in an address, since everyone with the role reader sees the
+// state. No dial needs them: a node takes its credentials from its own configuration.
+func convertConnectionDetail(detail *controllerpb.ConnectionDetails, peer net.Addr) (*slimcppb.ConnectionDetail, error) {
 	endpoint, external := redact.URL(detail.GetEndpoint()), detail.ExternalEndpoint
 	if external != nil {
 		external = new(redact.URL(*external))
 	}
 	method := slimcppb.AuthMethod(detail.GetAuthMethod())
 	if _, known := slimcppb.AuthMethod_name[int32(method)]; !known {
-		return nil, fmt.Errorf("connection detail %q has unknown auth method %d", logged(endpoint), method)
+		return nil, fmt.Errorf("connection detail %q has unknown auth method %d", truncateForLog(endpoint), method)
 	}
 	return &slimcppb.ConnectionDetail{
 		Endpoint:         resolveWildcard(endpoint, peer),
@@ -132,11 +136,10 @@ func convertDetail(detail *controllerpb.ConnectionDetails, peer net.Addr) (*slim
 	}, nil
 }
 
-// logged is a node's value as it stands in a log line: a node may send megabytes.
-func logged(value string) string { return shorten.Value(value, maxLogged) }
+// truncateForLog shortens a value from a node for a log line, since a node may send megabytes.
+func truncateForLog(value string) string { return shorten.Value(value, maxLoggedBytes) }
 
-// compareDetails makes the order of a node's details its own, not that of its
-// configuration file.
+// compareDetails gives connection details a canonical order, independent of the node's configuration file.
 func compareDetails(a, b *slimcppb.ConnectionDetail) int {
 	return cmp.Or(
 		strings.Compare(a.GetEndpoint(), b.GetEndpoint()),
@@ -158,8 +161,7 @@ func compareBool(a, b bool) int {
 	return 1
 }
 
-// resolveWildcard replaces the host of an endpoint that means "every address of
-// mine" by the address that the node came from.
+// resolveWildcard replaces a wildcard host in an endpoint by the address that the node connected from.
 func resolveWildcard(endpoint string, peer net.Addr) string {
 	tcp, ok := peer.(*net.TCPAddr)
 	colon := strings.LastIndexByte(endpoint, ':')
@@ -168,31 +170,31 @@ func resolveWildcard(endpoint string, peer net.Addr) string {
 	}
 	switch strings.Trim(endpoint[:colon], "[]") {
 	case "", "0.0.0.0", "::":
-		// A zone means nothing on another host.
+		// Drop the IPv6 zone, which means nothing on another host.
 		address := tcp.AddrPort().Addr().Unmap().WithZone("")
 		return net.JoinHostPort(address.String(), endpoint[colon+1:])
 	}
 	return endpoint
 }
 
-// readLinks keeps only links that are ours: a node also reports applications and
-// connections of its own. Of these only what arrived counts, since a node drops
-// what it dialled before it connects (protocol A9).
+// readLinks records this cluster's links among the node's connections, which also include applications
+// and the node's own connections. Only incoming links enter the command, since a node drops the links
+// that it dialled before it connects (protocol A9).
 func (r *registration) readLinks(view *fsm.View, entries []*controllerpb.ConnectionEntry) {
 	arrived := map[string]struct{}{}
 	for _, entry := range entries {
 		id := entry.GetLinkId()
-		if !isOurs(view, id) {
+		if !isClusterLinkID(view, id) {
 			continue
 		}
 		if link, known := view.Link(id); known && link.DestGroup != r.command.GetGroup() {
-			continue // it does not arrive here, whatever the node says
+			continue // the link does not end at this group, whatever the node reports
 		}
-		if len(r.listed) == maxListedLinks {
-			r.skipped = append(r.skipped, fmt.Errorf("more than %d links reported", maxListedLinks))
+		if len(r.knownLinks) == maxListedLinks {
+			r.skippedPartErrs = append(r.skippedPartErrs, fmt.Errorf("more than %d links reported", maxListedLinks))
 			return
 		}
-		r.listed[id] = struct{}{}
+		r.knownLinks[id] = struct{}{}
 		if _, twice := arrived[id]; twice ||
 			entry.GetDirection() != controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING {
 			continue
@@ -201,26 +203,25 @@ func (r *registration) readLinks(view *fsm.View, entries []*controllerpb.Connect
 		if len(r.command.Links) < maxReportedLinks {
 			r.command.Links = append(r.command.Links, &slimcppb.ReportedLink{LinkId: id, Incoming: true})
 		} else {
-			r.unreported = append(r.unreported, id)
+			r.overflowLinks = append(r.overflowLinks, id)
 		}
 	}
 }
 
-// isOurs reports whether an id is of a link of this cluster, in the only form
-// that we write it.
-func isOurs(view *fsm.View, id string) bool {
+// isClusterLinkID reports whether id is a link id of this cluster, in its canonical form.
+func isClusterLinkID(view *fsm.View, id string) bool {
 	return len(id) == linkIDBytes && view.OwnLinkID(id)
 }
 
-// build returns the command for a session name.
-func (r *registration) build(name fsm.SessionName, resumed bool, provisionalEpoch uint64) *slimcppb.Command {
+// buildCommand returns the RegisterNode command for a session name.
+func (r *registration) buildCommand(name fsm.SessionName, resumed bool, provisionalEpoch uint64) *slimcppb.Command {
 	command := proto.CloneOf(r.command)
 	command.Session = name.Proto()
 	command.Resumed, command.ProvisionalEpoch = resumed, provisionalEpoch
 	return &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: command}}
 }
 
-// payloadName returns the field of a message's payload, for logs.
+// payloadName returns the field name of a message's payload, for logs.
 func payloadName(message *controllerpb.ControlMessage) string {
 	reflected := message.ProtoReflect()
 	field := reflected.WhichOneof(reflected.Descriptor().Oneofs().ByName("payload"))

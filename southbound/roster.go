@@ -13,93 +13,98 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// listPeriod is how often a replica looks whether its sidecars need a new list of replicas.
-const listPeriod = 500 * time.Millisecond
+// replicaListInterval is how often a replica checks whether its sidecars need a new list of replicas.
+const replicaListInterval = 500 * time.Millisecond
 
-// Roster takes what sidecars say of themselves, and knows the replicas (protocol H9). Its methods must not block.
+// Roster stores the status reports of sidecars, and lists the replicas (protocol H9). Its methods must not block.
 type Roster interface {
-	// SetReport is given nil when the session has ended.
+	// SetReport stores the report of a session's sidecar. It is called with nil when the session has ended.
 	SetReport(counter uint64, report *slimcppb.SidecarReport)
-	// Replicas may return nil for no list.
+	// Replicas returns the list of replicas for sidecars, or nil if there is none.
 	Replicas() *slimcppb.ReplicaList
 }
 
-// rosterEntry is what a stream's sidecar has said and was told. Service.mu guards it.
+// rosterEntry has the reports from a stream's sidecar, and the list of replicas that it was sent.
+// Service.mu guards it.
 type rosterEntry struct {
-	// report is nil for a sidecar of 0.4.0, which also gets no list.
-	report *slimcppb.SidecarReport
-	told   *slimcppb.ReplicaList
-	// traffic is kept for a further session of the stream, of which the sidecar knows nothing.
+	// report is the sidecar's status report. It is nil for a sidecar of 0.4.0, which also gets no list
+	// of replicas.
+	report          *slimcppb.SidecarReport
+	sentReplicaList *slimcppb.ReplicaList
+	// traffic is the latest traffic report. It is kept in case the stream gets a new session, which the
+	// sidecar does not notice.
 	traffic *slimcppb.TrafficReport
 }
 
-// rosterLink connects the streams of a service with its roster.
-type rosterLink struct {
+// rosterState is the service's Roster, with the state for sending its list of replicas to the sidecars.
+type rosterState struct {
 	Roster
-	// list is the newest one. It is replaced only by one that differs, so pointers can be compared.
-	list *slimcppb.ReplicaList
-	// owed says that a sidecar may lack the list.
-	owed atomic.Bool
+	// replicaList is the latest list of replicas. It is replaced only by one that differs, so pointers can be compared.
+	replicaList *slimcppb.ReplicaList
+	// sendPending is true if some sidecar may lack the latest list.
+	sendPending atomic.Bool
 }
 
-// followRoster begins to pass reports to a roster, if there is one, and its lists to the sidecars.
-func (s *Service) followRoster(roster Roster) {
+// connectRoster starts passing the sidecars' reports to a roster, and its lists of replicas to the
+// sidecars. It does nothing for a nil roster.
+func (s *Service) connectRoster(roster Roster) {
 	if roster == nil {
 		return
 	}
-	s.roster = &rosterLink{Roster: roster}
+	s.roster = &rosterState{Roster: roster}
 	s.Observe(&Hooks{Ready: s.enterInRoster, Ended: func(_ string, session fsm.SessionName) { roster.SetReport(session.Counter, nil) }})
-	s.running.Go(func() { s.keepSidecarsTold(s.background) })
+	s.running.Go(func() { s.sendReplicaLists(s.background) })
 }
 
 func (s *Service) enterInRoster(_ string, session fsm.SessionName) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if st := s.sessions[session]; st != nil && st.sidecar != nil {
-		s.roster.SetReport(session.Counter, note.Bounded(st.registration.rosterEntry.report))
-		st.passTraffic()
-		s.roster.owed.Store(true)
+	if st := s.callableSessions[session]; st != nil && st.sidecar != nil {
+		s.roster.SetReport(session.Counter, note.BoundedReport(st.registration.rosterEntry.report))
+		st.publishTraffic()
+		s.roster.sendPending.Store(true)
 	}
 }
 
-// takeReport takes a report that follows the one of the registration.
-func (st *stream) takeReport(report *slimcppb.SidecarReport) {
+// handleReport stores a status report that a sidecar sends after its registration.
+func (st *stream) handleReport(report *slimcppb.SidecarReport) {
 	s := st.service
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st.registration.rosterEntry.report = note.Bounded(report)
-	if s.roster != nil && s.sessions[st.name] == st {
-		s.roster.SetReport(st.name.Counter, st.registration.rosterEntry.report)
+	st.registration.rosterEntry.report = note.BoundedReport(report)
+	if s.roster != nil && s.callableSessions[st.currentSession] == st {
+		s.roster.SetReport(st.currentSession.Counter, st.registration.rosterEntry.report)
 	}
 }
 
-// keepSidecarsTold sends the list of replicas to each sidecar that lacks it, until the context ends.
+// sendReplicaLists sends the list of replicas to each sidecar that lacks it, until the context ends.
 //
-// A sidecar gets none until this replica has applied its registration. The replica's members are then at
-// least as new as any list that the sidecar had before, so one that lags cannot take a new replica away.
-func (s *Service) keepSidecarsTold(ctx context.Context) {
+// A sidecar gets none until this replica has applied its registration. This replica's Raft membership
+// is then at least as new as any list that the sidecar had before, so a lagging replica cannot make the
+// sidecar forget a new member.
+func (s *Service) sendReplicaLists(ctx context.Context) {
 	link := s.roster
-	sleep.Every(ctx, listPeriod, func() {
-		view := s.store.View() // It is read first, so the members are not older.
-		list, owed := link.Replicas(), link.owed.Swap(false)
-		if !proto.Equal(list, link.list) {
-			link.list, owed = list, true
+	sleep.Every(ctx, replicaListInterval, func() {
+		view := s.store.View() // Read the view before the list of replicas, so that the list is at least as new as the view.
+		list, sendPending := link.Replicas(), link.sendPending.Swap(false)
+		if !proto.Equal(list, link.replicaList) {
+			link.replicaList, sendPending = list, true
 		}
-		if !owed || list == nil {
+		if !sendPending || list == nil {
 			return
 		}
-		message := note.Message(&slimcppb.SidecarNote{Replicas: link.list})
+		message := note.NewAckMessage(&slimcppb.SidecarNote{Replicas: link.replicaList})
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		for session, st := range s.sessions {
+		for session, st := range s.callableSessions {
 			entry := &st.registration.rosterEntry
-			if st.sidecar == nil || entry.report == nil || entry.told == link.list {
+			if st.sidecar == nil || entry.report == nil || entry.sentReplicaList == link.replicaList {
 				continue
 			}
-			if _, registered := view.SessionNode(session); registered && st.outbox.offerNoted(message, nil) {
-				entry.told = link.list
+			if _, registered := view.SessionNode(session); registered && st.outbox.tryOffer(message, nil) {
+				entry.sentReplicaList = link.replicaList
 			} else {
-				link.owed.Store(true)
+				link.sendPending.Store(true)
 			}
 		}
 	})

@@ -33,7 +33,7 @@ func (n *node) expectReplicas(want string) {
 	synctest.Wait()
 	var got []string
 	for len(n.inbox) > 0 {
-		for _, replica := range note.OfReplica((<-n.inbox).GetAck()).GetReplicas().GetReplicas() {
+		for _, replica := range note.OfReplicaAck((<-n.inbox).GetAck()).GetReplicas().GetReplicas() {
 			got = append(got, replica.GetSiteAddress())
 		}
 	}
@@ -73,12 +73,12 @@ func TestReportsAreBoundedAndEndWithTheirSession(t *testing.T) {
 		if got := own.Report(session).GetVersion(); got != "1?"+strings.Repeat("x", 62) {
 			t.Errorf("the version is %q", got)
 		}
-		n.send(note.Message(&slimcppb.SidecarNote{Report: &slimcppb.SidecarReport{WriteFailure: strings.Repeat("\x1b", 1000)}}))
+		n.send(note.NewAckMessage(&slimcppb.SidecarNote{Report: &slimcppb.SidecarReport{WriteFailure: strings.Repeat("\x1b", 1000)}}))
 		synctest.Wait()
 		if got := own.Report(session).GetWriteFailure(); got != strings.Repeat("?", 512) {
 			t.Errorf("the failure is %q", got)
 		}
-		n.send(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
+		n.send(note.NewAckMessage(&slimcppb.SidecarNote{NodeGone: true}))
 		synctest.Wait()
 		if got := own.Report(session); got != nil {
 			t.Errorf("the report outlasts the session: %v", got)

@@ -12,38 +12,43 @@ import (
 )
 
 const (
-	// queryBytesPerSecond has room for about 5,000 route queries of one sidecar.
+	// queryBytesPerSecond limits a sidecar's queries whether the routes of a name are set, to about
+	// 5,000 a second.
 	queryBytesPerSecond = 512 << 10
-	// queryElectionTime is how long a replica may know no leader before it tells sidecars not to wait for one.
-	queryElectionTime = 5 * time.Second
+	// queryNoLeaderTimeout is how long a replica may be without a leader before it answers a sidecar's
+	// route queries itself, so that the sidecar stops waiting for routes.
+	queryNoLeaderTimeout = 5 * time.Second
 )
 
-// takeRouteQueries passes a sidecar's queries on to the leader (protocol H14). The sidecar repeats those that
-// get lost, so nothing is kept here.
-func (st *stream) takeRouteQueries(asked *slimcppb.RouteQueries) {
-	if st.sidecar.queryBytes == nil {
-		st.sidecar.queryBytes = rate.NewLimiter(queryBytesPerSecond, queryBytesPerSecond)
+// handleRouteQueries forwards to the leader a sidecar's queries whether the routes of names are set
+// (protocol H14). The sidecar repeats queries that get lost, so nothing is stored here.
+func (st *stream) handleRouteQueries(queries *slimcppb.RouteQueries) {
+	if st.sidecar.queryLimiter == nil {
+		st.sidecar.queryLimiter = rate.NewLimiter(queryBytesPerSecond, queryBytesPerSecond)
 	}
-	if size := proto.Size(asked); size > note.MaxQueryBytes || !st.sidecar.queryBytes.AllowN(time.Now(), size) {
+	if size := proto.Size(queries); size > note.MaxQueryBytes || !st.sidecar.queryLimiter.AllowN(time.Now(), size) {
 		return
 	}
-	if known, since := st.service.proposer.LeaderKnown(); !known && time.Since(since) >= queryElectionTime {
-		st.giveUp(asked.GetQueries())
+	if known, since := st.service.proposer.LeaderKnown(); !known && time.Since(since) >= queryNoLeaderTimeout {
+		st.giveUpQueries(queries.GetQueries())
 		return
 	}
-	st.service.tell(func(hooks *Hooks) sessionHook {
+	st.service.callHooks(func(hooks *Hooks) sessionHook {
 		if hooks.RouteQueries == nil {
 			return nil
 		}
-		return func(nodeID string, session fsm.SessionName) { hooks.RouteQueries(nodeID, session, asked.GetQueries()) }
+		return func(nodeID string, session fsm.SessionName) {
+			hooks.RouteQueries(nodeID, session, queries.GetQueries())
+		}
 	}, st.registration.nodeID, st.sessionName())
 }
 
-// giveUp answers queries in the place of a leader.
-func (st *stream) giveUp(queries []*slimcppb.RouteQuery) {
+// giveUpQueries answers a sidecar's route queries without confirming any route, so that it stops
+// waiting. It is used when there is no leader to answer them.
+func (st *stream) giveUpQueries(queries []*slimcppb.RouteQuery) {
 	answers := &slimcppb.RouteAnswers{}
 	for _, query := range queries {
 		answers.GivenUp = append(answers.GivenUp, query.GetId())
 	}
-	st.outbox.offer(note.Message(&slimcppb.SidecarNote{RouteAnswers: answers}))
+	st.outbox.offer(note.NewAckMessage(&slimcppb.SidecarNote{RouteAnswers: answers}))
 }

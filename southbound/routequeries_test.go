@@ -20,7 +20,7 @@ func TestRouteQueriesOfEachSidecarAreBoundedInSizeAndRate(t *testing.T) {
 			t.Helper()
 			asked := &slimcppb.RouteQueries{Queries: []*slimcppb.RouteQuery{{Name: make([]byte, nameBytes)}}}
 			for range 20 {
-				n.send(note.Message(&slimcppb.SidecarNote{RouteQueries: asked}))
+				n.send(note.NewAckMessage(&slimcppb.SidecarNote{RouteQueries: asked}))
 			}
 			synctest.Wait()
 			if got := passed.Swap(0); got != want {

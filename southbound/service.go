@@ -28,13 +28,14 @@ const (
 	DefaultMaxReceiveBytes = 64 << 20
 	// maxHeaderBytes bounds the metadata of a stream.
 	maxHeaderBytes = 64 << 10
-	// maxConcurrentStreams bounds those of one connection.
+	// maxConcurrentStreams bounds the streams of one connection.
 	maxConcurrentStreams = 1000
-	// streamWindowBytes is how far a node may send ahead. Left to gRPC it grows to 16 MiB, and costs
-	// a ping for each message.
+	// streamWindowBytes is the fixed flow-control window of a node's stream. gRPC's dynamic window
+	// would grow to 16 MiB, and cost a ping for each message.
 	streamWindowBytes = 256 << 10
-	// connectionWindowBytes does not limit memory: gRPC renews this window as bytes arrive.
-	// A large one halves the window updates that a route list costs.
+	// connectionWindowBytes is the flow-control window of a node's connection. It does not limit
+	// memory, since gRPC renews this window as bytes arrive. It is large because that halves the window
+	// updates that a route list costs.
 	connectionWindowBytes = 16 << 20
 
 	keepaliveTime    = 10 * time.Second // protocol X8
@@ -45,11 +46,10 @@ const (
 type Proposer interface {
 	ReplicaID() string
 	BootID() string
-	// Propose returns what Apply answered. An error that is
-	// cluster.ErrUnknownOutcome leaves open whether the command takes effect;
-	// after any other error it was surely not proposed.
+	// Propose commits a command, and returns Apply's result. After cluster.ErrUnknownOutcome the
+	// command may or may not take effect; after any other error it was certainly not proposed.
 	Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error)
-	// Read is linearizable: without a leader it fails.
+	// Read returns a linearizable view of the state. It fails without a leader.
 	Read(ctx context.Context) (*fsm.View, error)
 	LeaderKnown() (known bool, since time.Time)
 }
@@ -60,47 +60,50 @@ type Options struct {
 	// Store is the replica's own copy of the state.
 	Store  *fsm.Store
 	Logger hclog.Logger
-	// Authenticator judges registrations; nil: by the kind of authentication and
-	// the secrets in the state.
+	// Authenticator validates registrations. If it is nil, the authentication method and the secrets in
+	// the state are used.
 	Authenticator Authenticator
-	// SVIDs judges the tokens of nodes that register with SPIRE; nil: they wait.
+	// SVIDs validates the tokens of nodes that register with SPIRE. If it is nil, such nodes wait.
 	SVIDs SVIDs
 	// Keyring decrypts the secrets of groups.
 	Keyring keyring.Keyring
-	// Tracer records the changes of nodes; it may be nil.
+	// Tracer traces the proposals of nodes' changes; it may be nil.
 	Tracer *tracing.Tracer
-	// Roster may be nil: then sidecars learn of no replica.
+	// Roster stores the sidecars' reports, and lists the replicas. If it is nil, sidecars get no list
+	// of replicas.
 	Roster Roster
-	// SetTraffic takes what the sidecar of a session has counted on its links. It must not block. If it is
-	// nil, sidecars report no traffic.
+	// SetTraffic is called with each traffic report from the sidecar of a session. It must not block.
+	// If it is nil, sidecars report no traffic.
 	SetTraffic func(counter uint64, report *slimcppb.TrafficReport)
 	Limits     Limits
 	// MaxReceiveBytes is DefaultMaxReceiveBytes if it is 0.
 	MaxReceiveBytes int
 	// MaxPending is DefaultMaxPending if it is 0.
 	MaxPending int
-	// Ready reports whether a sidecar should leave a silent replica for this one. It must not block. If it
-	// is nil, the replica is ready until it drains.
+	// Ready reports whether this replica can take over a sidecar whose own replica has fallen silent.
+	// It must not block. If it is nil, the replica is ready until it drains.
 	Ready func() bool
 }
 
-// Hooks are told what happens to sessions on this replica. They are called from
-// a stream's own goroutine and must not block.
+// Hooks are callbacks for the events of sessions on this replica. They are called from a stream's own
+// goroutine and must not block.
 type Hooks struct {
-	// Ready: the session can be called, and FirstCommand knows it. The state
-	// need not have it yet.
+	// Ready is called once requests can be sent to a session, and FirstCommand returns its first
+	// command. The state need not have the session yet.
 	Ready func(nodeID string, session fsm.SessionName)
-	// Ended: the session's stream has ended; calls fail.
+	// Ended is called when a session's stream has ended. Calls fail from then on.
 	Ended func(nodeID string, session fsm.SessionName)
-	// Burst: the node has said so much so fast that it may have dropped some of
-	// it, and is quiet now: its lists tell what is true (protocol N8).
+	// Burst is called after a node has sent so many messages at once that it may have dropped some. Its
+	// lists then have to be read (protocol N8).
 	Burst func(nodeID string, session fsm.SessionName)
-	// MissedBeat is called each second while the sidecar of a gateway owes the return of a beat (protocol B4).
+	// MissedBeat is called each second while the sidecar of a gateway is late in echoing a heartbeat
+	// (protocol B4).
 	MissedBeat func(nodeID string, session fsm.SessionName)
-	// RouteQueries gets what a sidecar asks the leader (protocol H14). It must not change the queries.
+	// RouteQueries is called with a sidecar's queries whether the routes of names are set, which the
+	// leader answers (protocol H14). It must not change the queries.
 	RouteQueries func(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery)
-	// Attached: another replica was reached, for the first time or again. Only a
-	// Router tells it.
+	// Attached is called when the leader can reach the streams of another replica, for the first time
+	// or again. Only a relay.Router calls it.
 	Attached func(replicaID string)
 }
 
@@ -118,98 +121,97 @@ type Service struct {
 	maxReceiveBytes int
 	maxPending      int
 	limits          limiter
-	created         time.Time
+	createdAt       time.Time
 	ready           func() bool
 
-	counter        atomic.Uint64 // of session names
-	stats          stats
-	loggedHeldBack atomic.Bool
-	lostSessions   *LostSessions
-	lockouts       lockouts
-	neighbours     *neighbours.Directory
-	roster         *rosterLink // It is nil without Options.Roster.
-	setTraffic     func(counter uint64, report *slimcppb.TrafficReport)
-	quarantine     *room
-	flapping       flappingNodes
-	batcher        registrationBatcher
-	beating        beatingStreams
-	// unregistered are the streams that have their headers and no answer yet.
-	unregistered *room
+	sessionCounter       atomic.Uint64 // the number of the newest session
+	stats                stats
+	loggedDelayedHeaders atomic.Bool
+	lostSessions         *LostSessions
+	lockouts             lockoutReporter
+	neighbours           *neighbours.Directory
+	roster               *rosterState // nil without Options.Roster
+	setTraffic           func(counter uint64, report *slimcppb.TrafficReport)
+	quarantine           *streamLimiter
+	flapLimiters         flapLimiters
+	batcher              registrationBatcher
+	heartbeats           heartbeatStreams
+	// unregistered bounds the streams that have their response headers, but no answer to a registration yet.
+	unregistered *streamLimiter
 
-	draining   context.Context // It ends when Drain is called.
+	draining   context.Context // ends when Drain is called
 	beginDrain context.CancelFunc
 	background context.Context // ends with Close
 	stop       context.CancelFunc
 	running    sync.WaitGroup
 
 	mu sync.Mutex
-	// sessions that can be called; a stream is here under its present name.
-	sessions map[fsm.SessionName]*stream
-	// streams are all that are open, registered or not.
+	// callableSessions has the streams to which requests can be sent, by their current session name.
+	callableSessions map[fsm.SessionName]*stream
+	// streams has all open streams, registered or not.
 	streams map[*stream]struct{}
-	// names are of the streams that were registered or are to be, also of those that
-	// have ended and whose final messages are being proposed.
-	names map[fsm.SessionName]*stream
-	// ofNode are the same streams, by node id.
-	ofNode map[string][]*stream
-	// idle is closed when the last stream has ended, and replaced.
-	idle chan struct{}
-	// leaderTerm is the highest of a leader that was seen (protocol C14).
+	// streamsBySession has the streams that are or will be registered, including ended ones whose final
+	// messages are being proposed.
+	streamsBySession map[fsm.SessionName]*stream
+	// streamsByNode has the same streams as streamsBySession, by node id.
+	streamsByNode map[string][]*stream
+	// allStreamsEnded is closed and replaced when the last open stream has ended.
+	allStreamsEnded chan struct{}
+	// leaderTerm is the highest leader term seen (protocol C14).
 	leaderTerm uint64
-	// rejected are nodes that were answered, then refused by the leader
-	// (protocol A5).
-	rejected map[string]struct{}
+	// rejectedNodeIDs has the nodes whose registration was answered provisionally, and then refused by
+	// the leader (protocol A5).
+	rejectedNodeIDs map[string]struct{}
 
 	observersMu sync.Mutex
-	observers   []*Hooks // replaced, never changed
+	observers   []*Hooks // copy-on-write
 }
 
-// New returns a service that follows the store. Close it when its streams have
-// ended.
+// New returns a service that watches the store for changes. Close it when its streams have ended.
 func New(options Options) *Service {
 	s := &Service{
-		proposer:        options.Proposer,
-		tracer:          options.Tracer,
-		store:           options.Store,
-		authenticator:   cmp.Or[Authenticator](options.Authenticator, fleetAuthenticator{svids: options.SVIDs, keyring: options.Keyring}),
-		logger:          cmp.Or(options.Logger, hclog.NewNullLogger()),
-		maxReceiveBytes: cmp.Or(options.MaxReceiveBytes, DefaultMaxReceiveBytes),
-		maxPending:      cmp.Or(options.MaxPending, DefaultMaxPending),
-		limits:          newLimiter(options.Limits),
-		created:         time.Now(),
-		ready:           options.Ready,
-		beating:         beatingStreams{streams: map[*stream]struct{}{}},
-		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
-		neighbours:      neighbours.New(options.Store.View, options.Keyring),
-		quarantine:      newRoom(maxQuarantined),
-		unregistered:    newRoom(maxUnregistered),
-		sessions:        map[fsm.SessionName]*stream{},
-		streams:         map[*stream]struct{}{},
-		names:           map[fsm.SessionName]*stream{},
-		ofNode:          map[string][]*stream{},
-		idle:            make(chan struct{}),
-		rejected:        map[string]struct{}{},
+		proposer:         options.Proposer,
+		tracer:           options.Tracer,
+		store:            options.Store,
+		authenticator:    cmp.Or[Authenticator](options.Authenticator, fleetAuthenticator{svids: options.SVIDs, keyring: options.Keyring}),
+		logger:           cmp.Or(options.Logger, hclog.NewNullLogger()),
+		maxReceiveBytes:  cmp.Or(options.MaxReceiveBytes, DefaultMaxReceiveBytes),
+		maxPending:       cmp.Or(options.MaxPending, DefaultMaxPending),
+		limits:           newLimiter(options.Limits),
+		createdAt:        time.Now(),
+		ready:            options.Ready,
+		heartbeats:       heartbeatStreams{streams: map[*stream]struct{}{}},
+		lockouts:         lockoutReporter{store: options.Store, ready: make(chan struct{}, 1)},
+		neighbours:       neighbours.New(options.Store.View, options.Keyring),
+		quarantine:       newStreamLimiter(maxQuarantined),
+		unregistered:     newStreamLimiter(maxUnregistered),
+		callableSessions: map[fsm.SessionName]*stream{},
+		streams:          map[*stream]struct{}{},
+		streamsBySession: map[fsm.SessionName]*stream{},
+		streamsByNode:    map[string][]*stream{},
+		allStreamsEnded:  make(chan struct{}),
+		rejectedNodeIDs:  map[string]struct{}{},
 	}
 	s.background, s.stop = context.WithCancel(context.Background())
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	s.lostSessions = NewLostSessions(s.background, s.store, lossWorkers, s.proposer.Propose)
 	s.setTraffic = options.SetTraffic
-	s.followRoster(options.Roster)
+	s.connectRoster(options.Roster)
 	feed := s.store.Subscribe()
-	s.running.Go(func() { s.follow(feed) })
+	s.running.Go(func() { s.watchState(feed) })
 	s.running.Go(s.routeWithoutLeader)
-	s.running.Go(func() { s.beating.run(s.background, s.store) })
+	s.running.Go(func() { s.heartbeats.run(s.background, s.store) })
 	s.running.Go(func() { s.neighbours.Run(s.background) })
 	s.running.Go(func() { s.lockouts.run(s.background, s.propose) })
 	return s
 }
 
-// Reached reports whether a replica's streams can be reached: only its own. See
-// Router.
+// Reached reports whether requests can be sent to the streams of a replica. For a Service that is true
+// only of its own replica; a relay.Router also reaches the others.
 func (s *Service) Reached(replicaID string) bool { return replicaID == s.proposer.ReplicaID() }
 
-// Observe has hooks told what happens to sessions from now on, until stop is called.
-// Of sessions that were ready before they are not told: see Sessions and Inventory.
+// Observe registers hooks for session events until stop is called. They are not called for sessions
+// that are already ready: see Sessions and Inventory.
 func (s *Service) Observe(hooks *Hooks) (stop func()) {
 	s.observersMu.Lock()
 	defer s.observersMu.Unlock()
@@ -221,30 +223,30 @@ func (s *Service) Observe(hooks *Hooks) (stop func()) {
 	}
 }
 
-// Sessions returns the sessions that can be called.
+// Sessions returns the sessions to which requests can be sent.
 func (s *Service) Sessions() []fsm.SessionName {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.AppendSeq([]fsm.SessionName{}, maps.Keys(s.sessions))
+	return slices.AppendSeq([]fsm.SessionName{}, maps.Keys(s.callableSessions))
 }
 
-// StreamContext returns the context of a session's call, with its peer and headers. It reports false
-// if the session cannot be called.
+// StreamContext returns the context of a session's RPC, with its peer and headers. It returns false if
+// the session cannot be called.
 func (s *Service) StreamContext(session fsm.SessionName) (context.Context, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st, ok := s.sessions[session]
+	st, ok := s.callableSessions[session]
 	if !ok {
 		return nil, false
 	}
 	return st.ctx, true
 }
 
-// SessionCount returns how many sessions can be called.
+// SessionCount returns the number of sessions to which requests can be sent.
 func (s *Service) SessionCount() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.sessions)
+	return len(s.callableSessions)
 }
 
 // Provisional returns the full ids, in order, of the nodes that are served here
@@ -253,8 +255,8 @@ func (s *Service) Provisional() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var ids []string
-	for _, st := range s.sessions {
-		if now := st.current(); now.goesOn() && now.admission != sessionRegistered {
+	for _, st := range s.callableSessions {
+		if now := st.currentState(); now.wantsSession() && now.admission != sessionRegistered {
 			ids = append(ids, st.registration.nodeID)
 		}
 	}
@@ -262,8 +264,8 @@ func (s *Service) Provisional() []string {
 	return slices.Compact(ids)
 }
 
-// ServerOptions are what the gRPC server of the nodes needs. There is no maximum
-// age of a connection: its end would cut the node's links.
+// ServerOptions returns the options that the gRPC server for nodes needs. They set no maximum
+// connection age, since a connection's end would cut the node's links.
 func (s *Service) ServerOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
@@ -274,9 +276,9 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 		}),
 		grpc.MaxRecvMsgSize(s.maxReceiveBytes),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
-		// A proxy may put many nodes on one connection: it opens another beyond that.
+		// A proxy may put many nodes on one connection. Beyond this limit it opens another.
 		grpc.MaxConcurrentStreams(maxConcurrentStreams),
-		// Nodes do not compress, and a compressed message says nothing of its size.
+		// Nodes do not compress, and a compressed message hides its real size.
 		budget.NoCompression(),
 		budget.SmallReadBuffer(),
 		grpc.StaticStreamWindowSize(streamWindowBytes),
@@ -286,14 +288,14 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 	}
 }
 
-// Drain ends all streams, spread over a second (protocol A3); listeners were
-// paused before. It returns nil when the last one has ended, or the context's
-// error. Registrations under way are answered first.
+// Drain ends all streams, spread over a second (protocol A3). Pause the listeners first. Registrations
+// under way are answered before their streams end. It returns nil when the last stream has ended, or
+// the context's error.
 func (s *Service) Drain(ctx context.Context) error {
 	s.beginDrain()
 	for {
 		s.mu.Lock()
-		open, idle := len(s.streams), s.idle
+		open, idle := len(s.streams), s.allStreamsEnded
 		s.mu.Unlock()
 		if open == 0 {
 			return nil
@@ -308,42 +310,42 @@ func (s *Service) Drain(ctx context.Context) error {
 
 func (s *Service) isDraining() bool { return s.draining.Err() != nil }
 
-// Close stops what the service does beside its streams. Session losses that are
-// not committed by then are left to the next LeaderStarted.
+// Close stops the service's background work. Sessions whose end is not committed by then are ended by
+// the next LeaderStarted command.
 func (s *Service) Close() {
 	s.stop()
 	s.running.Wait()
 	s.lostSessions.Wait()
 }
 
-// heldBack notes that a stream waits for its headers. The log says it once.
-func (s *Service) heldBack() {
-	s.stats.heldBack.Add(1)
-	if s.loggedHeldBack.CompareAndSwap(false, true) {
+// recordDelayedHeaders counts a stream that has to wait for its response headers. Only the first is logged.
+func (s *Service) recordDelayedHeaders() {
+	s.stats.delayedHeaders.Add(1)
+	if s.loggedDelayedHeaders.CompareAndSwap(false, true) {
 		s.logger.Warn("many streams have not registered a node: newer ones wait for their headers", "streams", maxUnregistered)
 	}
 }
 
-// tell tells whoever observes the sessions.
-func (s *Service) tell(hook func(*Hooks) sessionHook, nodeID string, session fsm.SessionName) {
+// callHooks calls the hook that the given function selects, on every observer that has it.
+func (s *Service) callHooks(hook func(*Hooks) sessionHook, nodeID string, session fsm.SessionName) {
 	s.observersMu.Lock()
 	observers := s.observers
 	s.observersMu.Unlock()
 	for _, hooks := range observers {
-		if say := hook(hooks); say != nil {
-			say(nodeID, session)
+		if callback := hook(hooks); callback != nil {
+			callback(nodeID, session)
 		}
 	}
 }
 
-func (s *Service) sessionReady(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) sessionHook { return hooks.Ready }, nodeID, session)
+func (s *Service) notifyReady(nodeID string, session fsm.SessionName) {
+	s.callHooks(func(hooks *Hooks) sessionHook { return hooks.Ready }, nodeID, session)
 }
 
-func (s *Service) sessionBurst(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) sessionHook { return hooks.Burst }, nodeID, session)
+func (s *Service) notifyBurst(nodeID string, session fsm.SessionName) {
+	s.callHooks(func(hooks *Hooks) sessionHook { return hooks.Burst }, nodeID, session)
 }
 
-func (s *Service) sessionEnded(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) sessionHook { return hooks.Ended }, nodeID, session)
+func (s *Service) notifyEnded(nodeID string, session fsm.SessionName) {
+	s.callHooks(func(hooks *Hooks) sessionHook { return hooks.Ended }, nodeID, session)
 }

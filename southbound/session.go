@@ -17,67 +17,71 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
-// finalFlushTimeout bounds the proposing of what a node said before its stream
-// ended.
+// finalFlushTimeout bounds proposing the changes that a node sent before its stream ended.
 const finalFlushTimeout = time.Second
 
-// proposals is what one stream puts into the log, one at a time and in order
-// (protocol S3). One goroutine at a time owns it.
-type proposals struct {
+// sessionProposer proposes one stream's registration and changes, which enter the log one at a time and
+// in order (protocol S3). One goroutine at a time owns it. While it is idle it is parked: the RPC
+// handler owns it, and it has no goroutine of its own.
+type sessionProposer struct {
 	*stream
-	// exposed: the present session's registration may be in the log.
-	exposed bool
-	// admitted: Apply accepted the node's token under an earlier name.
-	admitted bool
-	epoch    uint64
-	sequence uint64
-	// inFlight is proposed again, under the same number, until its outcome is
-	// known; numbered says that it has a number of the present session.
+	// sessionMayBeInLog is true if the current session's registration may be in the log.
+	sessionMayBeInLog bool
+	// tokenAccepted is true if Apply has accepted the node's token under an earlier session name.
+	tokenAccepted bool
+	epoch         uint64
+	sequence      uint64
+	// inFlight is the batch being proposed. It is retried under the same sequence number until its
+	// outcome is known.
 	inFlight *batch
-	numbered bool
-	flapping *flappingNode
-	// keptOut: a limit has kept a name out of the log, and the leader has yet to be told.
-	keptOut atomic.Bool
-	// keptOutAt is when that last happened, and roomDelay is the next wait before looking for room.
-	keptOutAt time.Time
-	roomDelay time.Duration
+	// inFlightNumbered is true once inFlight has a sequence number of the current session.
+	inFlightNumbered bool
+	flapping         *sharedFlapLimiter
+	// namesOverLimit is true if a name was dropped because of a fleet limit, and the leader has not
+	// been notified yet.
+	namesOverLimit atomic.Bool
+	// overLimitAt is when a name was last dropped because of a fleet limit. capacityBackoff is the next
+	// wait before polling for capacity.
+	overLimitAt     time.Time
+	capacityBackoff time.Duration
 }
 
-// outcome says why publishing stopped.
-type outcome int
+// proposeOutcome is the reason why proposing a node's changes has stopped.
+type proposeOutcome int
 
 const (
-	idle    outcome = iota // nothing waits
-	lost                   // the state does not have the session
-	over                   // the node is leaving: nothing more of it counts
-	stopped                // the context ended
+	proposeIdle        proposeOutcome = iota // nothing is queued
+	proposeSessionLost                       // the state does not have the session
+	proposeNodeLeaving                       // the node is leaving, so its further changes are ignored
+	proposeStopped                           // the context ended
 )
 
-// propose registers the stream's session, then proposes what the node says. When
-// the state loses the session while the stream lives, it registers another one
-// (protocol S5). At the end of the stream it ends the session.
-func (st *stream) propose() {
-	p := &proposals{stream: st, flapping: st.service.flapping.enter(st.registration.nodeID)}
+// runProposals registers the stream's session, and then proposes the node's changes. If the state loses
+// the session while the stream lives, it registers another one (protocol S5). At the end of the stream
+// it ends the session.
+func (st *stream) runProposals() {
+	p := &sessionProposer{stream: st, flapping: st.service.flapLimiters.acquire(st.registration.nodeID)}
 	if p.register() {
-		p.resume()
+		p.proposeUntilIdle()
 	} else {
 		p.close()
 	}
 }
 
-// resume goes on with a registered session, until the proposals are parked or have ended.
-func (p *proposals) resume() {
+// proposeUntilIdle proposes the changes of a registered session, until none is queued or the session
+// has ended. It registers a new session if the state has lost the current one.
+func (p *sessionProposer) proposeUntilIdle() {
 	for {
-		switch p.publish(p.ctx) {
-		case idle:
+		switch p.proposeAndPark(p.ctx) {
+		case proposeIdle:
 			return
-		case lost:
-			p.rename()
-			p.service.stats.replaced.Add(1)
+		case proposeSessionLost:
+			p.replaceSession()
+			p.service.stats.sessionsReplaced.Add(1)
 			if p.register() {
 				continue
 			}
-		case over:
+		case proposeNodeLeaving:
 			p.setEnding()
 		}
 		p.close()
@@ -85,12 +89,13 @@ func (p *proposals) resume() {
 	}
 }
 
-// awaitWork blocks the RPC handler until parked proposals have to be resumed.
-func (p *proposals) awaitWork() {
+// awaitWork blocks the RPC handler until the idle proposer must run again: a change is queued, the
+// session is lost, the replica drains or the stream ends.
+func (p *sessionProposer) awaitWork() {
 	for {
 		select {
 		case <-p.sessionLost:
-			if !p.needsSession() {
+			if !p.needsNewSession() {
 				continue
 			}
 			sleep.Wake(p.sessionLost)
@@ -103,17 +108,17 @@ func (p *proposals) awaitWork() {
 }
 
 // close ends the session when the stream has ended.
-func (p *proposals) close() {
+func (p *sessionProposer) close() {
 	defer p.service.running.Done()
 	<-p.ctx.Done()
-	p.finish()
-	p.service.removeName(p.stream)
-	p.service.flapping.leave(p.registration.nodeID)
+	p.proposeFinalMessages()
+	p.service.unindexStream(p.stream)
+	p.service.flapLimiters.release(p.registration.nodeID)
 }
 
-// register returns true once the session is in the state and visible here. The
-// same name is proposed until the outcome is known (protocol S2).
-func (p *proposals) register() bool {
+// register proposes the node's registration, and returns true once this replica has applied it. It
+// retries under the same session name until the outcome is known (protocol S2).
+func (p *sessionProposer) register() bool {
 	begun := time.Now()
 	s, tries := p.service, retry.Backoff{}
 	if wait := s.batcher.delay(); wait > 0 && !retry.Pause(p.ctx, wait) {
@@ -121,8 +126,8 @@ func (p *proposals) register() bool {
 	}
 	for {
 		result, err := s.propose(p.ctx, p.registerCommand())
-		p.exposed = p.exposed || err == nil || errors.Is(err, cluster.ErrUnknownOutcome)
-		// What follows on these results reads the state behind the command.
+		p.sessionMayBeInLog = p.sessionMayBeInLog || err == nil || errors.Is(err, cluster.ErrUnknownOutcome)
+		// Handling these results reads the state, so wait until this replica has applied the command.
 		readsState := result.Err == nil || errors.Is(result.Err, fsm.ErrSessionEnded) || errors.Is(result.Err, fsm.ErrReauthenticate) || errors.Is(result.Err, fsm.ErrOverLimit)
 		if err == nil && readsState && s.store.WaitApplied(p.ctx, result.Index) != nil {
 			return false
@@ -130,27 +135,28 @@ func (p *proposals) register() bool {
 		switch {
 		case err == nil && result.Err == nil:
 			p.epoch, p.sequence = result.Epoch, 0
-			p.trace(result, "register", "", begun)
+			p.traceChange(result, "register", "", begun)
 			p.setCommitted()
-			s.lockouts.admitted(p.registration.nodeID, p.registration.command.GetPeerAddress())
+			s.lockouts.onAdmitted(p.registration.nodeID, p.registration.command.GetPeerAddress())
 			return true
 		case err == nil && errors.Is(result.Err, fsm.ErrSessionEnded):
-			// The name was declared lost before its registration came, or after one
-			// whose outcome was not told.
-			p.admitted = p.admitted || p.wasAdmitted()
-			p.rename()
+			// The log already has a SessionLost for this session name, from before the registration
+			// arrived or after a try with an unknown outcome. Register under a new name.
+			p.tokenAccepted = p.tokenAccepted || p.wasTokenAccepted()
+			p.replaceSession()
 		case err == nil && errors.Is(result.Err, fsm.ErrReauthenticate):
-			// The log itself says so: no leader need confirm what this view refuses.
-			if reason := p.judge(s.store.View()); reason != nil && !errors.Is(reason, ErrAuthUnavailable) {
-				p.refused <- reason
+			// Authenticate again. The local state includes the entry that has demanded this, so a
+			// failure needs no linearizable read.
+			if reason := p.authenticate(s.store.View()); reason != nil && !errors.Is(reason, ErrAuthUnavailable) {
+				p.refusalReason <- reason
 				return false
 			}
 		case err == nil && !retriable(result.Err):
-			p.refused <- result.Err
+			p.refusalReason <- result.Err
 			return false
-		case permanent(err):
+		case isPermanent(err):
 			p.log.Warn("registration cannot be proposed", "error", err)
-			p.refused <- err
+			p.refusalReason <- err
 			return false
 		}
 		if !tries.Wait(p.ctx) {
@@ -159,47 +165,47 @@ func (p *proposals) register() bool {
 	}
 }
 
-// permanent reports whether a proposal can never succeed.
-func permanent(err error) bool {
+// isPermanent reports whether a proposal can never succeed.
+func isPermanent(err error) bool {
 	return errors.Is(err, cluster.ErrTooLarge) || errors.Is(err, cluster.ErrInvalidCommand)
 }
 
-func (p *proposals) registerCommand() *slimcppb.Command {
+func (p *sessionProposer) registerCommand() *slimcppb.Command {
 	name := p.sessionName()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	provisional, judged := p.admission == sessionProvisional, p.admission.everCommitted() || p.admitted
+	provisional, authenticated := p.admission == sessionProvisional, p.admission.everCommitted() || p.tokenAccepted
 	var epoch uint64
-	if provisional && !judged {
+	if provisional && !authenticated {
 		epoch = p.registration.appliedIndex
 	}
-	command := p.registration.build(name, provisional || judged, epoch)
-	command.GetRegisterNode().Held, command.GetRegisterNode().Continued = p.sidecar != nil, p.sidecar.continues()
+	command := p.registration.buildCommand(name, provisional || authenticated, epoch)
+	command.GetRegisterNode().Held, command.GetRegisterNode().Continued = p.sidecar != nil, p.sidecar.isContinued()
 	return command
 }
 
-// wasAdmitted reports whether the node's token opened the session that was lost:
-// another one of the same stream is no replay (protocol S5).
-func (p *proposals) wasAdmitted() bool {
+// wasTokenAccepted reports whether the state has accepted the node's single-use token for the session
+// that was lost. The same stream may then use the token for its next session (protocol S5).
+func (p *sessionProposer) wasTokenAccepted() bool {
 	hash := string(p.registration.command.GetTokenHash())
 	view, ever := p.service.store.View(), time.Time{}
 	return view.TokenUsed(hash, fsm.SessionName{}, ever) && !view.TokenUsed(hash, p.sessionName(), ever)
 }
 
-// claimRemaining tells of the links that the registration had no room for.
-func (st *stream) claimRemaining() {
+// claimOverflowLinks queues a claim for each link that did not fit into the registration.
+func (st *stream) claimOverflowLinks() {
 	notice := uuid.NewString()
-	for _, id := range st.registration.unreported {
-		st.put(func() bool { return st.pending.addClaim(id, notice) })
+	for _, id := range st.registration.overflowLinks {
+		st.addPending(func() bool { return st.pending.addClaim(id, notice) })
 	}
 }
 
-func (p *proposals) setCommitted() {
+func (p *sessionProposer) setCommitted() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	again := p.admission.everCommitted()
 	p.admission = sessionRegistered
-	sleep.Wake(p.sessionLost) // it may be lost again: whoever follows the state did not expect it yet
+	sleep.Wake(p.sessionLost) // Check for a lost session again, since watchState ignores a loss until the session is registered.
 	p.service.stats.registrations.Add(1)
 	if !again {
 		p.checkKnownNames()
@@ -207,85 +213,86 @@ func (p *proposals) setCommitted() {
 	}
 }
 
-// rename gives the stream another session.
-func (p *proposals) rename() {
+// replaceSession gives the stream a new session name.
+func (p *sessionProposer) replaceSession() {
 	s := p.service
 	s.mu.Lock()
-	old, name := p.name, s.drawName()
-	p.name = name
-	delete(s.names, old)
-	s.names[name] = p.stream
-	_, callable := s.sessions[old]
+	old, name := p.currentSession, s.nextSessionName()
+	p.currentSession = name
+	delete(s.streamsBySession, old)
+	s.streamsBySession[name] = p.stream
+	_, callable := s.callableSessions[old]
 	if callable {
-		delete(s.sessions, old)
-		s.sessions[name] = p.stream
-		if !p.firstAnswer.answered() {
-			p.firstOf = name
+		delete(s.callableSessions, old)
+		s.callableSessions[name] = p.stream
+		if !p.firstAnswer.isDone() {
+			p.firstCommandSession = name
 		}
 	}
 	s.mu.Unlock()
 	p.mu.Lock()
-	p.admission.rename()
+	p.admission.onSessionReplaced()
 	p.mu.Unlock()
-	p.exposed, p.numbered = false, false
+	p.sessionMayBeInLog, p.inFlightNumbered = false, false
 	if callable {
 		p.log.Warn("session of a live stream was lost, registering it again", "lost", old.Counter, "session", name.Counter)
-		s.sessionEnded(p.registration.nodeID, old)
-		s.sessionReady(p.registration.nodeID, name)
+		s.notifyEnded(p.registration.nodeID, old)
+		s.notifyReady(p.registration.nodeID, name)
 	}
 }
 
-// publish proposes what the node says. If it returns idle, the RPC handler owns the proposals.
-func (p *proposals) publish(ctx context.Context) outcome {
+// proposeAndPark proposes the node's queued changes, and then hands the proposer to the RPC handler to
+// wait for more. After it returns proposeIdle, the caller must not use p.
+func (p *sessionProposer) proposeAndPark(ctx context.Context) proposeOutcome {
 	for {
-		if result := p.publishPending(ctx); result != idle {
+		if result := p.proposePending(ctx); result != proposeIdle {
 			return result
 		}
 		select {
-		case p.parked <- p:
-			return idle
+		case p.parkedProposer <- p:
+			return proposeIdle
 		case <-p.pending.ready:
 		case <-p.sessionLost:
-			if p.needsSession() {
-				return lost
+			if p.needsNewSession() {
+				return proposeSessionLost
 			}
 		case <-ctx.Done():
-			return stopped
+			return proposeStopped
 		}
 	}
 }
 
-// publishPending proposes until nothing waits.
-func (p *proposals) publishPending(ctx context.Context) outcome {
-	if !p.renewTerms(ctx) {
-		return stopped
+// proposePending proposes batches until none is queued.
+func (p *sessionProposer) proposePending(ctx context.Context) proposeOutcome {
+	if !p.renewHoldTerms(ctx) {
+		return proposeStopped
 	}
 	for {
 		if p.inFlight == nil {
-			if !p.slow(ctx) {
-				return stopped
+			if !p.throttleFlapping(ctx) {
+				return proposeStopped
 			}
-			heard := p.sidecar.lastNotice()
-			p.inFlight = p.takeBatch()
+			lastNotice := p.sidecar.lastNoticeNumber()
+			p.inFlight = p.nextBatch()
 			if p.inFlight == nil {
-				p.confirmNotices(heard)
-				return idle
+				p.confirmNotices(lastNotice)
+				return proposeIdle
 			}
-			p.flapping.charge(p.inFlight.flapBytes)
+			p.flapping.charge(p.inFlight.rateLimitedBytes)
 		}
-		if result := p.proposeBatch(ctx); result != idle {
+		if result := p.proposeBatch(ctx); result != proposeIdle {
 			return result
 		}
-		p.inFlight, p.numbered = nil, false
+		p.inFlight, p.inFlightNumbered = nil, false
 	}
 }
 
-// announces reports whether the state has all that an announcement could tell:
-// that the node announces the name, by this session or a newer one, more than
-// once, and that nobody doubts it (protocol N5, N7). An audit may be about to
-// remove the name, though, if it is not told that the node said it again.
-func (p *proposals) announces(name fsm.Name) bool {
-	if p.audited() {
+// isRedundantAnnouncement reports whether announcing a name would change nothing. That is so if the
+// state has the name as announced repeatedly by this session or a newer one, and no withdrawal of it
+// awaits verification (protocol N5, N7). It is false while the node's names are being checked against
+// its route list, since that check might remove a name that the node has just announced again.
+func (p *sessionProposer) isRedundantAnnouncement(name fsm.Name) bool {
+	if p.isNameCheckInProgress() {
 		return false
 	}
 	record, ok := p.service.store.View().NameRecord(name)
@@ -300,46 +307,47 @@ func (p *proposals) announces(name fsm.Name) bool {
 	return false
 }
 
-// proposeBatch returns idle when the batch in flight is settled.
-func (p *proposals) proposeBatch(ctx context.Context) outcome {
-	if !p.numbered {
+// proposeBatch proposes the batch in flight, with retries. It returns proposeIdle once the batch is
+// committed or dropped.
+func (p *sessionProposer) proposeBatch(ctx context.Context) proposeOutcome {
+	if !p.inFlightNumbered {
 		p.sequence++
-		p.numbered = true
+		p.inFlightNumbered = true
 	}
 	s, tries := p.service, retry.Backoff{}
 	command := p.batchCommand()
 	for {
 		result, err := s.propose(ctx, command)
 		switch {
-		case permanent(err):
+		case isPermanent(err):
 			p.log.Warn("dropped a node's message: it cannot be proposed", "error", err)
-			return idle
+			return proposeIdle
 		case err != nil, retriable(result.Err):
 		case errors.Is(result.Err, fsm.ErrUnknownSession):
 			if s.store.WaitApplied(ctx, result.Index) != nil {
-				return stopped
+				return proposeStopped
 			}
-			if p.needsSession() {
-				return lost
+			if p.needsNewSession() {
+				return proposeSessionLost
 			}
-			return over
+			return proposeNodeLeaving
 		case errors.Is(result.Err, fsm.ErrSessionEnded):
-			return over
-		default: // a number that was passed is that of an earlier try
-			p.count()
+			return proposeNodeLeaving
+		default: // Success. A sequence number that was already applied counts too, since an earlier try was committed.
+			p.countBatch()
 			p.traceBatch(result)
 			if s.store.WaitApplied(ctx, result.Index) != nil {
-				return stopped
+				return proposeStopped
 			}
-			return idle
+			return proposeIdle
 		}
 		if !tries.Wait(ctx) {
-			return stopped
+			return proposeStopped
 		}
 	}
 }
 
-func (p *proposals) batchCommand() *slimcppb.Command {
+func (p *sessionProposer) batchCommand() *slimcppb.Command {
 	session := p.sessionName().Proto()
 	if p.inFlight.linkID != "" {
 		return &slimcppb.Command{Payload: &slimcppb.Command_ClaimLink{ClaimLink: &slimcppb.ClaimLink{
@@ -351,37 +359,37 @@ func (p *proposals) batchCommand() *slimcppb.Command {
 	}}}
 }
 
-func (p *proposals) count() {
+func (p *sessionProposer) countBatch() {
 	if p.inFlight.linkID != "" {
 		p.service.stats.claims.Add(1)
 	}
 	p.service.stats.announcements.Add(uint64(len(p.inFlight.changes)))
 }
 
-// finish proposes the final messages of a node whose stream has ended, such as the
-// withdrawals of one that stops, and then the end of its session. A registration
-// that was surely never proposed needs no end.
-func (p *proposals) finish() {
-	if !p.exposed {
+// proposeFinalMessages proposes the final messages of a node whose stream has ended, such as the withdrawals of a
+// stopping node, and then the end of its session. It does nothing if the registration was certainly
+// never proposed.
+func (p *sessionProposer) proposeFinalMessages() {
+	if !p.sessionMayBeInLog {
 		return
 	}
-	<-p.unread // gRPC has ended the reader; what it read still counts
-	if p.current().admission == sessionRegistered {
+	<-p.readerDone // gRPC has ended the reader. Wait for it, since the messages that it has read must be proposed too.
+	if p.currentState().admission == sessionRegistered {
 		ctx, cancel := context.WithTimeout(p.service.background, finalFlushTimeout)
-		p.publishPending(ctx)
+		p.proposePending(ctx)
 		cancel()
 	}
 	lost := lostSession{name: p.sessionName(), reason: slimcppb.LossReason_LOSS_REASON_ENDED}
-	if p.sidecar.lostNode() {
-		lost.goneNode, lost.goodbye = p.registration.nodeID, p.sidecar.goodbye.Load()
+	if p.sidecar.isNodeGone() {
+		lost.goneNodeID, lost.goneForGood = p.registration.nodeID, p.sidecar.goneForGood.Load()
 	} else if p.service.isDraining() {
 		return // the leader ends the sessions of a stopping replica (protocol A3)
 	}
 	p.service.lostSessions.add(lost)
 }
 
-// proposeDeregister marks the node as leaving. ok is false if the stream ended
-// first.
+// proposeDeregister proposes DeregisterNode, which puts the node into the state leaving. ok is false if
+// the stream ended first.
 func (st *stream) proposeDeregister() (success, ok bool) {
 	select {
 	case <-st.committed:
@@ -407,17 +415,17 @@ func (st *stream) proposeDeregister() (success, ok bool) {
 func (st *stream) sessionName() fsm.SessionName {
 	st.service.mu.Lock()
 	defer st.service.mu.Unlock()
-	return st.name
+	return st.currentSession
 }
 
-// needsSession reports whether the state lost the session of a stream that lives
-// on (protocol S5). It may be called by any goroutine.
-func (st *stream) needsSession() bool {
+// needsNewSession reports whether the stream is still open, but its session is no longer in the state
+// (protocol S5). Any goroutine may call it.
+func (st *stream) needsNewSession() bool {
 	name := st.sessionName()
-	if now := st.current(); !now.goesOn() || now.admission != sessionRegistered {
+	if now := st.currentState(); !now.wantsSession() || now.admission != sessionRegistered {
 		return false
 	}
-	// Read after the admission: the view holds the registration.
+	// Read the view after checking that the session is registered, so that the view includes the registration.
 	view := st.service.store.View()
 	if _, ok := view.SessionNode(name); ok {
 		return false
@@ -426,8 +434,9 @@ func (st *stream) needsSession() bool {
 	return !ok || node.State != fsm.NodeLeaving
 }
 
-// follow watches the state for sessions that it lost.
-func (s *Service) follow(feed *fsm.Feed) {
+// watchState follows the state's changes. It wakes the streams whose session was lost, and those whose
+// sidecar may need a new hold time or new features (HoldTerms).
+func (s *Service) watchState(feed *fsm.Feed) {
 	defer feed.Close()
 	for {
 		changes, _, err := feed.Next(s.background)
@@ -438,11 +447,11 @@ func (s *Service) follow(feed *fsm.Feed) {
 			s.neighbours.Changed()
 		}
 		for _, st := range s.streamsOf(changes) {
-			if st.needsSession() {
+			if st.needsNewSession() {
 				sleep.Wake(st.sessionLost)
 			}
 			if changes.Fleet && st.sidecar != nil {
-				sleep.Wake(st.pending.ready) // Its terms may have changed.
+				sleep.Wake(st.pending.ready) // Wake the proposer, which sends the sidecar its HoldTerms if they have changed.
 			}
 		}
 	}
@@ -457,11 +466,11 @@ func (s *Service) streamsOf(changes fsm.Changes) []*stream {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if all {
-		return slices.Collect(maps.Values(s.names))
+		return slices.Collect(maps.Values(s.streamsBySession))
 	}
 	var streams []*stream
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(changes.Nodes))) {
-		streams = append(streams, s.ofNode[id]...)
+		streams = append(streams, s.streamsByNode[id]...)
 	}
 	return streams
 }

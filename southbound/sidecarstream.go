@@ -18,66 +18,71 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
-// sidecar is what a stream knows of the sidecar at its other end (protocol H1).
+// sidecar is a stream's state for the sidecar at its other end (protocol H1).
 type sidecar struct {
-	// continued says that the node has kept its links and routes, and that the log can record this.
-	continued bool
-	// sums says that the sidecar sums route lists as this replica would.
-	sums bool
-	// shortensAcks says that it leaves the routes out of an acknowledgement when it is asked to.
+	// nodeKeptLinks is true if the node has kept its links and routes from an earlier stream, and the
+	// schema can record that.
+	nodeKeptLinks bool
+	// checksumsRouteLists is true if the sidecar computes the same checksums of route lists as this replica.
+	checksumsRouteLists bool
+	// shortensAcks is true if the sidecar removes the routes from an acknowledgement on request.
 	shortensAcks bool
 	nodeGone     atomic.Bool
-	// goodbye says that the node is gone for good (protocol D9).
-	goodbye atomic.Bool
-	// told are the terms that the sidecar was sent last. stream.mu guards them.
-	told *slimcppb.HoldTerms
-	// watching begins the lists of neighbours.
-	watching sync.Once
-	// beats is nil if the sidecar is too old for them.
-	beats *beats
-	// ledger is nil if the sidecar is too old for one.
-	ledger *ledger
-	// stopping says that a StopRequest is being answered. Whoever has set it may use steppedAt, the time at
-	// which this stream last had its node step aside.
-	stopping  atomic.Bool
-	steppedAt time.Time
-	// queryBytes is nil until the sidecar has sent a route query. Only the reader of the stream uses it.
-	queryBytes *rate.Limiter
+	// goneForGood is true if the sidecar has reported that the node is gone for good (protocol D9).
+	goneForGood atomic.Bool
+	// sentHoldTerms has the hold time and the features that the sidecar was last sent. stream.mu guards it.
+	sentHoldTerms *slimcppb.HoldTerms
+	// neighboursOnce starts sending the lists of neighbours.
+	neighboursOnce sync.Once
+	// heartbeats is nil if the sidecar is too old to support heartbeats.
+	heartbeats *heartbeatSender
+	// ledger is nil if the sidecar is too old to keep a ledger.
+	ledger *ledgerSync
+	// answeringStop is true while a StopRequest is being answered. Only the goroutine that has set it
+	// may use steppedAsideAt.
+	answeringStop atomic.Bool
+	// steppedAsideAt is when this stream last committed a StepAside for its node.
+	steppedAsideAt time.Time
+	// queryLimiter limits the bytes of route queries. It is nil until the first query. Only the
+	// stream's reader uses it.
+	queryLimiter *rate.Limiter
 }
 
-// sidecarOf returns nil for the stream of a node that connects by itself.
+// sidecarOf reads the sidecar's features from a stream's headers. It returns nil for a node without a sidecar.
 func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
 	values := metadata.ValueFromIncomingContext(ctx, note.Header)
 	if len(values) == 0 {
 		return nil
 	}
 	s := &sidecar{
-		continued:    values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema,
-		sums:         slices.Contains(metadata.ValueFromIncomingContext(ctx, note.SumsHeader), note.SumsVersion),
-		shortensAcks: slices.Contains(metadata.ValueFromIncomingContext(ctx, note.AcksHeader), note.AcksVersion),
+		nodeKeptLinks:       values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema,
+		checksumsRouteLists: slices.Contains(metadata.ValueFromIncomingContext(ctx, note.SumsHeader), note.SumsVersion),
+		shortensAcks:        slices.Contains(metadata.ValueFromIncomingContext(ctx, note.AcksHeader), note.AcksVersion),
 	}
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, note.BeatsHeader), note.BeatsVersion) {
-		s.beats = &beats{}
+		s.heartbeats = &heartbeatSender{}
 	}
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, note.LedgerHeader), note.LedgerVersion) {
-		s.ledger = &ledger{}
+		s.ledger = &ledgerSync{}
 	}
 	return s
 }
 
-func (s *sidecar) continues() bool { return s != nil && s.continued }
-func (s *sidecar) hasBeats() bool  { return s != nil && s.beats != nil }
-func (s *sidecar) lostNode() bool  { return s != nil && s.nodeGone.Load() }
+func (s *sidecar) isContinued() bool   { return s != nil && s.nodeKeptLinks }
+func (s *sidecar) hasHeartbeats() bool { return s != nil && s.heartbeats != nil }
+func (s *sidecar) isNodeGone() bool    { return s != nil && s.nodeGone.Load() }
 
-// carriesLinks reports whether the node would drop its links with the stream.
-func (st *stream) carriesLinks() bool {
+// linksEndWithStream reports whether the node would drop its links if the stream ended: it has no
+// sidecar, or the sidecar has not been sent the HoldTerms that allow it to keep them.
+func (st *stream) linksEndWithStream() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.sidecar == nil || st.sidecar.told == nil
+	return st.sidecar == nil || st.sidecar.sentHoldTerms == nil
 }
 
-// tellTerms tells a sidecar that it may hold its node, and for how long, unless it knows.
-func (st *stream) tellTerms() {
+// sendHoldTerms sends a sidecar its HoldTerms, if they have changed. They allow it to keep its node's
+// links without a replica, set for how long, and list the features that the cluster supports.
+func (st *stream) sendHoldTerms() {
 	view := st.service.store.View()
 	if st.sidecar == nil || view.ActiveSchema() < fsm.WitnessSchema {
 		return
@@ -89,22 +94,23 @@ func (st *stream) tellTerms() {
 		ConfirmsRoutes:  view.ActiveSchema() >= fsm.RouteWaitSchema,
 		TakesTraffic:    st.service.setTraffic != nil && st.registration.command.GetLinkKey(),
 	}
-	if st.sidecar.hasBeats() {
+	if st.sidecar.hasHeartbeats() {
 		terms.BeatMs = uint32(heartbeat.Period.Milliseconds())
 	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if !proto.Equal(terms, st.sidecar.told) && st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Terms: terms}), nil) {
-		if st.sidecar.told == nil && st.sidecar.hasBeats() {
-			st.service.beating.add(st)
+	if !proto.Equal(terms, st.sidecar.sentHoldTerms) && st.outbox.tryOffer(note.NewAckMessage(&slimcppb.SidecarNote{Terms: terms}), nil) {
+		if st.sidecar.sentHoldTerms == nil && st.sidecar.hasHeartbeats() {
+			st.service.heartbeats.add(st)
 		}
-		st.sidecar.told = terms
+		st.sidecar.sentHoldTerms = terms
 	}
 }
 
-// renewTerms follows a change of the schema or of the limit. The state learns of the sidecar before
-// the sidecar learns that it may hold. It returns false if the context ended first.
-func (p *proposals) renewTerms(ctx context.Context) bool {
+// renewHoldTerms sends a sidecar its hold time and the cluster's features again, after a change of the
+// schema or of the hold time. It first makes sure that the state records that the node has a sidecar.
+// It returns false if the context ended first.
+func (p *sessionProposer) renewHoldTerms(ctx context.Context) bool {
 	if p.sidecar == nil {
 		return true
 	}
@@ -115,25 +121,25 @@ func (p *proposals) renewTerms(ctx context.Context) bool {
 			return true
 		}
 		if view.SessionHeld(name) {
-			p.tellTerms()
+			p.sendHoldTerms()
 			p.sendNeighbours()
-			p.renewLinkKey(view)
+			p.endIfLinkKeyUnrecorded(view)
 			return true
 		}
 		hold := &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: name.Proto()}}
-		_, _ = p.service.propose(ctx, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: hold}) // The next view tells.
+		_, _ = p.service.propose(ctx, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: hold}) // The result is ignored, since the next iteration checks the state.
 		if !tries.Wait(ctx) {
 			return false
 		}
 	}
 }
 
-// tellEvicted tells a sidecar whose registration is refused if the cluster has recorded an eviction.
-// After any other refusal the sidecar goes on holding its node (protocol H4).
-func (st *stream) tellEvicted() {
+// notifyIfEvicted sends a note to a refused sidecar if its node is evicted. After any other refusal the
+// sidecar keeps its node's links (protocol H4).
+func (st *stream) notifyIfEvicted() {
 	node := st.registration.command
 	if st.sidecar != nil && st.service.store.View().Evicted(node.GetGroup(), node.GetNode()) {
-		st.outbox.offer(note.Message(&slimcppb.SidecarNote{Evicted: true}))
+		st.outbox.offer(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true}))
 		st.flush()
 	}
 }

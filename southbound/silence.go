@@ -2,22 +2,22 @@ package southbound
 
 import "time"
 
-// silenceSteps is how many steps the time until a node counts as silent is counted
-// in. When this process does not run, no step passes.
+// silenceSteps is the number of timer steps into which SilentAfter is divided. Silence is counted in
+// steps, not by the clock, so that a pause of this process does not count against the node.
 const silenceSteps = 10
 
-// handedOver starts the time in which the node should answer: the message is given
-// to the stream now. Where it waited before is not the node's doing.
-func (st *stream) handedOver(id string, w *waiter) {
+// startSilenceTimer starts measuring the node's silence when a request is written to the stream. Time
+// in the outbox is not the node's fault.
+func (st *stream) startSilenceTimer(id string, w *answerWaiter) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if st.waiters[id] == w && w.silent != nil {
-		w.silence = time.AfterFunc(SilentAfter/silenceSteps, func() { st.countSilence(id) })
+	if st.waiters[id] == w && w.onSilent != nil {
+		w.silenceTimer = time.AfterFunc(SilentAfter/silenceSteps, func() { st.countSilence(id) })
 	}
 }
 
-// countSilence counts a step in which the node said nothing about a request. While
-// what it said before is being handled, its answer may wait behind that.
+// countSilence counts a step in which the node has not responded to a request. No step counts while an
+// earlier message is being handled, since the answer may be queued behind it.
 func (st *stream) countSilence(id string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -25,12 +25,12 @@ func (st *stream) countSilence(id string) {
 	if !waiting {
 		return
 	}
-	if !st.handling.Load() {
-		w.quiet++
+	if !st.handlingMessage.Load() {
+		w.silentSteps++
 	}
-	if w.quiet >= silenceSteps {
-		w.quiet = 0
-		go w.silent()
+	if w.silentSteps >= silenceSteps {
+		w.silentSteps = 0
+		go w.onSilent()
 	}
-	w.silence.Reset(SilentAfter / silenceSteps)
+	w.silenceTimer.Reset(SilentAfter / silenceSteps)
 }

@@ -19,10 +19,10 @@ func TestTransitionsOfPhase(t *testing.T) {
 
 func TestWhichStreamsGoOn(t *testing.T) {
 	for phase, want := range map[phase]bool{phaseEarly: true, phaseServing: true, phaseLeaving: false, phaseDiscarding: true} {
-		if got := (streamState{phase: phase}).goesOn(); got != want {
+		if got := (streamState{phase: phase}).wantsSession(); got != want {
 			t.Errorf("an open stream in phase %d goes on: %t, want %t", phase, got, want)
 		}
-		if (streamState{phase: phase, closed: true}).goesOn() {
+		if (streamState{phase: phase, closed: true}).wantsSession() {
 			t.Errorf("a closed stream in phase %d goes on", phase)
 		}
 	}
@@ -31,17 +31,17 @@ func TestWhichStreamsGoOn(t *testing.T) {
 func TestTransitionsOfAdmission(t *testing.T) {
 	type row struct {
 		everCommitted            bool
-		afterAnswer, afterRename admission
+		afterAnswer, afterRename admissionState
 	}
-	for from, want := range map[admission]row{
+	for from, want := range map[admissionState]row{
 		sessionUndecided:   {false, sessionProvisional, sessionUndecided},
 		sessionProvisional: {false, sessionProvisional, sessionProvisional},
 		sessionRegistered:  {true, sessionRegistered, sessionReplaced},
 		sessionReplaced:    {true, sessionReplaced, sessionReplaced},
 	} {
 		got := row{from.everCommitted(), from, from}
-		got.afterAnswer.answer()
-		got.afterRename.rename()
+		got.afterAnswer.onAnswered()
+		got.afterRename.onSessionReplaced()
 		if got != want {
 			t.Errorf("admission %d: got %+v, want %+v", from, got, want)
 		}
@@ -49,8 +49,8 @@ func TestTransitionsOfAdmission(t *testing.T) {
 }
 
 func TestTransitionsOfAStream(t *testing.T) {
-	commit := func(st *stream) { (&proposals{stream: st}).setCommitted() }
-	lose := func(st *stream) { commit(st); (&proposals{stream: st}).rename() }
+	commit := func(st *stream) { (&sessionProposer{stream: st}).setCommitted() }
+	lose := func(st *stream) { commit(st); (&sessionProposer{stream: st}).replaceSession() }
 	for name, test := range map[string]struct {
 		play func(*stream)
 		want streamState
@@ -67,11 +67,11 @@ func TestTransitionsOfAStream(t *testing.T) {
 		l := begin(t)
 		s := New(Options{Proposer: l, Store: l.store})
 		st := s.newStream(t.Context())
-		st.registration, st.leaveUnregistered = &registration{}, func() {}
+		st.registration, st.releaseUnregisteredPermits = &registration{}, func() {}
 		st.cancel(nil) // The stream has no RPC to send on.
 		test.play(st)
 		s.Close()
-		if got := st.current(); got != test.want {
+		if got := st.currentState(); got != test.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
 		}
 	}

@@ -25,18 +25,17 @@ import (
 )
 
 const (
-	// firstMessageTimeout is long: a node may look for its credentials after it
-	// opened the stream (protocol A6).
+	// firstMessageTimeout is how long a node may take to send its registration. It is long, since a
+	// node may fetch its credentials after it has opened the stream (protocol A6).
 	firstMessageTimeout = 60 * time.Second
-	// maxEarlyNotices bounds the notices ahead of a registration. A node sends one for each name
-	// that it routed over a link.
+	// maxEarlyNotices bounds the announcements and withdrawals that are skipped ahead of a
+	// registration. A node sends one for each name that it routed over a link.
 	maxEarlyNotices = 100_000
-	// answerTimeout bounds the wait for a registration to be committed; a node
-	// gives up for good after 10 s (protocol A5).
+	// answerTimeout bounds the wait for a registration to be committed, after which the node is
+	// answered provisionally. A node that waits for 10 s gives up for good (protocol A5).
 	answerTimeout = 2 * time.Second
-	// partingTimeout bounds what is still said on a stream that is being ended
-	// (protocol D5).
-	partingTimeout = 5 * time.Second
+	// closingTimeout bounds the last exchanges on a stream that is being ended (protocol D5).
+	closingTimeout = 5 * time.Second
 	// drainSpread is the time over which a stopping replica ends its streams.
 	drainSpread = time.Second
 )
@@ -44,74 +43,77 @@ const (
 // rpcStream is the server's side of a control channel.
 type rpcStream = grpc.BidiStreamingServer[controllerpb.ControlMessage, controllerpb.ControlMessage]
 
-// stream is one node's control channel. Its RPC handler waits, and a reader runs beside
-// it. Two more goroutines run only while they have work: the writer, and the one of the
-// proposals, which owns everything that goes into the log.
+// stream is one node's control channel. Its RPC handler waits for the stream's end, while a goroutine
+// reads the node's messages. Two more goroutines run only while they have work: the outbox's writer,
+// and the sessionProposer, which proposes everything that goes into the log.
 type stream struct {
 	service *Service
 	rpc     rpcStream
 	peer    net.Addr
 	log     hclog.Logger
 	outbox  *outbox
-	pending *pending
+	pending *pendingChanges
 
-	ctx    context.Context // ends with the stream; its cause says why
-	cancel context.CancelCauseFunc
-	gone   chan struct{} // closed when the stream is out of the tables
-	unread chan struct{} // closed when the reader has ended
+	ctx        context.Context // ends with the stream; its cause is the reason
+	cancel     context.CancelCauseFunc
+	removed    chan struct{} // closed when the stream is removed from the Service's maps
+	readerDone chan struct{} // closed when the reader has ended
 
-	// registration is set before the stream is in Service.sessions.
+	// registration is the node's parsed first message. It is set before the stream is in
+	// Service.callableSessions.
 	registration *registration
-	sidecar      *sidecar // nil: the node connects by itself
-	// answered is closed when the node may be read on.
-	answered chan struct{}
-	// leaveUnregistered is set before the stream is answered.
-	leaveUnregistered func()
-	// releaseSession frees its place among the sessions of the replica.
-	releaseSession func()
-	committed      chan struct{} // closed when the session is in the state
-	refused        chan error    // holds why the registration was refused by Apply
+	sidecar      *sidecar // nil for a node without a sidecar
+	// registrationAnswered is closed when the registration is answered, so that the reader may go on.
+	registrationAnswered chan struct{}
+	// releaseUnregisteredPermits stops counting the stream towards the limits on streams that await a
+	// registration's answer. It is set before that answer is sent.
+	releaseUnregisteredPermits func()
+	// releaseSessionPermit releases the stream's permit in the replica's quota of sessions.
+	releaseSessionPermit func()
+	committed            chan struct{} // closed when the session is in the state
+	refusalReason        chan error    // receives the reason if Apply refuses the registration
 
-	// parked hands idle proposals to the RPC handler, which resumes them.
-	parked chan *proposals
+	// parkedProposer hands the idle sessionProposer to the RPC handler, which restarts it when there is work.
+	parkedProposer chan *sessionProposer
 
-	burst *burst
-	// handling: what the node said is being handled; nothing is read meanwhile.
-	handling atomic.Bool
-	// called: the node has had a call since it registered, and since it last accepted a link.
-	called        atomic.Bool
-	malformedOnce sync.Once
+	burst *burstDetector
+	// handlingMessage is true while a message of the node is being handled. Nothing is read meanwhile.
+	handlingMessage atomic.Bool
+	// calledSinceNewLink is true if the node has been sent a Call since it registered, and since it
+	// last accepted a link. If not, it may have a link that no leader has seen.
+	calledSinceNewLink atomic.Bool
+	malformedOnce      sync.Once
 
-	// Guarded by Service.mu.
-	name    fsm.SessionName
-	first   *First
-	firstOf fsm.SessionName // the session that first is of
-	// firstAnswer is of the first message.
-	firstAnswer *future
+	// currentSession is the name of the stream's session. It and the next three fields are guarded by Service.mu.
+	currentSession      fsm.SessionName
+	firstCommand        *First
+	firstCommandSession fsm.SessionName // the session to which firstCommand belongs
+	// firstAnswer is the node's answer to the first command.
+	firstAnswer *firstAnswerFuture
 
-	mu sync.Mutex // taken after Service.mu
+	mu sync.Mutex // locked after Service.mu
 	streamState
-	deregistered chan struct{} // of a node that said goodbye: closed when it was answered
-	firstID      string
-	waiters      map[string]*waiter
-	late         map[string]func()
-	lateIDs      []string
-	routeLists   int       // requests that are not answered yet
-	routesListed time.Time // when the last one was
-	// sessionLost holds a token when the state no longer has the session.
+	deregistered      chan struct{} // nil unless the node deregisters; closed when that is answered
+	firstMessageID    string
+	waiters           map[string]*answerWaiter
+	lateCallbacks     map[string]func()
+	lateCallOrder     []string
+	pendingRouteLists int       // route list requests that are not answered yet
+	routeListEndedAt  time.Time // when the last route list request ended
+	// sessionLost is signalled when the state may have lost the session.
 	sessionLost chan struct{}
 	activity    activity
 }
 
-// open serves one node.
-func (s *Service) open(rpc rpcStream, login Login) error {
-	st := s.streamOf(rpc)
+// serveStream serves one node's RPC, and returns its status.
+func (s *Service) serveStream(rpc rpcStream, login Login) error {
+	st := s.addStream(rpc)
 	err := st.serve(login)
-	s.close(st, err)
+	s.removeStream(st, err)
 	return statusOf(err)
 }
 
-func (s *Service) streamOf(rpc rpcStream) *stream {
+func (s *Service) addStream(rpc rpcStream) *stream {
 	st := s.newStream(rpc.Context())
 	st.rpc, st.sidecar = rpc, sidecarOf(rpc.Context(), s.store.View())
 	if p, ok := peer.FromContext(rpc.Context()); ok {
@@ -126,89 +128,90 @@ func (s *Service) streamOf(rpc rpcStream) *stream {
 
 func (s *Service) newStream(ctx context.Context) *stream {
 	st := &stream{
-		service:     s,
-		log:         s.logger,
-		parked:      make(chan *proposals),
-		pending:     newPending(s.maxPending),
-		gone:        make(chan struct{}),
-		unread:      make(chan struct{}),
-		answered:    make(chan struct{}),
-		committed:   make(chan struct{}),
-		refused:     make(chan error, 1),
-		waiters:     map[string]*waiter{},
-		late:        map[string]func(){},
-		sessionLost: make(chan struct{}, 1),
+		service:              s,
+		log:                  s.logger,
+		parkedProposer:       make(chan *sessionProposer),
+		pending:              newPendingChanges(s.maxPending),
+		removed:              make(chan struct{}),
+		readerDone:           make(chan struct{}),
+		registrationAnswered: make(chan struct{}),
+		committed:            make(chan struct{}),
+		refusalReason:        make(chan error, 1),
+		waiters:              map[string]*answerWaiter{},
+		lateCallbacks:        map[string]func(){},
+		sessionLost:          make(chan struct{}, 1),
 	}
 	st.outbox = &outbox{send: st.send}
-	st.burst = &burst{over: st.tellBurst, listedWithin: st.listedWithin}
+	st.burst = &burstDetector{onBurst: st.reportBurst, sentRouteListWithin: st.sentRouteListWithin}
 	st.ctx, st.cancel = context.WithCancelCause(ctx)
 	return st
 }
 
-// close takes a stream out of the tables; nobody can call it afterwards.
-func (s *Service) close(st *stream, err error) {
+// removeStream removes an ended stream from the Service, and fails its pending calls. No request can be
+// sent to it afterwards.
+func (s *Service) removeStream(st *stream, err error) {
 	st.cancel(err)
 	s.mu.Lock()
-	session := st.name
-	_, callable := s.sessions[session]
-	delete(s.sessions, session)
+	session := st.currentSession
+	_, callable := s.callableSessions[session]
+	delete(s.callableSessions, session)
 	delete(s.streams, st)
 	if len(s.streams) == 0 {
-		close(s.idle)
-		s.idle = make(chan struct{})
+		close(s.allStreamsEnded)
+		s.allStreamsEnded = make(chan struct{})
 	}
 	s.mu.Unlock()
 	st.failCalls()
-	close(st.gone)
+	close(st.removed)
 	if callable {
 		st.log.Info("stream of a node ended", "reason", err)
-		s.sessionEnded(st.registration.nodeID, session)
+		s.notifyEnded(st.registration.nodeID, session)
 	}
 }
 
-// end makes the stream end; the first cause given counts.
+// end cancels the stream. Only the first cause counts.
 func (st *stream) end(cause error) { st.cancel(cause) }
 
 // serve runs in the RPC's handler and returns why the stream ends. When the
 // handler returns, gRPC interrupts the reader and the writer.
 func (st *stream) serve(login Login) error {
 	defer budget.Hold(st.rpc.Context())()
-	judged, err := st.awaitLogin(login)
+	verified, err := st.awaitLogin(login)
 	if err != nil {
 		return err
 	}
-	answered, ended, full := st.awaitTurn()
+	answered, ended, full := st.awaitPermits()
 	defer ended()
 	answered = sync.OnceFunc(answered)
 	defer answered()
-	if err := st.service.quarantine.waitRoom(st.ctx, st.service.draining.Done()); err != nil {
+	if err := st.service.quarantine.waitUntilNotFull(st.ctx, st.service.draining.Done()); err != nil {
 		return err
 	}
-	if err := st.service.unregistered.waitEnter(st.ctx, st.service.draining.Done(), st.service.heldBack); err != nil {
+	if err := st.service.unregistered.waitEnter(st.ctx, st.service.draining.Done(), st.service.recordDelayedHeaders); err != nil {
 		return err
 	}
-	st.leaveUnregistered = sync.OnceFunc(func() { st.service.unregistered.leave(); answered() })
-	defer st.leaveUnregistered()
-	// The node says nothing before it has the headers, and gRPC would send them
-	// with our first message only.
+	st.releaseUnregisteredPermits = sync.OnceFunc(func() { st.service.unregistered.leave(); answered() })
+	defer st.releaseUnregisteredPermits()
+	// The node sends nothing before it has the response headers, and gRPC would otherwise send them
+	// only with the first message.
 	if err := st.rpc.SendHeader(nil); err != nil {
 		return err
 	}
 	st.outbox.offer(st.greeting())
-	request, err := st.awaitFirst()
+	request, err := st.awaitFirstMessage()
 	if err != nil {
 		return err
 	}
 	view := st.service.store.View()
 	registration, fault := parseRegistration(view, request, st.peer)
-	registration.fault = fault
+	registration.parseErr = fault
 	st.registration = registration
-	// Escaped: an id with a line break must not make several lines.
+	// The node id is escaped, so that a line break in it cannot forge log lines.
 	st.log = st.log.With("node", strings.Trim(strconv.Quote(registration.nodeID), `"`))
 	if fault != nil {
 		st.service.stats.countMalformed("registration")
 	}
-	if !judged {
+	if !verified {
 		defer st.enterQuarantine(ErrAuthUnavailable)()
 		if !st.service.isDraining() {
 			st.flush()
@@ -218,10 +221,10 @@ func (st *stream) serve(login Login) error {
 	}
 	if full {
 		st.answerAndDiscard()
-		return st.sendAway()
+		return st.endForRetry()
 	}
-	if reason := st.judge(view); reason != nil {
-		return st.refuse(reason)
+	if reason := st.authenticate(view); reason != nil {
+		return st.refuseIfConfirmed(reason)
 	}
 	return st.serveNode()
 }
@@ -234,14 +237,14 @@ func (st *stream) send(message *controllerpb.ControlMessage) error {
 	if err != nil {
 		st.end(err)
 	}
-	st.noteMessage(&st.activity.sent)
+	st.touchActivity(&st.activity.sentAt)
 	return err
 }
 
-// awaitFirst starts the reader and returns the node's first message.
-func (st *stream) awaitFirst() (*controllerpb.ControlMessage, error) {
+// awaitFirstMessage starts the reader and returns the node's first message.
+func (st *stream) awaitFirstMessage() (*controllerpb.ControlMessage, error) {
 	first := make(chan *controllerpb.ControlMessage, 1)
-	st.read(func() bool { return st.receiveFirst(first) })
+	st.spawnReader(func() bool { return st.receiveFirst(first) })
 	select {
 	case request := <-first:
 		return request, nil
@@ -253,42 +256,43 @@ func (st *stream) awaitFirst() (*controllerpb.ControlMessage, error) {
 	}
 }
 
-// serveNode registers the node, answers it and stays until the stream ends.
+// serveNode registers the node, answers it, and blocks until the stream ends.
 func (st *stream) serveNode() error {
-	if st.registrationLimit() != "" {
-		return st.awaitRoom()
+	if st.blockingFleetLimit() != "" {
+		return st.awaitFleetCapacity()
 	}
-	st.limitDetails()
+	st.limitConnectionDetails()
 	s := st.service
-	rejected := s.isRejected(st.registration.nodeID)
+	rejected := s.wasRejectedByLeader(st.registration.nodeID)
 	if rejected {
-		if _, ok := st.leadersView(); !ok {
+		if _, ok := st.linearizableView(); !ok {
 			return st.waitInQuarantine(errUndecided)
 		}
 	}
 	s.mu.Lock()
-	st.name = s.drawName()
-	s.addName(st)
+	st.currentSession = s.nextSessionName()
+	s.indexStream(st)
 	s.mu.Unlock()
-	for _, reason := range st.registration.skipped {
-		st.malformed("registration", reason)
+	for _, reason := range st.registration.skippedPartErrs {
+		st.recordMalformed("registration", reason)
 	}
-	for _, reason := range st.registration.undialable {
+	for _, reason := range st.registration.undialableErrs {
 		st.log.Warn("no other node will dial this one", "reason", reason)
 	}
-	s.running.Add(1) // until the proposals are closed, also while they are parked
-	go st.propose()
+	s.running.Add(1) // Count the proposer as running until it is closed, even while it is idle.
+	go st.runProposals()
 	if err := st.awaitCommitted(rejected); err != nil {
 		return err
 	}
-	if err := st.answer(); err != nil {
+	if err := st.answerRegistration(); err != nil {
 		return err
 	}
-	return st.stay()
+	return st.serveUntilEnd()
 }
 
-// awaitCommitted returns nil when the node is to be answered: once its session
-// is in the state, or provisionally unless it was turned away (protocol A5).
+// awaitCommitted returns nil when the registration is to be answered: once its session is in the state,
+// or provisionally after a timeout or without a leader. A node that the leader has rejected before gets
+// no provisional answer (protocol A5).
 func (st *stream) awaitCommitted(rejected bool) error {
 	timeout := answerTimeout
 	if rejected {
@@ -299,59 +303,58 @@ func (st *stream) awaitCommitted(rejected bool) error {
 	select {
 	case <-st.committed:
 		st.service.forgetRejected(st.registration.nodeID)
-		st.claimRemaining()
+		st.claimOverflowLinks()
 		return nil
-	case reason := <-st.refused:
+	case reason := <-st.refusalReason:
 		if errors.Is(reason, fsm.ErrOverLimit) {
-			return st.awaitRoom()
+			return st.awaitFleetCapacity()
 		}
-		return st.sayRefused(reason)
+		return st.sendRefusal(reason)
 	case <-time.After(timeout):
 	case <-st.service.draining.Done():
 	case <-st.ctx.Done():
 		return context.Cause(st.ctx)
 	}
 	if rejected {
-		return st.holdUndecided()
+		return st.quarantineUntilDecided()
 	}
 	return nil
 }
 
-// answer sends the registration's response, which is always empty, and right
-// behind it the first command (protocol A4, C3). Only then can the session be
-// called.
-func (st *stream) answer() error {
+// answerRegistration sends the registration's response, which is always empty, and right after it the
+// first command (protocol A4, C3). Only then can the leader send requests to the session.
+func (st *stream) answerRegistration() error {
 	s := st.service
-	answer := &future{}
+	answer := &firstAnswerFuture{}
 	view := s.store.View()
-	first := &First{Index: view.Index(), OnAnswer: answer.then}
-	if !st.sidecar.continues() { // Such a node would get its routes twice (protocol H2).
+	first := &First{Index: view.Index(), OnAnswer: answer.subscribe}
+	if !st.sidecar.isContinued() { // Skip the links and routes if the sidecar has kept them, or the node would get them twice (protocol H2).
 		first.Links, first.Command = push.First(view, st.registration.nodeID)
 	}
-	st.tellTerms()
-	st.tellKnownNames()
+	st.sendHoldTerms()
+	st.sendKnownNames()
 	st.sendNeighbours()
-	messages := firstMessages(first.Command)
+	messages := splitFirstCommand(first.Command)
 	first.MessageID = messages[0].GetMessageId()
 
 	s.mu.Lock()
 	st.mu.Lock()
-	st.admission.answer()
+	st.admission.onAnswered()
 	provisional := st.admission == sessionProvisional
 	if provisional {
 		s.stats.provisional.Add(1)
 	}
-	st.firstID = first.MessageID
+	st.firstMessageID = first.MessageID
 	for _, link := range first.Links {
-		st.registration.listed[link.ID] = struct{}{}
+		st.registration.knownLinks[link.ID] = struct{}{}
 	}
 	st.mu.Unlock()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
-	err := st.requestFirst(messages, answer)
-	session := st.name
-	st.first, st.firstOf, st.firstAnswer = first, session, answer
+	err := st.sendFirstCommand(messages, answer)
+	session := st.currentSession
+	st.firstCommand, st.firstCommandSession, st.firstAnswer = first, session, answer
 	if err == nil {
-		s.sessions[session] = st
+		s.callableSessions[session] = st
 	}
 	s.mu.Unlock()
 	if err != nil {
@@ -359,31 +362,32 @@ func (st *stream) answer() error {
 	}
 	st.log.Info("node registered", "session", session.Counter, "provisional", provisional,
 		"links", len(first.Links), "routes", len(first.Command.GetRoutesToSet()))
-	s.sessionReady(st.registration.nodeID, session)
+	s.notifyReady(st.registration.nodeID, session)
 	budget.Registered(st.rpc.Context())
 	st.setAnswered()
-	st.beginIdle()
+	st.startIdleTimer()
 	return nil
 }
 
-// setAnswered: the node has its answer, and may be read on.
+// setAnswered records that the registration is answered, and lets the reader go on.
 func (st *stream) setAnswered() {
-	st.leaveUnregistered()
-	close(st.answered)
+	st.releaseUnregisteredPermits()
+	close(st.registrationAnswered)
 }
 
-// stay waits for the end of a stream that was answered.
-func (st *stream) stay() error {
+// serveUntilEnd blocks until a stream whose registration is answered ends. Meanwhile it restarts the
+// idle sessionProposer when that has work.
+func (st *stream) serveUntilEnd() error {
 	for {
 		select {
-		case p := <-st.parked:
+		case p := <-st.parkedProposer:
 			p.awaitWork()
-			go p.resume()
+			go p.proposeUntilIdle()
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)
-		case reason := <-st.refused:
+		case reason := <-st.refusalReason:
 			if errors.Is(reason, fsm.ErrOverLimit) {
-				return st.sendAway()
+				return st.endForRetry()
 			}
 			st.service.rememberRejected(st.registration.nodeID)
 			st.countRefusal(reason)
@@ -395,17 +399,17 @@ func (st *stream) stay() error {
 	}
 }
 
-// drain ends the stream at some moment of the next second. The answer to a registration may
-// just have been offered: a node that does not get it never comes back.
+// drain ends the stream at a random time within the next second. It flushes first, since a node that
+// misses the answer to its registration never comes back.
 func (st *stream) drain() error {
 	if !retry.Pause(st.ctx, rand.N(drainSpread)) {
 		return context.Cause(st.ctx)
 	}
-	st.flushWithin(drainSpread) // one that reads nothing must not hold the replica up
+	st.flushWithin(drainSpread) // a node that does not read must not delay the shutdown
 	return errDraining
 }
 
-// beginDeregister takes the first goodbye of a node, and ignores any other.
+// beginDeregister starts handling a node's first deregistration request, and ignores any further one.
 func (st *stream) beginDeregister(requestID string) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -416,8 +420,8 @@ func (st *stream) beginDeregister(requestID string) {
 	}
 }
 
-// deregister ends a node that says goodbye: the state first, then the answer,
-// then the stream (protocol D5). It closes st.deregistered at its end.
+// deregister handles a node's deregistration: it commits it, answers it, and then ends the stream
+// (protocol D5). It closes st.deregistered when it returns.
 func (st *stream) deregister(requestID string) {
 	defer close(st.deregistered)
 	success, ok := st.proposeDeregister()
@@ -434,31 +438,31 @@ func (st *stream) deregister(requestID string) {
 	st.end(errDeregistered)
 }
 
-// evict ends the stream for the reconciler and returns when it is gone. The leader
-// may hear that a node said goodbye before this replica has answered it: the
-// answer is not cut off, and nothing else is said then.
+// evict ends the stream at the reconciler's request, and returns once the stream is removed. The leader
+// may request that for a node's deregistration before this replica has answered it. evict then waits
+// for that answer, and sends nothing else.
 func (st *stream) evict(notifyNode bool) {
 	switch deregistered := st.setEnding(); {
 	case deregistered != nil:
 		select {
 		case <-deregistered:
 		case <-st.ctx.Done():
-		case <-time.After(partingTimeout):
+		case <-time.After(closingTimeout):
 		}
 	case notifyNode:
 		call := Call{Command: &controllerpb.ConfigurationCommand{Reconcile: true}}
 		answered := make(chan struct{})
-		err := st.request(call.message(), request{timeout: partingTimeout, done: func(Answer) { close(answered) }})
+		err := st.sendRequest(call.message(), request{timeout: closingTimeout, done: func(Answer) { close(answered) }})
 		if err == nil {
 			<-answered
 		}
 	}
 	st.end(errEvicted)
-	<-st.gone
+	<-st.removed
 }
 
-// flush waits, for a bounded time, until what was offered is on its way.
-func (st *stream) flush() { st.flushWithin(partingTimeout) }
+// flush waits, for at most closingTimeout, until the outbox has been handed to gRPC.
+func (st *stream) flush() { st.flushWithin(closingTimeout) }
 
 func (st *stream) flushWithin(limit time.Duration) {
 	ctx, cancel := context.WithTimeout(st.ctx, limit)
@@ -477,8 +481,8 @@ func registerResponse(requestID string, success bool) *controllerpb.ControlMessa
 	}
 }
 
-// setEnding: the stream is being ended on purpose, so it gets no new session. It
-// returns what is closed when a goodbye that is under way was answered, nil if none is.
+// setEnding records that the stream is being ended on purpose, so it gets no new session. If the node
+// is deregistering, it returns a channel that is closed when that is answered, and otherwise nil.
 func (st *stream) setEnding() (deregistered <-chan struct{}) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -486,12 +490,12 @@ func (st *stream) setEnding() (deregistered <-chan struct{}) {
 	return st.deregistered
 }
 
-// drawName names the next session (protocol S1). s.mu is held, so that an attach
-// does not take a name in between for one that has ended.
-func (s *Service) drawName() fsm.SessionName {
+// nextSessionName allocates a session name (protocol S1). s.mu is held, and the caller must index the
+// session before releasing it. Otherwise an Inventory could report the new session as ended.
+func (s *Service) nextSessionName() fsm.SessionName {
 	return fsm.SessionName{
 		ReplicaID: s.proposer.ReplicaID(),
 		BootID:    s.proposer.BootID(),
-		Counter:   s.counter.Add(1),
+		Counter:   s.sessionCounter.Add(1),
 	}
 }

@@ -41,7 +41,7 @@ func (r *rig) summedList(digest *slimcppb.DigestRequest, sums *slimcppb.RouteSum
 		note.Attach(list, &slimcppb.SidecarNote{RouteSums: sums})
 	}
 	n.send(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: list}})
-	return note.OfList(asked.GetRouteListRequest()).GetSumRoutes(), <-answers
+	return note.OfListMessage(asked.GetRouteListRequest()).GetSumRoutes(), <-answers
 }
 
 func TestSumsOfASidecarAreTakenWithWhatItLeftInTheList(t *testing.T) {

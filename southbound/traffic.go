@@ -7,9 +7,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// takeTraffic passes on what a sidecar has counted on the links that it accepts (protocol H12). It keeps only
-// the groups with which the sidecar's own has a link, so the reports of a fleet are bounded by its links.
-func (st *stream) takeTraffic(report *slimcppb.TrafficReport) {
+// handleTraffic stores a sidecar's report of the traffic on the links that it accepts (protocol H12).
+// It keeps only the groups that have a link with the sidecar's group, so the reports of a fleet are
+// bounded by its links.
+func (st *stream) handleTraffic(report *slimcppb.TrafficReport) {
 	s, own := st.service, st.registration.command.GetGroup()
 	view := s.store.View()
 	report.Neighbours = slices.DeleteFunc(report.GetNeighbours(), func(n *slimcppb.NeighbourTraffic) bool {
@@ -17,19 +18,20 @@ func (st *stream) takeTraffic(report *slimcppb.TrafficReport) {
 		return !linked
 	})
 	if !slices.Contains(view.Guard().GetTrusted(), own) {
-		report.Refusals = nil // A tenant must not accuse another.
+		report.Refusals = nil // Only a trusted group may report the guard's refusals, so that a tenant cannot accuse another.
 	}
 	report = note.BoundedTraffic(report, note.MaxTrafficBytes)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st.registration.rosterEntry.traffic = report
-	st.passTraffic()
+	st.publishTraffic()
 }
 
-// passTraffic passes the latest report on under the stream's present session. It needs Service.mu.
-func (st *stream) passTraffic() {
+// publishTraffic passes the latest traffic report to Options.SetTraffic, under the stream's current
+// session. Service.mu is held.
+func (st *stream) publishTraffic() {
 	s, report := st.service, st.registration.rosterEntry.traffic
-	if report != nil && s.setTraffic != nil && s.sessions[st.name] == st {
-		s.setTraffic(st.name.Counter, report)
+	if report != nil && s.setTraffic != nil && s.callableSessions[st.currentSession] == st {
+		s.setTraffic(st.currentSession.Counter, report)
 	}
 }

@@ -20,7 +20,7 @@ func TestTrafficIsKeptOnlyForLinkedGroupsAndEndsWithItsSession(t *testing.T) {
 		r.withLinkKey("b")
 		session := r.session("hub/1")
 		wild := &slimcppb.Flow{Messages: 7, MessagesPerSecond: float32(math.NaN()), BytesPerSecond: float32(math.Inf(1))}
-		hub.send(note.Message(&slimcppb.SidecarNote{Traffic: &slimcppb.TrafficReport{Neighbours: []*slimcppb.NeighbourTraffic{
+		hub.send(note.NewAckMessage(&slimcppb.SidecarNote{Traffic: &slimcppb.TrafficReport{Neighbours: []*slimcppb.NeighbourTraffic{
 			{Group: "stranger"}, {Group: "b", Received: wild, Sent: &slimcppb.Flow{BytesPerSecond: -1}}, {Group: "b"},
 		}}}))
 		synctest.Wait()
@@ -34,7 +34,7 @@ func TestTrafficIsKeptOnlyForLinkedGroupsAndEndsWithItsSession(t *testing.T) {
 			t.Errorf("the stream's session %v has %v", next, own.Traffic(next))
 		}
 		session = r.session("hub/1")
-		hub.send(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
+		hub.send(note.NewAckMessage(&slimcppb.SidecarNote{NodeGone: true}))
 		synctest.Wait()
 		if got := own.Traffic(session); got != nil {
 			t.Errorf("the traffic outlasts the session: %v", got)

@@ -12,15 +12,14 @@ import (
 )
 
 const (
-	// maxLate bounds the calls of one stream that timed out and may be answered
-	// yet.
-	maxLate = 16
-	// auditTime bounds the time from a route list to the commit of what an audit
-	// made of it.
-	auditTime = 5 * time.Second
+	// maxLateCalls bounds the timed-out calls of one stream whose late answer is still recognized.
+	maxLateCalls = 16
+	// nameCheckTime is the longest expected time from a node's route list until the leader has
+	// committed its corrections to the node's names.
+	nameCheckTime = 5 * time.Second
 )
 
-// answerKind tells the payloads that answer a request apart.
+// answerKind is the type of payload that answers a request.
 type answerKind int
 
 const (
@@ -30,86 +29,86 @@ const (
 	routeList
 )
 
-// request says what is to become of the answer to a message. done, late and silent
-// are as in Call; late, silent and brief may be nil.
+// request has the options and callbacks for the answer to a message. done is as in Service.Call; onLate
+// and onSilent are Call.Late and Call.Silent. onLate, onSilent and brief may be nil.
 type request struct {
-	timeout time.Duration
-	done    func(Answer)
-	late    func()
-	silent  func()
-	brief   *brief.Reader
-	// summed says that the sidecar shortens the list, and sends the sums.
-	summed bool
-	// shortAck says that the sidecar may answer for all routes of the command with a note.
-	shortAck bool
+	timeout  time.Duration
+	done     func(Answer)
+	onLate   func()
+	onSilent func()
+	brief    *brief.Reader
+	// sidecarSendsChecksums is true if the sidecar shortens the route list, and sends its checksums.
+	sidecarSendsChecksums bool
+	// mayGetShortAck is true if the sidecar may replace the routes in the acknowledgement by a note.
+	mayGetShortAck bool
 }
 
-// waiter gathers the answer to one request. stream.mu guards it.
+// answerWaiter assembles the answer to one request. stream.mu guards it.
 //
-// Its timers know only the request's id. The runtime can keep a stopped timer until that is due, and a timer that
-// referred to the waiter would keep the command and the answer in memory for as long.
-type waiter struct {
+// Its timers capture only the request's id. The runtime may keep a stopped timer until its deadline, so
+// a timer that referred to this struct would keep the command and the answer in memory until then.
+type answerWaiter struct {
 	request
 	kind    answerKind
 	timer   *time.Timer
 	answer  Answer
-	entries int // of a list, also those that were left out
+	entries int // list entries so far, including those that were left out
 	bytes   int
-	// silence runs from when the message is handed to the stream; quiet counts its
-	// steps since the node said something about the request.
-	silence *time.Timer
-	quiet   int
+	// silenceTimer runs from when the request is written to the stream. silentSteps counts its steps
+	// since the node's last response to the request.
+	silenceTimer *time.Timer
+	silentSteps  int
 }
 
-// request sends a message and registers who waits for its answer. It never blocks.
-func (st *stream) request(message *controllerpb.ControlMessage, request request) error {
+// sendRequest queues a message for the node, and registers a waiter for its answer. It never blocks.
+func (st *stream) sendRequest(message *controllerpb.ControlMessage, request request) error {
 	id := message.GetMessageId()
-	w := &waiter{request: request, kind: kindOfAnswerTo(message), answer: Answer{MessageID: id}}
+	w := &answerWaiter{request: request, kind: kindOfAnswerTo(message), answer: Answer{MessageID: id}}
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.closed {
 		return ErrStreamEnded
 	}
-	if !st.outbox.offerNoted(message, func() { st.handedOver(id, w) }) {
+	if !st.outbox.tryOffer(message, func() { st.startSilenceTimer(id, w) }) {
 		return ErrQueueFull
 	}
 	st.waiters[id] = w
 	if w.kind == routeList {
-		st.routeLists++
+		st.pendingRouteLists++
 	}
-	w.timer = time.AfterFunc(request.timeout, func() { st.expire(id) })
+	w.timer = time.AfterFunc(request.timeout, func() { st.expireCall(id) })
 	st.service.stats.calls.Add(1)
 	return nil
 }
 
-// expire ends a call that was not answered in time.
-func (st *stream) expire(id string) {
+// expireCall ends a call that was not answered in time.
+func (st *stream) expireCall(id string) {
 	st.mu.Lock()
 	w, waiting := st.waiters[id]
 	if !waiting {
 		st.mu.Unlock()
 		return
 	}
-	st.forget(id, w)
-	if w.late != nil {
-		if len(st.lateIDs) == maxLate {
-			delete(st.late, st.lateIDs[0])
-			st.lateIDs = st.lateIDs[1:]
+	st.removeWaiter(id, w)
+	if w.onLate != nil {
+		if len(st.lateCallOrder) == maxLateCalls {
+			delete(st.lateCallbacks, st.lateCallOrder[0])
+			st.lateCallOrder = st.lateCallOrder[1:]
 		}
-		st.late[id] = w.late
-		st.lateIDs = append(st.lateIDs, id)
+		st.lateCallbacks[id] = w.onLate
+		st.lateCallOrder = append(st.lateCallOrder, id)
 	}
 	st.mu.Unlock()
 	st.service.stats.callsTimedOut.Add(1)
 	w.done(Answer{Err: ErrTimeout, MessageID: id})
 }
 
-// deliver hands an answer, or a chunk of one, to who waits for it.
-func (st *stream) deliver(message *controllerpb.ControlMessage) {
+// deliverAnswer passes an answer, or a chunk of one, to its waiter.
+func (st *stream) deliverAnswer(message *controllerpb.ControlMessage) {
 	kind, id := answerOf(message)
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	if id != "" && id == st.firstID {
+	if id != "" && id == st.firstMessageID {
 		st.phase.advance(phaseServing)
 	}
 	w, waiting := st.waiters[id]
@@ -118,50 +117,51 @@ func (st *stream) deliver(message *controllerpb.ControlMessage) {
 		return
 	}
 	if w.add(message) {
-		st.complete(id, w)
+		st.completeCall(id, w)
 	}
 }
 
-// deliverLate tells that a call was answered after its time. st.mu is held.
+// deliverLate calls the Late callback of a call that was answered after its timeout. st.mu is held.
 func (st *stream) deliverLate(id string) {
-	late, ok := st.late[id]
+	late, ok := st.lateCallbacks[id]
 	if !ok {
 		st.service.stats.unmatchedAnswers.Add(1)
 		return
 	}
-	// lateIDs keeps the id until it is the oldest: that only bounds the map.
-	delete(st.late, id)
+	// The id can stay in lateCallOrder, which only serves to evict the oldest callback.
+	delete(st.lateCallbacks, id)
 	go late()
 }
 
-// complete ends a call with what its waiter gathered. st.mu is held.
-func (st *stream) complete(id string, w *waiter) {
-	st.forget(id, w)
+// completeCall ends a call with the answer that its waiter has assembled. st.mu is held.
+func (st *stream) completeCall(id string, w *answerWaiter) {
+	st.removeWaiter(id, w)
 	w.timer.Stop()
 	go w.done(w.answer)
 }
 
-// forget removes a call that has ended. st.mu is held.
-func (st *stream) forget(id string, w *waiter) {
+// removeWaiter removes a call that has ended. st.mu is held.
+func (st *stream) removeWaiter(id string, w *answerWaiter) {
 	delete(st.waiters, id)
-	if w.silence != nil {
-		w.silence.Stop()
+	if w.silenceTimer != nil {
+		w.silenceTimer.Stop()
 	}
 	if w.kind == routeList {
-		st.routeLists--
-		st.routesListed = time.Now()
+		st.pendingRouteLists--
+		st.routeListEndedAt = time.Now()
 	}
 }
 
-// audited reports whether the node's names are being compared with its list, or
-// were a moment ago: the outcome may be under way to the log (protocol N8).
-func (st *stream) audited() bool { return st.listedWithin(auditTime) }
+// isNameCheckInProgress reports whether the node's names are being compared with its route list, or were so
+// recently that the result may not be in the log yet (protocol N8).
+func (st *stream) isNameCheckInProgress() bool { return st.sentRouteListWithin(nameCheckTime) }
 
-// listedWithin reports whether a route list is under way, or has ended less than that time ago.
-func (st *stream) listedWithin(period time.Duration) bool {
+// sentRouteListWithin reports whether a request for the node's route list is pending, or has ended less
+// than period ago.
+func (st *stream) sentRouteListWithin(period time.Duration) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.routeLists > 0 || !st.routesListed.IsZero() && time.Since(st.routesListed) < period
+	return st.pendingRouteLists > 0 || !st.routeListEndedAt.IsZero() && time.Since(st.routeListEndedAt) < period
 }
 
 // failCalls ends all calls of a stream that has ended, and refuses new ones.
@@ -174,13 +174,13 @@ func (st *stream) failCalls() {
 	}
 	for id, w := range st.waiters {
 		w.answer = Answer{Err: ErrStreamEnded, MessageID: id}
-		st.complete(id, w)
+		st.completeCall(id, w)
 	}
-	st.late, st.lateIDs = nil, nil
+	st.lateCallbacks, st.lateCallOrder = nil, nil
 }
 
-// redactErrors takes credentials out of a node's refusals, which go on into the state, events, logs
-// and traces.
+// redactErrors removes credentials from the error texts in an acknowledgement, which go on into the
+// state, events, logs and traces.
 func redactErrors(ack *controllerpb.ConfigurationCommandAck) {
 	for _, connection := range ack.GetConnectionsStatus() {
 		connection.ErrorMsg = redact.Text(connection.GetErrorMsg())
@@ -190,10 +190,10 @@ func redactErrors(ack *controllerpb.ConfigurationCommandAck) {
 	}
 }
 
-// add takes one message and reports whether the answer is complete.
-func (w *waiter) add(message *controllerpb.ControlMessage) bool {
+// add adds one message to the answer, and reports whether the answer is complete.
+func (w *answerWaiter) add(message *controllerpb.ControlMessage) bool {
 	done := true
-	w.quiet = 0
+	w.silentSteps = 0
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommandAck:
 		w.answer.Ack = payload.ConfigCommandAck
@@ -201,7 +201,7 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		w.addConnections(payload.ConnectionListResponse.GetEntries())
 		done = payload.ConnectionListResponse.GetDone()
-		w.answer.Recall = note.OfList(payload.ConnectionListResponse).GetRecall()
+		w.answer.Recall = note.OfListMessage(payload.ConnectionListResponse).GetRecall()
 	case *controllerpb.ControlMessage_RouteListResponse:
 		w.addRoutes(payload.RouteListResponse.GetEntries())
 		done = payload.RouteListResponse.GetDone()
@@ -209,7 +209,7 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	w.bytes += proto.Size(message)
 	entries := w.entries
 	if w.brief != nil {
-		entries += w.brief.Entries // a list without an end still meets its bound
+		entries += w.brief.Entries // count trimmed entries too, so that an endless list still hits the limit
 		if done {
 			w.answer.AllRoutesDone, w.answer.Digest, w.answer.PeerSums = w.brief.AllRoutesDone, w.brief.Digest(), w.brief.PeerSums()
 		}
@@ -218,11 +218,11 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 		w.answer = Answer{Err: ErrAnswerTooLarge, MessageID: w.answer.MessageID}
 		return true
 	}
-	if w.shortAck && note.Of(w.answer.Ack).GetShortAck() {
+	if w.mayGetShortAck && note.Of(w.answer.Ack).GetShortAck() {
 		w.answer.AllRoutesDone = true
 	}
-	if done && w.summed {
-		w.takeSums(message.GetRouteListResponse())
+	if done && w.sidecarSendsChecksums {
+		w.applyChecksums(message.GetRouteListResponse())
 	}
 	return done
 }
@@ -237,7 +237,7 @@ func kindOfAnswerTo(request *controllerpb.ControlMessage) answerKind {
 	return commandAck
 }
 
-// answerOf returns what a message answers; noAnswer if it answers nothing.
+// answerOf returns the kind of an answer and the id of its request, or noAnswer for any other message.
 func answerOf(message *controllerpb.ControlMessage) (answerKind, string) {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommandAck:

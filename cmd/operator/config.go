@@ -64,7 +64,7 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 	if clusterfiles.IsSettings(path) {
 		return clusterfiles.CheckSettings(ctx, path), " is valid as the settings of all replicas"
 	}
-	if text, err := input.Read(ctx, path, input.Configuration); err == nil && process.IsFile(text) {
+	if text, err := input.Read(ctx, path, input.Configuration); err == nil && process.IsSidecarFile(text) {
 		return sidecarProblems(ctx, path, text), " is valid as a sidecar's file"
 	}
 	ctx = clusterfiles.AsInstalled(ctx, path)

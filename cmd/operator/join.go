@@ -226,12 +226,12 @@ func (j *joining) write() error {
 	// The node ends at its start if it lacks the certificates for its sidecar, and it may be the faster.
 	listen := netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice()
 	if j.Service == nil {
-		return process.Prepare(filepath.Join(j.Dir, site.SidecarDir), listen)
+		return process.PrepareCertificates(filepath.Join(j.Dir, site.SidecarDir), listen)
 	}
 	if len(outcome.Edited) > 0 { // Such files may name another directory.
 		return nil
 	}
-	if err := process.PrepareForUnit(site.StateDir, listen, j.Service.UID, j.Service.GID); err != nil {
+	if err := process.PrepareForSystemdUnit(site.StateDir, listen, j.Service.UID, j.Service.GID); err != nil {
 		j.warnf("start the sidecar before the node, since their certificates cannot be made now: %v", err)
 	}
 	return nil

@@ -28,13 +28,13 @@ func NewSidecarCommand(version string) *cobra.Command {
 		RunE:    func(command *cobra.Command, _ []string) error { return runSidecar(command, given, version) },
 	}
 	flags := command.Flags()
-	flags.StringVarP(&given.Config, configFlag, "c", "", "the sidecar's configuration `file`")
+	flags.StringVarP(&given.ConfigPath, configFlag, "c", "", "the sidecar's configuration `file`")
 	flags.StringVar(&given.Server, serverFlag, "", "the southbound `addresses` of the replicas, with commas between them, or one name for all; TLS unless they begin with http://")
 	flags.StringVar(&given.Dir, "dir", "", "the `directory` for the certificates of node and sidecar")
 	flags.StringVar(&given.Listen, "listen", "", "the loopback `address` to which the node connects (default "+process.DefaultListen+")")
 	flags.StringVar(&given.Admin, "admin", "", "the `address` of probes and metrics")
 	flags.BoolVar(&given.Tunnel, "tunnel", false, "dial the links of a node that has the sidecar as its proxy")
-	flags.BoolVar(&given.AsideAtEnding, "step-aside-at-ending", false, "answer /ending only when a hub has stepped aside; whoever reaches --admin can then move its routes")
+	flags.BoolVar(&given.StepAsideOnPreStop, "step-aside-at-ending", false, "answer /ending only when a hub has stepped aside; whoever reaches --admin can then move its routes")
 	command.AddCommand(newStepAsideCommand())
 	return command
 }
@@ -54,7 +54,7 @@ func newStepAsideCommand() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			outcome, err := process.StepAside(command.Context(), dir)
-			if errors.As(err, new(process.GaveUpError)) {
+			if errors.As(err, new(process.StepAsideTimeoutError)) {
 				return &exitError{ExitNotConverged, err}
 			}
 			if err == nil {

@@ -9,64 +9,67 @@ import (
 )
 
 const (
-	// maxDistinct reports go out in full, and as many again with short texts in place of their
-	// own. So a page stays below the 1 MiB of an answer between replicas, whatever the sidecars say.
-	maxDistinct    = 500
-	shortFailure   = "a file that its log names"
-	shortUnreached = "the others"
+	// maxDistinctReports is how many distinct sidecar reports a replica's page carries in full. Up to
+	// the same number of further reports are sent with short placeholders for their texts. So a page
+	// stays below the 1 MiB limit of a response between replicas, whatever the sidecars report.
+	maxDistinctReports = 500
+	shortFailure       = "a file that its log names"
+	shortUnreached     = "the others"
 )
 
-// page is what one replica knows at first hand.
-type page struct {
+// replicaPage is the data that one replica publishes to the others: its address, and its sidecars' reports.
+type replicaPage struct {
 	bootID, address string
-	// reports and traffic are by the counters of the sessions.
+	// reports and traffic are keyed by the counter that numbers a node's session at the replica.
 	reports map[uint64]*slimcppb.SidecarReport
 	traffic map[uint64]*slimcppb.TrafficReport
 }
 
-// proto sends each distinct report once: most sidecars of a fleet say the same.
-func (p *page) proto() *slimcppb.RosterPage {
-	type texts struct {
-		version, failure, unreached string
-		guards                      bool
+// toProto encodes the page. It includes each distinct report only once, since most sidecars of a fleet
+// send the same report.
+func (p *replicaPage) toProto() *slimcppb.RosterPage {
+	type reportKey struct {
+		version, writeFailure, unreachedReplicas string
+		canGuard                                 bool
 	}
-	message := &slimcppb.RosterPage{BootId: p.bootID, SiteAddress: p.address, Traffic: trafficProto(p.traffic)}
-	groups := map[texts]*slimcppb.ReportedSessions{}
+	message := &slimcppb.RosterPage{BootId: p.bootID, SiteAddress: p.address, Traffic: trafficToProto(p.traffic)}
+	groups := map[reportKey]*slimcppb.ReportedSessions{}
 	for _, counter := range slices.Sorted(maps.Keys(p.reports)) {
 		report := p.reports[counter]
-		said := texts{report.GetVersion(), report.GetWriteFailure(), report.GetUnreached(), report.GetGuards()}
-		if groups[said] == nil && len(groups) >= maxDistinct {
-			said.failure, said.unreached = inPlaceOf(said.failure, shortFailure), inPlaceOf(said.unreached, shortUnreached)
+		key := reportKey{report.GetVersion(), report.GetWriteFailure(), report.GetUnreached(), report.GetGuards()}
+		if groups[key] == nil && len(groups) >= maxDistinctReports {
+			key.writeFailure, key.unreachedReplicas = placeholderIfSet(key.writeFailure, shortFailure), placeholderIfSet(key.unreachedReplicas, shortUnreached)
 		}
-		if groups[said] == nil && len(groups) < 2*maxDistinct {
-			report = note.Bounded(report)
-			report.WriteFailure, report.Unreached = said.failure, said.unreached
-			groups[said] = &slimcppb.ReportedSessions{Report: report}
-			message.Sidecars = append(message.Sidecars, groups[said])
+		if groups[key] == nil && len(groups) < 2*maxDistinctReports {
+			report = note.BoundedReport(report)
+			report.WriteFailure, report.Unreached = key.writeFailure, key.unreachedReplicas
+			groups[key] = &slimcppb.ReportedSessions{Report: report}
+			message.Sidecars = append(message.Sidecars, groups[key])
 		}
-		if group := groups[said]; group != nil {
+		if group := groups[key]; group != nil {
 			group.Counters = append(group.Counters, counter)
 		}
 	}
 	return message
 }
 
-func inPlaceOf(text, short string) string {
+func placeholderIfSet(text, short string) string {
 	if text == "" {
 		return ""
 	}
 	return short
 }
 
-// pageOf bounds what another replica has sent. Sidecars check the form of the address.
-func pageOf(message *slimcppb.RosterPage) *page {
-	p := &page{bootID: message.GetBootId(), reports: map[uint64]*slimcppb.SidecarReport{}, traffic: trafficOf(message.GetTraffic())}
+// pageFromProto decodes the page that another replica has published, and limits the size of its address
+// and reports. It does not check the address's syntax; the sidecars do.
+func pageFromProto(message *slimcppb.RosterPage) *replicaPage {
+	p := &replicaPage{bootID: message.GetBootId(), reports: map[uint64]*slimcppb.SidecarReport{}, traffic: trafficFromProto(message.GetTraffic())}
 	if address := message.GetSiteAddress(); len(address) <= note.MaxAddressBytes {
 		p.address = address
 	}
 	groups := message.GetSidecars()
-	for _, group := range groups[:min(len(groups), 2*maxDistinct)] {
-		report := note.Bounded(group.GetReport())
+	for _, group := range groups[:min(len(groups), 2*maxDistinctReports)] {
+		report := note.BoundedReport(group.GetReport())
 		for _, counter := range group.GetCounters() {
 			p.reports[counter] = report
 		}

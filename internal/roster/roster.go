@@ -11,7 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Options are what a Roster needs.
+// Options configures a Roster.
 type Options struct {
 	ReplicaID, BootID string
 	// Address is where sites reach this replica. It may be empty.
@@ -23,38 +23,40 @@ type Options struct {
 	Logger hclog.Logger
 }
 
-// Roster has the pages of all members. Create it with New.
+// Roster stores the page (address and sidecar reports) of each cluster member. Create it with New.
 type Roster struct {
 	slimcppb.UnimplementedRosterServiceServer
 	options Options
 
 	mu sync.Mutex
-	// pages has the own page, and those of the members that have answered.
-	pages map[string]*page
-	// ownChanged is closed and replaced when the own page changes, and trafficChanged when only its traffic does.
-	ownChanged, trafficChanged chan struct{}
+	// pages maps replica ids to pages, for this replica and each member that has responded.
+	pages map[string]*replicaPage
+	// ownPageChanged is closed and replaced when this replica's page changes. trafficChanged is closed and
+	// replaced when only the page's traffic changes.
+	ownPageChanged, trafficChanged chan struct{}
 }
 
-// New returns a roster that knows only its own replica until Run is called.
+// New returns a roster that contains only this replica until Run is called.
 func New(options Options) *Roster {
-	own := &page{
+	own := &replicaPage{
 		bootID: options.BootID, address: options.Address,
 		reports: map[uint64]*slimcppb.SidecarReport{}, traffic: map[uint64]*slimcppb.TrafficReport{},
 	}
 	return &Roster{
-		options: options, pages: map[string]*page{options.ReplicaID: own},
-		ownChanged: make(chan struct{}), trafficChanged: make(chan struct{}),
+		options: options, pages: map[string]*replicaPage{options.ReplicaID: own},
+		ownPageChanged: make(chan struct{}), trafficChanged: make(chan struct{}),
 	}
 }
 
-// SetAddress changes where sites reach this replica.
+// SetAddress changes the address at which sites reach this replica.
 func (r *Roster) SetAddress(address string) {
-	r.changeOwn(func(own *page) { own.address = address })
+	r.updateOwnPage(func(own *replicaPage) { own.address = address })
 }
 
-// SetReport notes what the sidecar of one of this replica's sessions says. Nil forgets the session.
+// SetReport stores the sidecar's report for one of this replica's sessions. A nil report deletes the
+// session's report and traffic.
 func (r *Roster) SetReport(counter uint64, report *slimcppb.SidecarReport) {
-	r.changeOwn(func(own *page) {
+	r.updateOwnPage(func(own *replicaPage) {
 		if report == nil {
 			delete(own.reports, counter)
 			delete(own.traffic, counter)
@@ -64,16 +66,16 @@ func (r *Roster) SetReport(counter uint64, report *slimcppb.SidecarReport) {
 	})
 }
 
-func (r *Roster) changeOwn(change func(*page)) {
+func (r *Roster) updateOwnPage(change func(*replicaPage)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	change(r.pages[r.options.ReplicaID])
-	close(r.ownChanged)
-	r.ownChanged = make(chan struct{})
+	close(r.ownPageChanged)
+	r.ownPageChanged = make(chan struct{})
 }
 
-// Report returns what the sidecar of a session at any replica says, or nil if that is not known.
-// The caller must not change it.
+// Report returns the sidecar's report for a session at any replica, or nil if there is none. The caller
+// must not change it.
 func (r *Roster) Report(session fsm.SessionName) *slimcppb.SidecarReport {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -83,7 +85,8 @@ func (r *Roster) Report(session fsm.SessionName) *slimcppb.SidecarReport {
 	return nil
 }
 
-// Replicas returns the list for sidecars. It is nil while this replica is no member of a cluster.
+// Replicas returns the list of replicas and their addresses that sidecars are sent. It returns nil
+// while this replica is not a member of a cluster.
 func (r *Roster) Replicas() *slimcppb.ReplicaList {
 	members := r.options.Members()
 	if len(members) == 0 {

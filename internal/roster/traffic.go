@@ -13,14 +13,15 @@ import (
 )
 
 const (
-	// maxPageTraffic is the part of a page's 1 MiB that the sidecars' reports leave for their traffic.
-	maxPageTraffic = 512 << 10
-	// sessionOverhead bounds what a session adds to its report on a page.
+	// maxPageTrafficBytes is the part of a page's 1 MiB that is available for traffic reports. The rest
+	// is for the sidecars' status reports.
+	maxPageTrafficBytes = 512 << 10
+	// sessionOverhead bounds the bytes that encoding adds to each session's traffic report in a replica's page.
 	sessionOverhead = 20
 )
 
-// SetTraffic notes what the sidecar of one of this replica's sessions has counted. The report must be a result
-// of note.BoundedTraffic. It is forgotten together with what SetReport has noted.
+// SetTraffic stores the sidecar's traffic report for one of this replica's sessions. The caller must
+// have limited its size with note.BoundedTraffic. To delete it, call SetReport with nil.
 func (r *Roster) SetTraffic(counter uint64, report *slimcppb.TrafficReport) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -29,7 +30,7 @@ func (r *Roster) SetTraffic(counter uint64, report *slimcppb.TrafficReport) {
 	r.trafficChanged = make(chan struct{})
 }
 
-// Traffic returns what the sidecar of a session at any replica has counted, or nil if that is not known.
+// Traffic returns the sidecar's traffic report for a session at any replica, or nil if there is none.
 // The caller must not change it.
 func (r *Roster) Traffic(session fsm.SessionName) *slimcppb.TrafficReport {
 	r.mu.Lock()
@@ -40,27 +41,27 @@ func (r *Roster) Traffic(session fsm.SessionName) *slimcppb.TrafficReport {
 	return nil
 }
 
-// trafficProto shares the room of a page among the sessions. The small reports come first, so that the
-// large ones get what those leave.
-func trafficProto(reports map[uint64]*slimcppb.TrafficReport) (all []*slimcppb.SessionTraffic) {
+// trafficToProto encodes the traffic reports, and divides maxPageTrafficBytes among them. Small reports
+// come first, so that large reports get the bytes that are left over.
+func trafficToProto(reports map[uint64]*slimcppb.TrafficReport) (all []*slimcppb.SessionTraffic) {
 	counters := slices.SortedFunc(maps.Keys(reports), func(a, b uint64) int {
 		return cmp.Or(cmp.Compare(len(reports[a].GetNeighbours()), len(reports[b].GetNeighbours())), cmp.Compare(a, b))
 	})
-	room := maxPageTraffic
+	remaining := maxPageTrafficBytes
 	for i, counter := range counters {
-		report, share := reports[counter], room/(len(counters)-i)-sessionOverhead
+		report, share := reports[counter], remaining/(len(counters)-i)-sessionOverhead
 		if proto.Size(report) > share {
 			report = note.BoundedTraffic(report, share)
 		}
 		if proto.Size(report) > 0 {
 			all = append(all, &slimcppb.SessionTraffic{Counter: counter, Report: report})
-			room -= proto.Size(report) + sessionOverhead
+			remaining -= proto.Size(report) + sessionOverhead
 		}
 	}
 	return all
 }
 
-func trafficOf(sessions []*slimcppb.SessionTraffic) map[uint64]*slimcppb.TrafficReport {
+func trafficFromProto(sessions []*slimcppb.SessionTraffic) map[uint64]*slimcppb.TrafficReport {
 	reports := map[uint64]*slimcppb.TrafficReport{}
 	for _, session := range sessions {
 		reports[session.GetCounter()] = note.BoundedTraffic(session.GetReport(), note.MaxTrafficBytes)

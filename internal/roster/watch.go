@@ -15,44 +15,50 @@ import (
 )
 
 const (
-	// memberPeriod is how often the roster looks who the members are, and calls one again that has not answered.
-	memberPeriod = 500 * time.Millisecond
-	// olderPause is the wait before a member of 0.4.0 is asked whether it has been upgraded.
-	olderPause = 3 * time.Second
-	// pagePause gathers changes, so that a fleet which registers at once does not cost a page for each node.
-	pagePause = 200 * time.Millisecond
-	// trafficPause gathers the reports of traffic, which never stop coming.
-	trafficPause = time.Second
+	// memberPollInterval is how often the roster reads the list of members, and retries a member that
+	// has not responded.
+	memberPollInterval = 500 * time.Millisecond
+	// oldMemberRetryDelay is the wait before retrying a member of version 0.4.0, which lacks the roster
+	// service until it is upgraded.
+	oldMemberRetryDelay = 3 * time.Second
+	// pageBatchDelay is the least time between two pages sent to a watcher. It batches changes, so that
+	// a fleet which registers at once does not cost a page for each node.
+	pageBatchDelay = 200 * time.Millisecond
+	// trafficBatchDelay is how long a change of traffic waits before the page is sent. It batches
+	// traffic reports, which arrive continuously.
+	trafficBatchDelay = time.Second
 )
 
-// Register adds the service to a cluster port.
+// Register adds the roster's gRPC service to the server that other replicas connect to.
 func (r *Roster) Register(registrar grpc.ServiceRegistrar) {
 	slimcppb.RegisterRosterServiceServer(registrar, r)
 }
 
-// WatchRoster implements slimcppb.RosterServiceServer.
+// WatchRoster streams this replica's page (its address and sidecar reports) to another replica: at
+// once, and again after changes.
 func (r *Roster) WatchRoster(_ *slimcppb.WatchRosterRequest, stream grpc.ServerStreamingServer[slimcppb.RosterPage]) error {
 	for ctx := stream.Context(); ; {
 		r.mu.Lock()
-		own, changed, counted := r.pages[r.options.ReplicaID].proto(), r.ownChanged, r.trafficChanged
+		own, changed, trafficChanged := r.pages[r.options.ReplicaID].toProto(), r.ownPageChanged, r.trafficChanged
 		r.mu.Unlock()
 		if err := stream.Send(own); err != nil {
 			return err
 		}
-		sleep.For(ctx, pagePause)
-		if !awaitChange(ctx, changed, counted) {
+		sleep.For(ctx, pageBatchDelay)
+		if !awaitPageChange(ctx, changed, trafficChanged) {
 			return status.FromContextError(ctx.Err()).Err()
 		}
 	}
 }
 
-// awaitChange returns when the next page is due, and false if the context ends first.
-func awaitChange(ctx context.Context, changed, counted <-chan struct{}) bool {
+// awaitPageChange blocks until this replica's page must be sent again: at once after a change, or
+// trafficBatchDelay after a change of traffic only. It returns false if the context ends first.
+func awaitPageChange(ctx context.Context, changed, trafficChanged <-chan struct{}) bool {
 	var trafficDue <-chan time.Time
 	for {
 		select {
-		case <-counted:
-			counted, trafficDue = nil, time.After(trafficPause)
+		case <-trafficChanged:
+			trafficChanged, trafficDue = nil, time.After(trafficBatchDelay)
 		case <-trafficDue:
 			return true
 		case <-changed:
@@ -68,7 +74,7 @@ func (r *Roster) Run(ctx context.Context) {
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	stops := map[string]context.CancelFunc{}
-	sleep.Every(ctx, memberPeriod, func() {
+	sleep.Every(ctx, memberPollInterval, func() {
 		members := r.options.Members()
 		for id, stop := range stops {
 			if !slices.Contains(members, id) {
@@ -80,24 +86,24 @@ func (r *Roster) Run(ctx context.Context) {
 			if id != r.options.ReplicaID && stops[id] == nil {
 				whileMember, stop := context.WithCancel(ctx)
 				stops[id] = stop
-				watchers.Go(func() { r.watch(whileMember, id) })
+				watchers.Go(func() { r.watchMember(whileMember, id) })
 			}
 		}
 	})
 }
 
-// watch keeps the page of one member until the context ends.
-func (r *Roster) watch(ctx context.Context, id string) {
+// watchMember keeps the copy of one member's page up to date until the context ends, and then deletes it.
+func (r *Roster) watchMember(ctx context.Context, id string) {
 	for pause := time.Duration(0); sleep.For(ctx, pause); {
-		err := r.receive(ctx, id)
+		err := r.receivePages(ctx, id)
 		r.mu.Lock()
-		if p := r.pages[id]; p != nil { // Its address stays, since it will probably come back there.
+		if p := r.pages[id]; p != nil { // Drop the member's reports but keep its address, at which it will probably return.
 			p.reports, p.traffic = nil, nil
 		}
 		r.mu.Unlock()
 		r.options.Logger.Trace("not watching the page of a member", "replica", id, "error", err)
-		if pause = memberPeriod; status.Code(err) == codes.Unimplemented {
-			pause = olderPause
+		if pause = memberPollInterval; status.Code(err) == codes.Unimplemented {
+			pause = oldMemberRetryDelay
 		}
 	}
 	r.mu.Lock()
@@ -105,8 +111,9 @@ func (r *Roster) watch(ctx context.Context, id string) {
 	delete(r.pages, id)
 }
 
-// receive returns why a member's stream has ended. The pings of the cluster port end one that is silent.
-func (r *Roster) receive(ctx context.Context, id string) error {
+// receivePages stores each page that a member streams, and returns the error that ended the stream. The
+// cluster port's keepalive pings end a dead stream.
+func (r *Roster) receivePages(ctx context.Context, id string) error {
 	conn, err := r.options.Conn(id)
 	if err != nil {
 		return err
@@ -120,7 +127,7 @@ func (r *Roster) receive(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
-		p := pageOf(message)
+		p := pageFromProto(message)
 		r.mu.Lock()
 		r.pages[id] = p
 		r.mu.Unlock()

@@ -9,62 +9,67 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxShortAcks bounds the commands that the node has not answered. An older one gets its whole answer.
+// maxShortAcks bounds the unanswered commands that ackShortener tracks. The acknowledgement of an older
+// command is forwarded whole.
 const maxShortAcks = 16
 
-// shortAcks are the commands whose acknowledgement a replica wants without the routes, the oldest first.
-// A node repeats each route in its answer, so a move to another hub would otherwise go at the pace of the
-// site's uplink (protocol H7).
-type shortAcks struct {
-	mu   sync.Mutex
-	open []openCommand
+// ackShortener removes the per-route results from the node's acknowledgements of commands, where the
+// replica has requested that. A node repeats each route in its acknowledgement, so the site's upstream
+// bandwidth would otherwise limit how fast routes move to another hub (protocol H7). The pending
+// commands are kept oldest first.
+type ackShortener struct {
+	mu      sync.Mutex
+	pending []pendingCommand
 }
 
-type openCommand struct {
+type pendingCommand struct {
 	id string
-	// routes is how many the answer has if all are done. It is 0 for a full state whose routes nobody asks about.
-	routes    int
-	fullState bool
+	// expectedRoutes is the number of routes in the acknowledgement if all succeed. It is 0 for a full
+	// state whose route results the replica does not need.
+	expectedRoutes int
+	isFullState    bool
 }
 
-// expect must be called before the node gets the command. Only the replica can count the routes of a full state's
-// answer, since that also has those that the node removes.
-func (s *shortAcks) expect(id string, command *controllerpb.ConfigurationCommand, routesOfFullState int) {
+// expect registers a command whose acknowledgement is to be shortened. Call it before the node gets the
+// command. The replica supplies routesOfFullState, because the acknowledgement of a full state also
+// lists the routes that the node removes.
+func (s *ackShortener) expect(id string, command *controllerpb.ConfigurationCommand, routesOfFullState int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.open) == maxShortAcks {
-		s.open = slices.Delete(s.open, 0, 1)
+	if len(s.pending) == maxShortAcks {
+		s.pending = slices.Delete(s.pending, 0, 1)
 	}
 	routes := len(command.GetRoutesToSet()) + len(command.GetRoutesToDelete())
 	if command.GetReconcile() {
 		routes = routesOfFullState
 	}
-	s.open = append(s.open, openCommand{id: id, routes: routes, fullState: command.GetReconcile()})
+	s.pending = append(s.pending, pendingCommand{id: id, expectedRoutes: routes, isFullState: command.GetReconcile()})
 }
 
-func (s *shortAcks) take(id string) (command openCommand, found bool) {
+func (s *ackShortener) removePending(id string) (command pendingCommand, found bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	at := slices.IndexFunc(s.open, func(open openCommand) bool { return open.id == id })
+	at := slices.IndexFunc(s.pending, func(open pendingCommand) bool { return open.id == id })
 	if at < 0 {
-		return openCommand{}, false
+		return pendingCommand{}, false
 	}
-	command = s.open[at]
-	s.open = slices.Delete(s.open, at, at+1)
+	command = s.pending[at]
+	s.pending = slices.Delete(s.pending, at, at+1)
 	return command, true
 }
 
-// shorten leaves the routes out of an acknowledgement, unless they tell the replica something.
-func (s *shortAcks) shorten(ack *controllerpb.ConfigurationCommandAck) {
-	command, found := s.take(ack.GetOriginalMessageId())
+// shorten removes the per-route results from a command's acknowledgement, unless the replica needs
+// them, for example because a route has failed.
+func (s *ackShortener) shorten(ack *controllerpb.ConfigurationCommandAck) {
+	command, found := s.removePending(ack.GetOriginalMessageId())
 	isNews := func(route *controllerpb.RouteAck) bool {
-		return !route.GetSuccess() || !command.fullState && route.GetRoute().GetLinkId() == ""
+		return !route.GetSuccess() || !command.isFullState && route.GetRoute().GetLinkId() == ""
 	}
 	switch {
 	case !found:
-	case command.fullState && command.routes == 0: // The leader reads the node's lists next.
+	case command.isFullState && command.expectedRoutes == 0: // The leader needs no results, since it lists the node's routes next.
 		ack.RoutesStatus = nil
-	case len(ack.GetRoutesStatus()) == command.routes && !slices.ContainsFunc(ack.GetRoutesStatus(), isNews):
+	case len(ack.GetRoutesStatus()) == command.expectedRoutes && !slices.ContainsFunc(ack.GetRoutesStatus(), isNews):
 		ack.RoutesStatus = nil
 		note.Attach(ack, &slimcppb.SidecarNote{ShortAck: true})
 	}

@@ -26,7 +26,7 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 		"it has removed too few": {answers: []*controllerpb.RouteAck{done, done}, full: true, counted: 3, kept: 2},
 		"it has refused a route": {answers: []*controllerpb.RouteAck{done, refused, dropped}, full: true, counted: 3, kept: 3},
 	} {
-		var acks shortAcks
+		var acks ackShortener
 		if !c.unasked {
 			acks.expect("id", &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{route, route}, Reconcile: c.full}, c.counted)
 		}
@@ -38,12 +38,12 @@ func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {
 }
 
 func TestOldestUnansweredCommandIsForgotten(t *testing.T) {
-	var acks shortAcks
+	var acks ackShortener
 	acks.expect("oldest", nil, 0)
 	for range maxShortAcks {
 		acks.expect("later", nil, 0)
 	}
-	if _, found := acks.take("oldest"); found || len(acks.open) != maxShortAcks {
-		t.Errorf("the oldest is kept: %t, with %d others", found, len(acks.open))
+	if _, found := acks.removePending("oldest"); found || len(acks.pending) != maxShortAcks {
+		t.Errorf("the oldest is kept: %t, with %d others", found, len(acks.pending))
 	}
 }

@@ -15,45 +15,50 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file has a hub step aside before it stops (protocol B2). The sidecar asks again and again, and
-// its replica says what the node should still wait for.
+// This file makes a hub step aside before it stops (protocol B2). The sidecar polls its replica, which
+// replies with what the node must still wait for.
 
 const (
-	// StepAsideLimit bounds the whole wait. It is below the 90 s after which systemd kills.
+	// StepAsideLimit bounds the whole wait for a hub to step aside. It is below the 90 s after which
+	// systemd kills a stopping service.
 	StepAsideLimit = 80 * time.Second
-	// idleLimit bounds it unless routes have moved within stopAnswerLimit.
-	idleLimit = 30 * time.Second
-	// otherHubLimit is the part of that in which the node waits for another hub to step back.
-	otherHubLimit = 20 * time.Second
-	// stopAnswerLimit is how long no replica may answer. It has room for a move to another one (protocol H8).
-	stopAnswerLimit = 4 * time.Second
-	// moveLimit is how long a sidecar whose stream has ended may take to reach another replica.
-	moveLimit = 2 * time.Second
-	// stopPause is the time between two requests.
-	stopPause = 100 * time.Millisecond
-	// inFlightTime lets the messages pass that had set out before their routes moved.
+	// stepAsideIdleLimit bounds a hub's wait to step aside. The wait goes on longer only if the replica
+	// has reported, within the last stopAnswerTimeout, that routes are still moving.
+	stepAsideIdleLimit = 30 * time.Second
+	// otherHubWaitLimit is how long a stopping hub waits for routes to move back to another hub that is
+	// returning. This time counts towards stepAsideIdleLimit.
+	otherHubWaitLimit = 20 * time.Second
+	// stopAnswerTimeout is how long the sidecar waits for the replica to answer any request whether the
+	// node may stop. It is long enough to switch to another replica (protocol H8).
+	stopAnswerTimeout = 4 * time.Second
+	// reattachTimeout is how long a stopping hub's sidecar may take to reach another replica after its
+	// stream has ended.
+	reattachTimeout = 2 * time.Second
+	// stopPollInterval is how often the sidecar asks the replica whether the node may stop.
+	stopPollInterval = 100 * time.Millisecond
+	// inFlightTime is the wait for messages that were already in flight when their routes moved.
 	inFlightTime = 500 * time.Millisecond
 )
 
 const noReplica = "its sidecar reaches no replica"
 
-// ErrGaveUp is wrapped by the error of a wait that has ended before routes led around the node.
-var ErrGaveUp = errors.New("the node has not stepped aside in time")
+// ErrStepAsideTimeout is wrapped by StepAside's error if the wait ends before routes lead around the node.
+var ErrStepAsideTimeout = errors.New("the node has not stepped aside in time")
 
-// StepAside returns when the messages of other groups no longer pass the node, or when it is of no use to
-// wait for that. The text says which of these it is. Several callers may wait at once.
+// StepAside blocks until the messages of other groups are routed around the node, or until waiting for
+// that is pointless. outcome describes which happened. Several callers may wait at once.
 func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 	n := s.node.Load()
 	if n == nil {
 		return "the node does not step aside: it is not connected to its sidecar", nil
 	}
 	began := time.Now()
-	whyNot, err := n.awaitStop(ctx)
-	waited := time.Since(began) > stopPause*3/2
-	s.drainWaits(ctx)
+	whyNot, err := n.awaitStopPermission(ctx)
+	waited := time.Since(began) > stopPollInterval*3/2
+	s.drainRouteWait(ctx)
 	var left []string
 	if err == nil && whyNot == "" {
-		left = n.passBacklog(ctx, began.Add(StepAsideLimit))
+		left = n.drainBacklog(ctx, began.Add(StepAsideLimit))
 	} else if err == nil && waited {
 		sleep.For(ctx, inFlightTime) // Some routes may have moved even if the node is still needed.
 	}
@@ -74,9 +79,11 @@ func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 	return outcome, nil
 }
 
-// passBacklog is awaitBacklog for a sidecar that accepts the links. Any other does not see their messages.
-func (n *node) passBacklog(ctx context.Context, deadline time.Time) (left []string) {
-	transit := n.sidecar.options.Transit
+// drainBacklog waits for the messages that are still in transit through the node, and returns the
+// neighbours that have some left. A sidecar that accepts no links cannot see the messages, and only
+// waits for inFlightTime.
+func (n *node) drainBacklog(ctx context.Context, deadline time.Time) (left []string) {
+	transit := n.sidecar.options.TransitTraffic
 	if transit == nil {
 		sleep.For(ctx, inFlightTime)
 		return nil
@@ -85,28 +92,29 @@ func (n *node) passBacklog(ctx context.Context, deadline time.Time) (left []stri
 	defer cancel()
 	defer transit(nil)
 	return awaitBacklog(ctx, func() map[string]traffic.Transit {
-		n.askToStop(&slimcppb.StopRequest{Impatient: true}) // This renews the mark of an earlier wait.
-		return transit(n.ledger.Services())
+		n.sendStopRequest(&slimcppb.StopRequest{Impatient: true}) // This keeps the node recorded as stepped aside, which may date from an earlier wait.
+		return transit(n.ledger.OwnNameHashes())
 	})
 }
 
-// awaitStop returns why the node has not stepped aside, unless it has.
-func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
-	if n.isStranded() {
+// awaitStopPermission polls the replica until the node may stop. whyNot is empty if the node has
+// stepped aside, and otherwise gives the reason.
+func (n *node) awaitStopPermission(ctx context.Context) (whyNot string, err error) {
+	if n.shouldStopWithoutReplica() {
 		return noReplica, nil
 	}
-	if !n.stepsAside.Load() {
+	if !n.canStepAside.Load() {
 		return "that needs a cluster of 0.5.0 whose upgrade is finalized", nil
 	}
 	began := time.Now()
-	answeredAt, waitsFor, limit := began, "an answer", idleLimit
-	last := n.stopAnswer.Load() // That of an earlier wait does not count.
-	for ctx.Err() == nil && time.Since(began) < limit && time.Since(answeredAt) < stopAnswerLimit {
-		n.askToStop(&slimcppb.StopRequest{Impatient: time.Since(began) >= otherHubLimit})
-		if !sleep.For(n.ctx, stopPause) {
+	answeredAt, waitsFor, limit := began, "an answer", stepAsideIdleLimit
+	last := n.stopAnswer.Load() // Ignore an answer that is left from an earlier call.
+	for ctx.Err() == nil && time.Since(began) < limit && time.Since(answeredAt) < stopAnswerTimeout {
+		n.sendStopRequest(&slimcppb.StopRequest{Impatient: time.Since(began) >= otherHubWaitLimit})
+		if !sleep.For(n.ctx, stopPollInterval) {
 			return "it has ended already", nil
 		}
-		if n.isStranded() {
+		if n.shouldStopWithoutReplica() {
 			return noReplica, nil
 		}
 		if answer := n.stopAnswer.Load(); answer != last {
@@ -115,29 +123,31 @@ func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
 			}
 			last, answeredAt, waitsFor = answer, time.Now(), note.OneLine(answer.GetWaitsFor())
 			if answer.GetRoutesMove() {
-				limit = min(max(limit, time.Since(began)+stopAnswerLimit), StepAsideLimit)
+				limit = min(max(limit, time.Since(began)+stopAnswerTimeout), StepAsideLimit)
 			}
 		}
 	}
-	return "", fmt.Errorf("%w: after %.0f s it still waits for %s", ErrGaveUp, time.Since(began).Seconds(), waitsFor)
+	return "", fmt.Errorf("%w: after %.0f s it still waits for %s", ErrStepAsideTimeout, time.Since(began).Seconds(), waitsFor)
 }
 
-// isStranded reports whether it is of no use to wait for a replica. Only a node that others dial, as they
-// do a hub, waits for a sidecar that is on its way from one replica to the next.
-func (n *node) isStranded() bool {
-	attached, alone, _ := n.hold.status()
-	dialled := slices.ContainsFunc(n.request.GetConnectionDetails(), func(listener *controllerpb.ConnectionDetails) bool {
+// shouldStopWithoutReplica reports whether the sidecar has no replica, and its stopping node should not
+// wait for one. Only a node that others dial, such as a hub, waits while its sidecar switches to
+// another replica.
+func (n *node) shouldStopWithoutReplica() bool {
+	attached, detachedFor, _ := n.holdTimer.status()
+	dialled := slices.ContainsFunc(n.registration.GetConnectionDetails(), func(listener *controllerpb.ConnectionDetails) bool {
 		return listener.GetExternalEndpoint() != ""
 	})
-	return !attached && (alone >= moveLimit || !dialled || !n.stepsAside.Load())
+	return !attached && (detachedFor >= reattachTimeout || !dialled || !n.canStepAside.Load())
 }
 
-// askToStop never blocks. It drops the request while an earlier one waits for a replica that does not read.
-func (n *node) askToStop(request *slimcppb.StopRequest) {
-	if up := n.uplink.Load(); up != nil && up.askingToStop.CompareAndSwap(false, true) {
+// sendStopRequest sends a StopRequest to the replica without blocking. It drops the request if an
+// earlier one is still blocked because the replica does not read.
+func (n *node) sendStopRequest(request *slimcppb.StopRequest) {
+	if up := n.currentUplink.Load(); up != nil && up.sendingStopRequest.CompareAndSwap(false, true) {
 		go func() {
-			defer up.askingToStop.Store(false)
-			up.pass(note.Message(&slimcppb.SidecarNote{StopRequest: request}))
+			defer up.sendingStopRequest.Store(false)
+			up.send(note.NewAckMessage(&slimcppb.SidecarNote{StopRequest: request}))
 		}()
 	}
 }

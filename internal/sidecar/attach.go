@@ -23,70 +23,72 @@ import (
 )
 
 const (
-	// answerTimeout bounds an attempt until the registration is answered.
+	// answerTimeout bounds connecting to a replica and waiting for its answer to the node's registration.
 	answerTimeout = 15 * time.Second
-	// idleTimeout ends a stream that a proxy keeps open for a dead replica. A replica says something
-	// every 25 s (protocol X8).
+	// idleTimeout ends a stream that a proxy keeps open for a dead replica. A live replica sends a
+	// message every 25 s (protocol X8).
 	idleTimeout = time.Minute
-	// partingTimeout bounds the telling that the node is gone.
-	partingTimeout = time.Second
-	// refusalPause spares the cluster: each refusal costs it a read at the leader and a log line.
-	refusalPause = 3 * time.Second
-	// goodbyePause lets a node stop that has deregistered. One that lives on is registered again.
-	goodbyePause = time.Minute
-	// repeatAfter is how often the log repeats why the sidecar is not attached.
-	repeatAfter = time.Minute
+	// nodeGoneTimeout is how long the sidecar may take to report to the replica that the node is gone.
+	nodeGoneTimeout = time.Second
+	// refusalBackoff is the wait after a refused registration. Each refusal costs the cluster a read at
+	// the leader and a log line.
+	refusalBackoff = 3 * time.Second
+	// deregisteredBackoff gives a node that has deregistered the time to stop. If it still runs
+	// afterwards, it is registered again.
+	deregisteredBackoff = time.Minute
+	// logRepeatInterval is how often the log repeats why the sidecar is not attached.
+	logRepeatInterval = time.Minute
 )
 
 var (
-	errRefused    = errors.New("the cluster refused the registration: see the sidecar's auth, and the replica's log")
-	errEvicted    = errors.New("the node is evicted")
-	errGoodbye    = errors.New("the node has deregistered")
-	errNoAnswer   = errors.New("the replica has not answered in time")
-	errCannotHold = errors.New("the cluster cannot hold nodes before schema 6")
+	errRefused      = errors.New("the cluster refused the registration: see the sidecar's auth, and the replica's log")
+	errEvicted      = errors.New("the node is evicted")
+	errDeregistered = errors.New("the node has deregistered")
+	errNoAnswer     = errors.New("the replica has not answered in time")
+	errNoHoldTerms  = errors.New("the cluster cannot hold nodes before schema 6")
 )
 
-// stayAttached registers the node again and again, until its stream ends.
+// stayAttached registers the node at a replica, and again after each failure, until the node's own stream ends.
 func (n *node) stayAttached() {
-	defer n.hold.attached(0)
+	defer n.holdTimer.setAttached(0)
 	var tries retry.Backoff
 	var logged string
 	var loggedAt time.Time
-	var successor *channel
+	var successor *replicaStream
 	defer func() {
 		if successor != nil {
 			successor.close()
 		}
 	}()
 	for n.ctx.Err() == nil {
-		begun, a := time.Now(), &attempt{node: n, channel: successor, stamps: make(chan uint32, 1)}
+		begun, a := time.Now(), &attachAttempt{node: n, replicaStream: successor, stampsToEcho: make(chan uint32, 1)}
 		err := a.run()
-		successor = a.successor
-		if a.attached && !a.holds && !errors.Is(err, errGoodbye) {
-			n.end(errCannotHold) // The cluster believes that the node has dropped its links.
+		successor = a.nextStream
+		if a.attached && !a.gotHoldTerms && !errors.Is(err, errDeregistered) {
+			n.end(errNoHoldTerms) // A cluster without HoldTerms assumes that the node has dropped its links; ending the node's stream makes that true.
 		}
 		if n.ctx.Err() != nil {
 			return
 		}
-		n.hold.alone()
+		n.holdTimer.setDetached()
 		if errors.Is(err, errNewSecret) {
 			n.log.Info("registering with the new secret")
 			continue
 		}
-		n.sidecar.failures.Add(1)
-		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
+		n.sidecar.attachFailures.Add(1)
+		if a.attached || time.Since(loggedAt) >= logRepeatInterval || err.Error() != logged && time.Since(loggedAt) >= refusalBackoff {
 			logged, loggedAt = err.Error(), time.Now()
-			n.log.Warn("not attached to the cluster, trying again", "reason", withHint(err))
+			n.log.Warn("not attached to the cluster, trying again", "reason", errorTextWithHint(err))
 		}
 		switch {
 		case errors.Is(err, errEvicted):
-			n.hold.end("it is evicted: stop it, or let it in again")
+			n.holdTimer.releaseOnce("it is evicted: stop it, or let it in again")
 			n.sidecar.disconnectLinks("this node is evicted")
 			fallthrough
 		case errors.Is(err, errRefused):
-			sleep.For(n.ctx, refusalPause)
-		case errors.Is(err, errGoodbye):
-			sleep.For(n.ctx, goodbyePause)
+			sleep.For(n.ctx, refusalBackoff)
+		case errors.Is(err, errDeregistered):
+			sleep.For(n.ctx, deregisteredBackoff)
 		case a.attached && time.Since(begun) > time.Second:
 			tries = retry.Backoff{}
 			continue
@@ -95,8 +97,9 @@ func (n *node) stayAttached() {
 	}
 }
 
-// withHint adds what to do to the errors by which gRPC and TLS report a wrong setting.
-func withHint(err error) string {
+// errorTextWithHint returns the error's text, with advice appended if it is a gRPC or TLS error that indicates a
+// wrong setting.
+func errorTextWithHint(err error) string {
 	for _, known := range [][2]string{
 		{"unknown authority", "controller.tls.ca_source lacks the replicas' CA: see slim-cp troubleshoot a-ca-is-wrong"},
 		{"server preface", "the endpoint must be a southbound port, and one with TLS needs https://"},
@@ -110,42 +113,49 @@ func withHint(err error) string {
 	return err.Error()
 }
 
-// attempt is one stream to a replica.
-type attempt struct {
+// attachAttempt is one registration of the node at a replica. It lasts as long as the stream to that replica.
+type attachAttempt struct {
 	*node
-	// channel is set from the start if a probe has found the replica.
-	*channel
+	// replicaStream is the stream to the replica. It is set before run if the search for another
+	// replica has already opened it.
+	*replicaStream
 	up *uplink
-	// successor is the stream to another replica, if this one has fallen silent. Read it after run.
-	successor *channel
-	// stamps holds that of the beat which is to go back.
-	stamps chan uint32
-	// attached says that the cluster serves the node. A successful answer does not show that, since a
-	// replica also gives it to nodes that have to wait (protocol A6).
+	// nextStream is an open stream to another replica, set if the current replica has fallen silent.
+	// Read it after run returns.
+	nextStream *replicaStream
+	// stampsToEcho buffers the stamp of the heartbeat that is to be echoed to the replica.
+	stampsToEcho chan uint32
+	// attached is true once the cluster serves the node. A successful registration response does not
+	// prove that, since a replica also sends one to a node whose registration it still delays (protocol
+	// A6).
 	attached bool
-	// knownNames is nil unless the replica has said what it has of the node's names.
+	// knownNames summarizes the node's names as the cluster has stored them, so that the sidecar can
+	// tell which ones to resend. It is nil unless the replica has sent it.
 	knownNames *slimcppb.KnownNames
-	// holds says that the cluster has sent its terms, and takesTraffic that these allow reports of traffic.
-	holds, takesTraffic bool
-	// confirmsRoutes says that the terms promise answers to route queries.
-	confirmsRoutes bool
-	// identity is nil unless the node's links have mTLS, and listed says that a list of neighbours has come.
+	// gotHoldTerms is true once the replica has sent its HoldTerms: the hold time and the features that
+	// it supports. acceptsTrafficReports is true if traffic reports are among them.
+	gotHoldTerms, acceptsTrafficReports bool
+	// answersRouteQueries is true if the replica has promised to answer queries whether the routes of a
+	// name are set.
+	answersRouteQueries bool
+	// identity is the node's identity for links with mTLS, or nil without mTLS.
 	identity *links.Identity
-	listed   atomic.Bool
-	// reported is what the sidecar has said of itself last.
-	reported *slimcppb.SidecarReport
+	// gotNeighbours is true once the replica has sent a list of neighbours.
+	gotNeighbours atomic.Bool
+	// lastReport is the status report that the sidecar last sent on this stream.
+	lastReport *slimcppb.SidecarReport
 }
 
-// run returns why the stream has ended.
-func (a *attempt) run() (err error) {
-	// The stream outlives the node by a moment, to tell of its end.
+// run registers the node, handles the replica's messages, and returns the error that ended the stream.
+func (a *attachAttempt) run() (err error) {
+	// The stream to the replica briefly outlives the node's stream, to report that the node is gone.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.ctx))
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel(nil)
 	abandon := context.AfterFunc(a.ctx, func() { cancel(nil) })
 	defer abandon()
-	defer a.uplink.Store(nil)
+	defer a.currentUplink.Store(nil)
 	watchdog := time.AfterFunc(answerTimeout, func() { cancel(errNoAnswer) })
 	defer watchdog.Stop()
 	defer func() {
@@ -153,8 +163,8 @@ func (a *attempt) run() (err error) {
 			err = context.Cause(ctx)
 		}
 	}()
-	if a.channel == nil {
-		if a.channel, err = a.sidecar.open(ctx, a.served); err != nil {
+	if a.replicaStream == nil {
+		if a.replicaStream, err = a.sidecar.openReplicaStream(ctx, a.everAttached); err != nil {
 			return err
 		}
 	}
@@ -163,20 +173,20 @@ func (a *attempt) run() (err error) {
 	if err := a.register(ctx); err != nil {
 		return err
 	}
-	abandon() // The cluster may hold the node from now on, also if its answer never comes.
-	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
-	go a.followFiles(ctx, cancel)
+	abandon() // Stop cancelling the stream when the node ends: the cluster may have registered the node, even without answering, and must be sent its end.
+	defer context.AfterFunc(a.ctx, func() { a.reportNodeGone(ctx); cancel(nil) })()
+	go a.watchFiles(ctx, cancel)
 	watch := sync.OnceFunc(func() {
 		replica := a.greeting.GetReplicaId()
-		watching.Go(func() { a.leaveIfSilent(ctx, cancel, replica) })
-		go a.returnBeats(ctx)
+		watching.Go(func() { a.switchReplicaIfSilent(ctx, cancel, replica) })
+		go a.echoHeartbeats(ctx)
 	})
 	report := sync.OnceFunc(func() { go a.reportTraffic(ctx) })
 	query := sync.OnceFunc(func() { watching.Go(func() { a.sendRouteQueries(ctx) }) })
 	for {
 		m, err := a.receive()
 		if err == nil {
-			err = a.take(m)
+			err = a.handleReplicaMessage(m)
 		}
 		if err != nil {
 			return err
@@ -184,24 +194,24 @@ func (a *attempt) run() (err error) {
 		if a.greeting != nil {
 			watch()
 		}
-		if a.takesTraffic && a.sidecar.options.Traffic != nil {
+		if a.acceptsTrafficReports && a.sidecar.options.Traffic != nil {
 			report()
 		}
-		if a.uplink.Load() != nil {
+		if a.currentUplink.Load() != nil {
 			watchdog.Reset(idleTimeout)
 		}
-		if a.confirmsRoutes {
+		if a.answersRouteQueries {
 			query()
 		}
 	}
 }
 
-func (a *attempt) register(ctx context.Context) (err error) {
-	request := proto.CloneOf(a.request)
-	if a.served {
-		request.Connections = nil // That report is old.
+func (a *attachAttempt) register(ctx context.Context) (err error) {
+	request := proto.CloneOf(a.registration)
+	if a.everAttached {
+		request.Connections = nil // The connections in the node's original registration are out of date.
 	}
-	if err := a.introduce(ctx, request); err != nil {
+	if err := a.addRegistrationNote(ctx, request); err != nil {
 		return err
 	}
 	if request.Credentials = ""; a.sidecar.options.Token != nil {
@@ -210,44 +220,45 @@ func (a *attempt) register(ctx context.Context) (err error) {
 		}
 	}
 	registration := &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}
-	a.up = &uplink{stream: a.stream, announced: a.watch.Announced, listID: uuid.NewString()}
-	a.up.pass(&message{MessageId: uuid.NewString(), Payload: registration})
+	a.up = &uplink{stream: a.stream, onAnnounce: a.heartbeats.OnAnnouncement, ownListRequestID: uuid.NewString()}
+	a.up.send(&message{MessageId: uuid.NewString(), Payload: registration})
 	return nil
 }
 
-// take handles a message of the replica.
-func (a *attempt) take(m *message) error {
-	switch said := note.OfReplica(m.GetAck()); {
-	case said.GetEvicted():
+// handleReplicaMessage handles one message from the replica. It consumes the notes for the sidecar, and
+// forwards requests to the node.
+func (a *attachAttempt) handleReplicaMessage(m *message) error {
+	switch sidecarNote := note.OfReplicaAck(m.GetAck()); {
+	case sidecarNote.GetEvicted():
 		return errEvicted
-	case said.GetGreeting() != nil:
-		a.greeting = said.GetGreeting()
+	case sidecarNote.GetGreeting() != nil:
+		a.greeting = sidecarNote.GetGreeting()
 		return nil
-	case said.GetBeat() != nil:
-		a.takeBeat(said.GetBeat())
+	case sidecarNote.GetBeat() != nil:
+		a.handleHeartbeat(sidecarNote.GetBeat())
 		return nil
-	case said.GetTerms() != nil:
-		a.holds, a.takesTraffic = true, said.GetTerms().GetTakesTraffic()
-		a.watch.Agree(time.Duration(said.GetTerms().GetBeatMs()) * time.Millisecond)
-		a.setAttached(said.GetTerms())
+	case sidecarNote.GetTerms() != nil:
+		a.gotHoldTerms, a.acceptsTrafficReports = true, sidecarNote.GetTerms().GetTakesTraffic()
+		a.heartbeats.SetPeriod(time.Duration(sidecarNote.GetTerms().GetBeatMs()) * time.Millisecond)
+		a.setAttached(sidecarNote.GetTerms())
 		return nil
-	case said.GetNeighbours() != nil:
-		a.takeNeighbours(said.GetNeighbours())
+	case sidecarNote.GetNeighbours() != nil:
+		a.handleNeighbours(sidecarNote.GetNeighbours())
 		return nil
-	case said.GetReplicas() != nil:
-		a.takeReplicas(said.GetReplicas())
+	case sidecarNote.GetReplicas() != nil:
+		a.handleReplicaList(sidecarNote.GetReplicas())
 		return nil
-	case said.GetKnownNames() != nil:
-		a.knownNames = said.GetKnownNames()
+	case sidecarNote.GetKnownNames() != nil:
+		a.knownNames = sidecarNote.GetKnownNames()
 		return nil
-	case said.GetNotice() != nil:
-		a.ledger.Confirm(said.GetNotice().GetNumber())
+	case sidecarNote.GetNotice() != nil:
+		a.ledger.ConfirmNoticesUpTo(sidecarNote.GetNotice().GetNumber())
 		return nil
-	case said.GetRouteAnswers() != nil:
-		a.sidecar.takeRouteAnswers(said.GetRouteAnswers())
+	case sidecarNote.GetRouteAnswers() != nil:
+		a.sidecar.handleRouteAnswers(sidecarNote.GetRouteAnswers())
 		return nil
-	case said.GetStopAnswer() != nil:
-		a.stopAnswer.Store(said.GetStopAnswer())
+	case sidecarNote.GetStopAnswer() != nil:
+		a.stopAnswer.Store(sidecarNote.GetStopAnswer())
 		return nil
 	case m.GetAck() != nil:
 		return nil
@@ -255,69 +266,70 @@ func (a *attempt) take(m *message) error {
 		if !m.GetRegisterNodeResponse().GetSuccess() {
 			return errRefused
 		}
-		return a.beginPassing()
+		return a.startForwarding()
 	case m.GetDeregisterNodeResponse() != nil:
-		return cmp.Or(a.send(m), errGoodbye)
+		return cmp.Or(a.send(m), errDeregistered)
 	case note.Of(m.GetConfigCommand()) != nil:
-		go a.answerNote(m)
+		go a.answerSidecarCommand(m)
 		return nil
-	case !a.attached && a.served:
-		a.end(errCannotHold) // Such a cluster would set every route a second time.
-		return errCannotHold
+	case !a.attached && a.everAttached:
+		a.end(errNoHoldTerms) // A cluster that sends no HoldTerms would set every route a second time.
+		return errNoHoldTerms
 	case !a.attached:
 		a.setAttached(nil)
 	}
-	if asked := note.OfList(m.GetRouteListRequest()).GetSumRoutes(); asked != nil {
-		a.up.summed.expect(m.GetMessageId(), asked)
+	if requested := note.OfListMessage(m.GetRouteListRequest()).GetSumRoutes(); requested != nil {
+		a.up.listSummer.expect(m.GetMessageId(), requested)
 		m.GetRouteListRequest().ProtoReflect().SetUnknown(nil)
 	}
-	if asked := note.Of(m); asked.GetShortAck() || asked.GetRouteAcks() > 0 {
-		a.up.acks.expect(m.GetMessageId(), m.GetConfigCommand(), int(asked.GetRouteAcks()))
+	if requested := note.Of(m); requested.GetShortAck() || requested.GetRouteAcks() > 0 {
+		a.up.acks.expect(m.GetMessageId(), m.GetConfigCommand(), int(requested.GetRouteAcks()))
 		m.ProtoReflect().SetUnknown(nil)
 	}
 	return a.send(m)
 }
 
-// answerNote answers a command that is meant for the sidecar.
-func (a *attempt) answerNote(m *message) {
+// answerSidecarCommand executes and answers a replica's command that is meant for the sidecar, not the
+// node: a link probe, answers to route queries, or a step of a ping.
+func (a *attachAttempt) answerSidecarCommand(m *message) {
 	question, answer := note.Of(m.GetConfigCommand()), &slimcppb.SidecarNote{}
 	switch {
 	case question.GetLinkProbe() != nil:
 		answer.LinkProbeResult = a.sidecar.probeLink(a.ctx, question.GetLinkProbe())
 	case question.GetRouteAnswers() != nil:
-		a.sidecar.takeRouteAnswers(question.GetRouteAnswers())
+		a.sidecar.handleRouteAnswers(question.GetRouteAnswers())
 	default:
-		answer.PingResult = a.pings.Do(a.ctx, a.listeners(), question.GetPing())
+		answer.PingResult = a.pingApps.RunStep(a.ctx, a.localListeners(), question.GetPing())
 	}
 	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, answer)
-	a.up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
+	a.up.send(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
-func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
+func (a *attachAttempt) setAttached(terms *slimcppb.HoldTerms) {
 	limit := time.Duration(terms.GetHoldMs()) * time.Millisecond
-	a.stepsAside.Store(terms.GetStepsAside())
-	if a.confirmsRoutes = terms.GetConfirmsRoutes(); !a.confirmsRoutes {
-		a.sidecar.resetWaits(a.ledger)
+	a.canStepAside.Store(terms.GetStepsAside())
+	if a.answersRouteQueries = terms.GetConfirmsRoutes(); !a.answersRouteQueries {
+		a.sidecar.resetRouteWait(a.ledger)
 	}
-	a.hold.attached(limit)
-	a.useIdentity(terms)
+	a.holdTimer.setAttached(limit)
+	a.writeLinkIdentity(terms)
 	if !a.attached {
-		a.sidecar.attachments.Add(1)
+		a.sidecar.attachCount.Add(1)
 	}
-	a.attached, a.served = true, true
+	a.attached, a.everAttached = true, true
 	replica, _ := peer.FromContext(a.up.stream.Context())
-	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
+	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.gotHoldTerms, "hold", limit)
 }
 
-// part tells the cluster that the node is gone, behind the node's last words. The end of the stream
-// would not say that: a proxy may end it too.
-func (a *attempt) part(ctx context.Context) {
-	lastWords := &slimcppb.SidecarNote{NodeGone: true, Goodbye: a.saysGoodbye()}
+// reportNodeGone sends the replica a note that the node is gone, after the node's last messages. Ending
+// the stream would not be enough, since a proxy may end it too.
+func (a *attachAttempt) reportNodeGone(ctx context.Context) {
+	goneNote := &slimcppb.SidecarNote{NodeGone: true, Goodbye: a.endedAsExpected()}
 	go func() {
-		<-a.unread
-		a.up.passWithheld()
-		a.up.pass(note.Message(lastWords))
+		<-a.readDone
+		a.up.flushWithdrawal()
+		a.up.send(note.NewAckMessage(goneNote))
 		a.up.close()
 	}()
-	sleep.For(ctx, partingTimeout)
+	sleep.For(ctx, nodeGoneTimeout)
 }

@@ -30,7 +30,7 @@ func TestBacklogIsAwaitedWhileItMoves(t *testing.T) {
 			began := time.Now()
 			left := awaitBacklog(ctx, func() map[string]traffic.Transit {
 				age := time.Since(began)
-				return map[string]traffic.Transit{"paris": {}, "rome": {Bytes: c.rate * uint64(min(age, c.moves)/s), Queued: age < c.queued}}
+				return map[string]traffic.Transit{"paris": {}, "rome": {Bytes: c.rate * uint64(min(age, c.moves)/s), HasQueuedMessages: age < c.queued}}
 			})
 			if took := time.Since(began); took != c.want || strings.Join(left, " ") != c.left {
 				t.Errorf("%s: after %v, %q are left", name, took, left)

@@ -15,20 +15,22 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// pingAfter is gRPC's minimum. Where there are no beats, only the ping shows that a replica is gone.
+// pingAfter and pingTimeout configure the keepalive towards a replica; pingAfter is gRPC's minimum.
+// Without heartbeats, only this ping detects a dead replica.
 const pingAfter, pingTimeout = 10 * time.Second, 3 * time.Second
 
-// channel is an open stream to a replica, on a connection of its own.
-type channel struct {
-	stream controllerpb.ControllerService_OpenControlChannelClient
-	watch  *heartbeat.Watch
-	// greeting is nil until the replica has sent it. One of 0.4.0 never does.
+// replicaStream is an open stream to a replica, on a connection of its own.
+type replicaStream struct {
+	stream     controllerpb.ControllerService_OpenControlChannelClient
+	heartbeats *heartbeat.Watch
+	// greeting is the replica's id and readiness. It is nil until the replica has sent it, which
+	// version 0.4.0 never does.
 	greeting *slimcppb.Greeting
 	close    func()
 }
 
-// open returns a stream on which nothing is registered yet. The context bounds the opening alone.
-func (s *Sidecar) open(ctx context.Context, continued bool) (*channel, error) {
+// openReplicaStream opens a stream to a replica, without registering the node. The context bounds only the opening.
+func (s *Sidecar) openReplicaStream(ctx context.Context, continued bool) (*replicaStream, error) {
 	watch := heartbeat.NewWatch()
 	connection, err := s.options.Connect(ctx, dial.WrapTransport(watch.Wrap),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}),
@@ -36,8 +38,8 @@ func (s *Sidecar) open(ctx context.Context, continued bool) (*channel, error) {
 	if err != nil {
 		return nil, err
 	}
-	lasting, cancel := context.WithCancel(metadata.NewOutgoingContext(context.Background(), headers(continued)))
-	c := &channel{watch: watch, close: func() { cancel(); _ = connection.Close() }}
+	lasting, cancel := context.WithCancel(metadata.NewOutgoingContext(context.Background(), featureHeaders(continued)))
+	c := &replicaStream{heartbeats: watch, close: func() { cancel(); _ = connection.Close() }}
 	defer context.AfterFunc(ctx, c.close)()
 	c.stream, err = controllerpb.NewControllerServiceClient(connection).OpenControlChannel(lasting, grpc.MaxCallRecvMsgSize(note.MaxReplicaBytes))
 	if err != nil {
@@ -47,8 +49,9 @@ func (s *Sidecar) open(ctx context.Context, continued bool) (*channel, error) {
 	return c, nil
 }
 
-// headers say what the sidecar can do. Only these go out, never the node's.
-func headers(continued bool) metadata.MD {
+// featureHeaders returns the gRPC metadata that advertises the sidecar's features. The node's own headers are
+// never forwarded.
+func featureHeaders(continued bool) metadata.MD {
 	kind := note.New
 	if continued {
 		kind = note.Continued
@@ -58,10 +61,10 @@ func headers(continued bool) metadata.MD {
 }
 
 // receive returns the replica's next message.
-func (c *channel) receive() (*message, error) {
+func (c *replicaStream) receive() (*message, error) {
 	m, err := c.stream.Recv()
 	if err == nil {
-		c.watch.Heard()
+		c.heartbeats.OnData()
 	}
 	return m, err
 }

@@ -19,26 +19,26 @@ func TestRoutesWaitOnlyForALongRunOfWithdrawals(t *testing.T) {
 		// uplink is how long the first withdrawals wait for the replica.
 		uplink, want time.Duration
 	}{
-		"a few":              {first: manyWithdrawals - 1},
-		"many at once":       {first: manyWithdrawals, want: withdrawalPause},
-		"a run that goes on": {first: manyWithdrawals, more: 55, want: 55*step + withdrawalPause},
-		"a run without end":  {first: manyWithdrawals, more: 500, want: forgettingLimit},
-		"a slow uplink":      {first: manyWithdrawals, uplink: 105 * step, want: 105*step + withdrawalPause},
+		"a few":              {first: longRunWithdrawals - 1},
+		"many at once":       {first: longRunWithdrawals, want: withdrawalPause},
+		"a run that goes on": {first: longRunWithdrawals, more: 55, want: 55*step + withdrawalPause},
+		"a run without end":  {first: longRunWithdrawals, more: 500, want: maxCommandDelay},
+		"a slow uplink":      {first: longRunWithdrawals, uplink: 105 * step, want: 105*step + withdrawalPause},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var f forgetting
+			var f withdrawalRun
 			began, waited := time.Now(), make(chan time.Duration, 1)
-			f.begin(test.first)
+			f.beginForwarding(test.first)
 			go func() {
-				f.await(t.Context())
+				f.awaitEnd(t.Context())
 				waited <- time.Since(began)
 			}()
 			<-time.After(test.uplink)
-			f.end()
+			f.endForwarding()
 			for range test.more {
 				<-time.After(step)
-				f.begin(1)
-				f.end()
+				f.beginForwarding(1)
+				f.endForwarding()
 			}
 			if got := <-waited; got != test.want {
 				t.Errorf("%s: routes wait for %v, want %v", what, got, test.want)
@@ -49,13 +49,13 @@ func TestRoutesWaitOnlyForALongRunOfWithdrawals(t *testing.T) {
 
 func TestWithdrawalsWithPausesAreNoRun(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f forgetting
+		var f withdrawalRun
 		for range 3 {
 			<-time.After(withdrawalPause)
-			f.begin(manyWithdrawals - 1)
-			f.end()
+			f.beginForwarding(longRunWithdrawals - 1)
+			f.endForwarding()
 		}
-		if left := f.left(); left > 0 {
+		if left := f.timeUntilEnd(); left > 0 {
 			t.Errorf("routes wait for %v", left)
 		}
 	})
@@ -75,14 +75,14 @@ func (slowReplica) Send(*message) error {
 func TestARunOfWithdrawalsLastsWhileTheReplicaDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &node{sidecar: &Sidecar{}, ledger: ledger.New()}
-		n.uplink.Store(&uplink{stream: slowReplica{}, listID: "list", announced: func() {}})
+		n.currentUplink.Store(&uplink{stream: slowReplica{}, ownListRequestID: "list", onAnnounce: func() {}})
 		notice := &controllerpb.ConfigurationCommand{}
-		for i := range manyWithdrawals {
+		for i := range longRunWithdrawals {
 			name := fsm.Name{C0: "far", C1: "b", C2: strconv.Itoa(i)}
 			notice.RoutesToDelete = append(notice.RoutesToDelete, &controllerpb.Route{Name: name.Wire()})
 		}
-		n.takeNotice(noticeMessage(notice))
-		if left := n.forgetting.left(); left != withdrawalPause {
+		n.handleNotice(noticeMessage(notice))
+		if left := n.withdrawalRun.timeUntilEnd(); left != withdrawalPause {
 			t.Errorf("routes wait for %v after the replica has read the notice, want %v", left, withdrawalPause)
 		}
 	})

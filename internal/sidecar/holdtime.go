@@ -7,39 +7,41 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// hold ends the time for which a node keeps its links without a cluster (protocol H4). A site that
-// is cut off cannot be told of its eviction, so only this limit ever takes it off the network.
-type hold struct {
+// holdTimer limits how long a node keeps its links while its sidecar is detached from the cluster
+// (protocol H4). A site that is cut off cannot learn of its eviction, so only this hold time takes it
+// off the network.
+type holdTimer struct {
 	log hclog.Logger
-	// withdraw, if it is set, prepares the node for the end of the time. It may take seconds.
-	withdraw func()
-	release  func()
+	// beforeRelease, if set, runs when the hold time expires, before the node loses its links. It may
+	// take seconds.
+	beforeRelease func()
+	releaseLinks  func()
 
-	mu         sync.Mutex
-	limit      time.Duration // It is 0 if there is none.
-	aloneSince time.Time     // It is zero while the sidecar is attached.
-	timers     []*time.Timer
-	released   bool
+	mu            sync.Mutex
+	limit         time.Duration // the hold time; 0 means no limit
+	detachedSince time.Time     // zero while the sidecar is attached
+	timers        []*time.Timer
+	linksReleased bool
 }
 
-// attached stops the clock, and takes the cluster's limit for the next time.
-func (h *hold) attached(limit time.Duration) {
+// setAttached stops the timer, and stores the hold time for the next time that the sidecar is detached.
+func (h *holdTimer) setAttached(limit time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, timer := range h.timers {
 		timer.Stop()
 	}
-	h.limit, h.aloneSince, h.timers, h.released = limit, time.Time{}, nil, false
+	h.limit, h.detachedSince, h.timers, h.linksReleased = limit, time.Time{}, nil, false
 }
 
-// alone starts the clock, unless it runs. The warning comes when half of the time is over.
-func (h *hold) alone() {
+// setDetached starts the timer, unless it already runs. A warning is logged after half of the hold time.
+func (h *holdTimer) setDetached() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.aloneSince.IsZero() {
+	if !h.detachedSince.IsZero() {
 		return
 	}
-	h.aloneSince = time.Now()
+	h.detachedSince = time.Now()
 	if limit := h.limit; limit > 0 {
 		h.timers = []*time.Timer{
 			time.AfterFunc(limit/2, func() {
@@ -50,32 +52,33 @@ func (h *hold) alone() {
 	}
 }
 
-// expire ends a hold whose time is over, unless the sidecar is attached while the node is prepared.
-func (h *hold) expire() {
-	if h.withdraw != nil {
-		h.withdraw()
+// expire releases the node's links when the hold time is over, unless the sidecar attaches again while
+// beforeRelease runs.
+func (h *holdTimer) expire() {
+	if h.beforeRelease != nil {
+		h.beforeRelease()
 	}
-	if _, alone, limit := h.status(); limit > 0 && alone >= limit {
-		h.end("the sidecar has been cut off for sessions.hold: restore its way to the cluster")
+	if _, detachedFor, limit := h.status(); limit > 0 && detachedFor >= limit {
+		h.releaseOnce("the sidecar has been cut off for sessions.hold: restore its way to the cluster")
 	}
 }
 
-// end releases the node, once for each time that the sidecar is alone.
-func (h *hold) end(reason string) {
+// releaseOnce takes the node's links and routes away, at most once each time that the sidecar is detached.
+func (h *holdTimer) releaseOnce(reason string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if !h.released && !h.aloneSince.IsZero() {
-		h.released = true
+	if !h.linksReleased && !h.detachedSince.IsZero() {
+		h.linksReleased = true
 		h.log.Error("the node loses its links and routes", "reason", reason)
-		h.release()
+		h.releaseLinks()
 	}
 }
 
-func (h *hold) status() (attached bool, alone, limit time.Duration) {
+func (h *holdTimer) status() (attached bool, detachedFor, limit time.Duration) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.aloneSince.IsZero() {
+	if h.detachedSince.IsZero() {
 		return true, 0, h.limit
 	}
-	return false, time.Since(h.aloneSince), h.limit
+	return false, time.Since(h.detachedSince), h.limit
 }

@@ -17,7 +17,7 @@ func TestHoldWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
 		var log bytes.Buffer
 		var mu sync.Mutex
 		var releases atomic.Int32
-		h := &hold{log: hclog.New(&hclog.LoggerOptions{Output: &log, Mutex: &mu}), release: func() { releases.Add(1) }}
+		h := &holdTimer{log: hclog.New(&hclog.LoggerOptions{Output: &log, Mutex: &mu}), releaseLinks: func() { releases.Add(1) }}
 		after := func(d time.Duration, warnings int, released int32) {
 			t.Helper()
 			time.Sleep(d)
@@ -28,16 +28,16 @@ func TestHoldWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
 				t.Fatalf("%d warnings and %d releases:\n%s", got, releases.Load(), &log)
 			}
 		}
-		h.attached(time.Hour)
-		h.alone()
+		h.setAttached(time.Hour)
+		h.setDetached()
 		after(29*time.Minute, 0, 0)
-		h.attached(time.Hour) // The time begins anew.
-		h.alone()
+		h.setAttached(time.Hour) // The time begins anew.
+		h.setDetached()
 		after(29*time.Minute, 0, 0)
-		h.alone() // A further failure does not restart it.
+		h.setDetached() // A further failure does not restart it.
 		after(time.Minute, 1, 0)
 		after(30*time.Minute, 1, 1)
-		h.end("evicted")
+		h.releaseOnce("evicted")
 		after(time.Hour, 1, 1)
 	})
 }

@@ -9,16 +9,18 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// keptRoutes are those whose deletion the sidecar has taken out of a command (protocol H15). It remembers one command,
-// since the leader sends the next only when it has the answer or has given it up.
-type keptRoutes struct {
+// refusedDeletions records the route deletions that the sidecar has stripped from a command to the node
+// (protocol H15). It stores only the latest such command, since the leader sends the next only after
+// the answer or a timeout.
+type refusedDeletions struct {
 	mu        sync.Mutex
 	commandID string
 	refusals  []*controllerpb.RouteAck
 }
 
-// takeOut removes from a command the deletions that the leader lets a sidecar refuse, if their names are to be kept.
-func (k *keptRoutes) takeOut(m *message, keeps func(*dataplanepb.Name) bool) {
+// stripFromCommand removes a route deletion from the command in m if the leader has flagged it as
+// refusable, and keeps returns true for the route's name.
+func (k *refusedDeletions) stripFromCommand(m *message, keeps func(*dataplanepb.Name) bool) {
 	command := m.GetConfigCommand()
 	if len(command.GetRoutesToDelete()) == 0 {
 		return
@@ -42,8 +44,9 @@ func (k *keptRoutes) takeOut(m *message, keeps func(*dataplanepb.Name) bool) {
 	}
 }
 
-// addTo completes the node's acknowledgement of that command. Any other, and nil, stays as it is.
-func (k *keptRoutes) addTo(ack *controllerpb.ConfigurationCommandAck) {
+// addToAck adds the stripped route deletions, as failed, to the node's acknowledgement of their
+// command. It ignores any other acknowledgement, and nil.
+func (k *refusedDeletions) addToAck(ack *controllerpb.ConfigurationCommandAck) {
 	if ack == nil {
 		return
 	}

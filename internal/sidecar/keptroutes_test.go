@@ -20,16 +20,16 @@ func TestOnlyARefusableDeletionIsKeptFromTheNode(t *testing.T) {
 	}
 	moved, silent, caller := deletion("caller", false), deletion("silent", true), deletion("caller", true)
 	command := &controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{moved, caller, silent}}
-	var kept keptRoutes
-	kept.takeOut(&message{MessageId: "7", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}},
+	var kept refusedDeletions
+	kept.stripFromCommand(&message{MessageId: "7", Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}},
 		func(name *dataplanepb.Name) bool { return name.GetStrName().GetStrComponent_2() == "caller" })
 	if left := command.GetRoutesToDelete(); len(left) != 2 || left[0] != moved || left[1] != silent || note.Of(silent) != nil {
 		t.Errorf("the node gets %v", left)
 	}
 
 	other, own := &controllerpb.ConfigurationCommandAck{OriginalMessageId: "6"}, &controllerpb.ConfigurationCommandAck{OriginalMessageId: "7"}
-	kept.addTo(other)
-	kept.addTo(own)
+	kept.addToAck(other)
+	kept.addToAck(own)
 	if len(other.GetRoutesStatus()) > 0 {
 		t.Errorf("another command's answer is %v", other)
 	}

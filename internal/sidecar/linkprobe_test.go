@@ -30,11 +30,11 @@ func TestProbeFailsOnlyBesideAControlThatAnswers(t *testing.T) {
 		"the hub refuses":           {way{err: refused}, way{takes: 100 * ms}, "failed", 100 * ms},
 		"both refuse":               {way{err: refused}, way{err: refused}, "unknown", 0},
 		"both are silent":           {way{takes: never}, way{takes: never}, "unknown", 7200 * ms},
-		"the hub's name is unknown": {way{err: ErrCannotTell}, way{}, "unknown", 0},
+		"the hub's name is unknown": {way{err: ErrProbeInconclusive}, way{}, "unknown", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := New(Options{Reach: func(ctx context.Context, endpoint string) error {
+				s := New(Options{ProbeEndpoint: func(ctx context.Context, endpoint string) error {
 					w := map[string]way{"hub": c.hub, "control": c.control}[endpoint]
 					if !sleep.For(ctx, w.takes) {
 						return ctx.Err()

@@ -13,42 +13,46 @@ import (
 
 // This file moves a sidecar away from a replica that has fallen silent (protocol H8).
 //
-// Silence alone ends no stream, since the fault may be the site's own line, and the silent replica may
-// be the only one. The sidecar opens further streams, and reads their greetings. It registers on the
-// very stream that has greeted it, because a load balancer might lead a new one to the silent replica.
+// Silence alone ends no stream, since the fault may be the site's own network, and the silent replica
+// may be the only one. The sidecar opens further streams as probes, and reads which replica answers
+// each. It registers on the probe's own stream, because a load balancer might lead a new stream to the
+// silent replica.
 
 const (
-	// A load balancer may lead a probe to the silent replica too, so no probe waits for the one before.
-	// The pause between two grows from firstProbePause to longestProbePause.
-	firstProbePause, longestProbePause = 250 * time.Millisecond, 2 * time.Second
-	// maxProbes bounds those that are under way.
+	// The interval between two probes for another replica grows from firstProbeInterval to
+	// maxProbeInterval. Probes overlap, since a load balancer may send any of them to the silent
+	// replica.
+	firstProbeInterval, maxProbeInterval = 250 * time.Millisecond, 2 * time.Second
+	// maxProbes bounds the concurrent probes for another replica.
 	maxProbes = 6
 )
 
-// leaveIfSilent runs until the attempt ends, and ends it when another replica should serve the node.
-func (a *attempt) leaveIfSilent(ctx context.Context, end context.CancelCauseFunc, replica string) {
-	probe := func(ctx context.Context) *channel { return a.sidecar.probe(ctx, replica) }
-	for a.watch.AwaitSilence(ctx) {
-		if a.successor = search(ctx, a.watch, probe); a.successor != nil {
-			end(fmt.Errorf("the replica %.253q is silent, and %.253q answers", replica, a.successor.greeting.GetReplicaId()))
+// switchReplicaIfSilent ends the attempt when its replica falls silent and another replica answers. It runs
+// until the attempt ends.
+func (a *attachAttempt) switchReplicaIfSilent(ctx context.Context, end context.CancelCauseFunc, replica string) {
+	probe := func(ctx context.Context) *replicaStream { return a.sidecar.probeReplica(ctx, replica) }
+	for a.heartbeats.AwaitSilence(ctx) {
+		if a.nextStream = findOtherReplica(ctx, a.heartbeats, probe); a.nextStream != nil {
+			end(fmt.Errorf("the replica %.253q is silent, and %.253q answers", replica, a.nextStream.greeting.GetReplicaId()))
 			return
 		}
 	}
 }
 
-// search probes for as long as a replica stays silent. It returns nil if that ends first, or the context does.
-func search(ctx context.Context, watch *heartbeat.Watch, probe func(context.Context) *channel) *channel {
+// findOtherReplica probes while the current replica stays silent, and returns a stream to another
+// replica. It returns nil if the silence or the context ends first.
+func findOtherReplica(ctx context.Context, watch *heartbeat.Watch, probe func(context.Context) *replicaStream) *replicaStream {
 	var probes sync.WaitGroup
 	defer probes.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	answers, room := make(chan *channel), make(chan struct{}, maxProbes)
-	for pause := max(firstProbePause, watch.RoundTrip()); watch.Silent(); pause = min(pause*5/4, longestProbePause) {
+	answers, permits := make(chan *replicaStream), make(chan struct{}, maxProbes)
+	for pause := max(firstProbeInterval, watch.RoundTrip()); watch.Silent(); pause = min(pause*5/4, maxProbeInterval) {
 		select {
-		case room <- struct{}{}:
+		case permits <- struct{}{}:
 			probes.Go(func() {
-				defer func() { <-room }()
-				handOver(ctx, probe(ctx), answers)
+				defer func() { <-permits }()
+				sendOrClose(ctx, probe(ctx), answers)
 			})
 		default:
 		}
@@ -66,8 +70,9 @@ func search(ctx context.Context, watch *heartbeat.Watch, probe func(context.Cont
 	return nil
 }
 
-// handOver closes a channel that nobody takes.
-func handOver(ctx context.Context, found *channel, to chan<- *channel) {
+// sendOrClose passes the replica stream found, unless it is nil, to the Go channel to. It closes the
+// stream if the context ends first.
+func sendOrClose(ctx context.Context, found *replicaStream, to chan<- *replicaStream) {
 	if found == nil {
 		return
 	}
@@ -78,18 +83,19 @@ func handOver(ctx context.Context, found *channel, to chan<- *channel) {
 	}
 }
 
-// probe returns a stream to a ready replica other than the silent one, or nil.
-func (s *Sidecar) probe(ctx context.Context, silent string) *channel {
+// probeReplica opens one stream, and returns it if it leads to a ready replica other than the silent
+// one. Otherwise it returns nil.
+func (s *Sidecar) probeReplica(ctx context.Context, silent string) *replicaStream {
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
-	c, err := s.open(ctx, true)
+	c, err := s.openReplicaStream(ctx, true)
 	if err != nil {
 		s.options.Logger.Debug("a probe has failed", "error", err)
 		return nil
 	}
 	keep := context.AfterFunc(ctx, c.close)
-	first, _ := c.receive() // A stream that has ended has no greeting.
-	c.greeting = note.OfReplica(first.GetAck()).GetGreeting()
+	first, _ := c.receive() // After an error first is nil, which fails the check of the greeting below.
+	c.greeting = note.OfReplicaAck(first.GetAck()).GetGreeting()
 	if !keep() || !c.greeting.GetReady() || c.greeting.GetReplicaId() == silent {
 		c.close()
 		return nil
@@ -97,21 +103,23 @@ func (s *Sidecar) probe(ctx context.Context, silent string) *channel {
 	return c
 }
 
-// takeBeat never blocks. If the beat before has not gone back yet, this one does not.
-func (a *attempt) takeBeat(beat *slimcppb.Beat) {
-	a.watch.Beat(beat)
+// handleHeartbeat records a heartbeat and queues its echo, without blocking. The echo is dropped if the
+// previous one is still queued.
+func (a *attachAttempt) handleHeartbeat(beat *slimcppb.Beat) {
+	a.heartbeats.OnHeartbeat(beat)
 	select {
-	case a.stamps <- beat.GetStamp():
+	case a.stampsToEcho <- beat.GetStamp():
 	default:
 	}
 }
 
-// returnBeats runs until the attempt ends. A beat may have to wait behind a long list of the node.
-func (a *attempt) returnBeats(ctx context.Context) {
+// echoHeartbeats sends heartbeats back to the replica until the attempt ends. An echo may have to wait
+// behind a long route list that is being forwarded.
+func (a *attachAttempt) echoHeartbeats(ctx context.Context) {
 	for {
 		select {
-		case stamp := <-a.stamps:
-			a.up.pass(note.Message(&slimcppb.SidecarNote{Beat: &slimcppb.Beat{Stamp: stamp}}))
+		case stamp := <-a.stampsToEcho:
+			a.up.send(note.NewAckMessage(&slimcppb.SidecarNote{Beat: &slimcppb.Beat{Stamp: stamp}}))
 		case <-ctx.Done():
 			return
 		}

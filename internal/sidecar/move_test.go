@@ -79,7 +79,7 @@ func withBeats(t *testing.T, terms *slimcppb.HoldTerms, play func(*testing.T, *m
 		r.node, _ = r.connect(&controllerpb.RegisterNodeRequest{NodeId: "n"})
 		r.replica, _ = r.accept()
 		r.replica.send(greeting("cp-1", true))
-		r.replica.send(note.Message(&slimcppb.SidecarNote{Terms: terms}))
+		r.replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: terms}))
 		r.replica.send(answer(true))
 		r.node.next() // The sidecar asks for the names.
 		play(t, r)
@@ -89,14 +89,14 @@ func withBeats(t *testing.T, terms *slimcppb.HoldTerms, play func(*testing.T, *m
 func beating() *slimcppb.HoldTerms { return &slimcppb.HoldTerms{BeatMs: 1000} }
 
 func greeting(replica string, ready bool) *message {
-	return note.Message(&slimcppb.SidecarNote{Greeting: &slimcppb.Greeting{ReplicaId: replica, Ready: ready}})
+	return note.NewAckMessage(&slimcppb.SidecarNote{Greeting: &slimcppb.Greeting{ReplicaId: replica, Ready: ready}})
 }
 
 // beat sends a beat, and fails the test unless the same stamp comes back.
 func (r *movingRig) beat(beat *slimcppb.Beat) {
 	r.t.Helper()
 	beat.Stamp = 7
-	r.replica.send(note.Message(&slimcppb.SidecarNote{Beat: beat}))
+	r.replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Beat: beat}))
 	if back := r.replica.next(); note.Of(back.GetAck()).GetBeat().GetStamp() != 7 {
 		r.t.Fatalf("the beat is answered with %v", back)
 	}
@@ -156,11 +156,11 @@ func TestSidecarMovesToTheReplicaThatAnswersItsProbe(t *testing.T) {
 		r.expectDropped(r.replica)
 
 		// It watches the new replica, and knows it by its own name.
-		probe.send(note.Message(&slimcppb.SidecarNote{Terms: beating()}))
+		probe.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: beating()}))
 		again := r.expectProbe(limit)
 		again.send(greeting("cp-2", true))
 		r.expectDropped(again)
-		if status := r.Status(); !status.Attached || status.Attachments != 2 || status.Releases != 0 {
+		if status := r.Status(); !status.Attached || status.Attachments != 2 || status.LinkReleases != 0 {
 			t.Errorf("the sidecar is %+v", status)
 		}
 	})

@@ -13,59 +13,65 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file ties package links to the streams (protocol H6). Without Options.Links it does nothing.
+// This file connects the sidecar's control streams with package links, which secures the node's links
+// with mTLS (protocol H6). Without Options.LinkTrust it does nothing.
 
 var errNewSecret = errors.New("the sidecar has a new secret")
 
-// offerMTLS returns how a registration asks for the list of neighbours, or nil.
-func (a *attempt) offerMTLS(ctx context.Context) (_ *slimcppb.MTLSOffer, err error) {
-	trust := a.sidecar.options.Links
+// offerMTLS loads the node's key for links with mTLS, and returns the MTLSOffer to send with the
+// registration. The offer makes the replica send the list of neighbours. It returns nil without
+// Options.LinkTrust.
+func (a *attachAttempt) offerMTLS(ctx context.Context) (_ *slimcppb.MTLSOffer, err error) {
+	trust := a.sidecar.options.LinkTrust
 	if trust == nil {
 		return nil, nil
 	}
-	if a.identity, err = trust.Identify(ctx, a.request); err != nil {
+	if a.identity, err = trust.DeriveIdentity(ctx, a.registration); err != nil {
 		return nil, fmt.Errorf("make the link key: %w", err)
 	}
 	return &slimcppb.MTLSOffer{Listener: a.identity.Listener.GetEndpoint()}, nil
 }
 
-// useIdentity gives the node its files before it gets a command. A cluster before schema 6 has no terms.
-func (a *attempt) useIdentity(terms *slimcppb.HoldTerms) {
+// writeLinkIdentity writes the node's TLS files, before the node gets any command. terms is nil for a cluster
+// before schema 6.
+func (a *attachAttempt) writeLinkIdentity(terms *slimcppb.HoldTerms) {
 	if a.identity == nil {
 		return
 	}
-	a.sidecar.options.Links.Registered(a.identity)
-	sleep.Wake(a.sidecar.wrote)
+	a.sidecar.options.LinkTrust.UseIdentity(a.identity)
+	sleep.Wake(a.sidecar.fileWritten)
 	if a.identity.Listener != nil && !terms.GetListsNeighbours() {
 		a.log.Error("no site can link to this node, since the cluster is too old for links with mTLS: " +
 			"upgrade all replicas to 0.4.0 or later, and finalize the upgrade")
 	}
 }
 
-// takeNeighbours may run ahead of the terms. A list shows that the registration is committed.
-func (a *attempt) takeNeighbours(list *slimcppb.NeighbourList) {
-	if trust := a.sidecar.options.Links; trust != nil {
-		trust.Registered(a.identity)
+// handleNeighbours applies the replica's list of the neighbours that links may be made with. The list
+// proves that the registration is committed, and may arrive before the HoldTerms, so the node's TLS
+// files are written here too.
+func (a *attachAttempt) handleNeighbours(list *slimcppb.NeighbourList) {
+	if trust := a.sidecar.options.LinkTrust; trust != nil {
+		trust.UseIdentity(a.identity)
 		trust.SetNeighbours(list)
-		a.listed.Store(true)
-		sleep.Wake(a.sidecar.wrote)
+		a.gotNeighbours.Store(true)
+		sleep.Wake(a.sidecar.fileWritten)
 	}
 }
 
-// refreshLinks follows new CAs of links, and reports whether the sidecar should register with a new secret.
-func (a *attempt) refreshLinks(ctx context.Context) (newSecret bool) {
-	trust := a.sidecar.options.Links
+// refreshLinkTrust reloads the CAs of links, and reports whether the sidecar should register with a new secret.
+func (a *attachAttempt) refreshLinkTrust(ctx context.Context) (newSecret bool) {
+	trust := a.sidecar.options.LinkTrust
 	if trust == nil {
 		return false
 	}
 	trust.Refresh()
-	return a.listed.Load() && trust.HasNewSecret(ctx)
+	return a.gotNeighbours.Load() && trust.HasNewSecret(ctx)
 }
 
-// listeners returns the node's listeners as they look from its own machine. The one behind the sidecar
-// asks other sites for TLS, and has none itself.
-func (a *attempt) listeners() []*controllerpb.ConnectionDetails {
-	listeners := slices.Clone(a.request.GetConnectionDetails())
+// localListeners returns the node's listeners as seen from its own machine. The listener for which the
+// sidecar terminates TLS is registered as requiring TLS, but is plaintext locally.
+func (a *attachAttempt) localListeners() []*controllerpb.ConnectionDetails {
+	listeners := slices.Clone(a.registration.GetConnectionDetails())
 	for i, listener := range listeners {
 		if a.identity != nil && listener == a.identity.Listener {
 			listeners[i] = proto.CloneOf(listener)
@@ -75,16 +81,16 @@ func (a *attempt) listeners() []*controllerpb.ConnectionDetails {
 	return listeners
 }
 
-// shutLinks stops accepting links.
-func (s *Sidecar) shutLinks() {
-	if s.options.Links != nil {
-		s.options.Links.Shut()
+// stopAcceptingLinks refuses new links, and keeps the existing ones.
+func (s *Sidecar) stopAcceptingLinks() {
+	if s.options.LinkTrust != nil {
+		s.options.LinkTrust.StopAccepting()
 	}
 }
 
-// disconnectLinks closes the accepted links too.
+// disconnectLinks stops accepting links, and closes the links that are already accepted.
 func (s *Sidecar) disconnectLinks(reason string) {
-	if s.options.Links != nil {
-		s.options.Links.Disconnect(reason)
+	if s.options.LinkTrust != nil {
+		s.options.LinkTrust.Disconnect(reason)
 	}
 }

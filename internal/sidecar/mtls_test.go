@@ -51,7 +51,7 @@ func TestSidecarRegistersAgainOnceTheClusterListsItsNewSecret(t *testing.T) {
 		list := &slimcppb.NeighbourList{}
 		for want, known := range []string{"first", "second"} {
 			list.OwnKeys = append(list.OwnKeys, keyOf("a", known).Public())
-			replica.send(note.Message(&slimcppb.SidecarNote{Neighbours: list}))
+			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Neighbours: list}))
 			if pass(5 * time.Second); len(r.streams) != want {
 				t.Fatalf("the list with the %s secret leads to %d new streams, want %d", known, len(r.streams), want)
 			}
@@ -62,7 +62,7 @@ func TestSidecarRegistersAgainOnceTheClusterListsItsNewSecret(t *testing.T) {
 func TestEvictedHubClosesTheLinksThatItHasAccepted(t *testing.T) {
 	listener := must(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: process.FreePort(t)}))
 	defer listener.Close()
-	settings := links.Settings{MTLS: true, Listen: process.Loopback(process.FreePort(t)), Node: listener.Addr().String()}
+	settings := links.Settings{MTLS: true, Listen: process.Loopback(process.FreePort(t)), NodeListener: listener.Addr().String()}
 	trust, _ := newTrust(t, settings)
 	key, roots := keyOf("a", "first"), x509.NewCertPool()
 	roots.AddCert(must(x509.ParseCertificate(must(key.Anchor(keyOf("hub", "first").Public(), []string{"hub"})))))
@@ -70,7 +70,7 @@ func TestEvictedHubClosesTheLinksThatItHasAccepted(t *testing.T) {
 
 	withLinks(t, trust, func(t *testing.T, r *rig) {
 		details := []*controllerpb.ConnectionDetails{
-			{Endpoint: settings.Node, ExternalEndpoint: new("hub:443"), TlsRequired: true},
+			{Endpoint: settings.NodeListener, ExternalEndpoint: new("hub:443"), TlsRequired: true},
 		}
 		node, _ := r.connect(&controllerpb.RegisterNodeRequest{DomainName: new("hub"), ConnectionDetails: details})
 		replica, _ := r.accept()
@@ -89,7 +89,7 @@ func TestEvictedHubClosesTheLinksThatItHasAccepted(t *testing.T) {
 		atNode := must(listener.Accept())
 		defer atNode.Close()
 
-		if err := replica.write(note.Message(&slimcppb.SidecarNote{Evicted: true})); err != nil {
+		if err := replica.write(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true})); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := link.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {

@@ -19,64 +19,69 @@ import (
 )
 
 const (
-	// registrationTimeout is long, since a node may fetch its credentials first (protocol A6).
+	// registrationTimeout is how long a node may take to send its registration. It is long, since a
+	// node may fetch its credentials first (protocol A6).
 	registrationTimeout = time.Minute
-	// queuedMessages bounds what waits for a node that does not read. A first command has 32 parts.
-	queuedMessages = 128
+	// maxQueuedMessages bounds the messages queued for a node that does not read. The first command
+	// after a registration may be split into as many as 32 messages.
+	maxQueuedMessages = 128
 )
 
-var errNodeDeaf = errors.New("the node does not read its stream")
+var errNodeNotReading = errors.New("the node does not read its stream")
 
 type (
 	message    = controllerpb.ControlMessage
 	nodeStream = grpc.BidiStreamingServer[message, message]
 )
 
-// node is one stream of the node, from its registration to its end.
+// node is the state of one control stream from the node, from its registration to its end.
 type node struct {
-	sidecar *Sidecar
-	log     hclog.Logger
-	ctx     context.Context // It ends with the stream, and its cause says why.
-	end     context.CancelCauseFunc
-	request *controllerpb.RegisterNodeRequest
-	queue   chan *message
-	unread  chan struct{} // It is closed when all that the node said has been passed on.
-	hold    hold
-	pings   ping.Apps
-	// uplink is where the node's messages go. While it is nil only the ledger gets them.
-	uplink atomic.Pointer[uplink]
-	ledger *ledger.Ledger
-	// forgetting holds commands back while the node withdraws the names of a lost link.
-	forgetting forgetting
-	kept       keptRoutes
-	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
-	noticeOrder sync.Mutex
-	// question is nil unless the sidecar waits for an answer of the node.
-	question atomic.Pointer[question]
-	// served says that some cluster has had the node since it connected. Only stayAttached uses it.
-	served bool
-	// stepsAside is from the latest terms, and stopAnswer is the latest answer to a StopRequest.
-	stepsAside atomic.Bool
+	sidecar      *Sidecar
+	log          hclog.Logger
+	ctx          context.Context // ends with the stream; its cause is the reason
+	end          context.CancelCauseFunc
+	registration *controllerpb.RegisterNodeRequest
+	sendQueue    chan *message
+	readDone     chan struct{} // closed when all of the node's messages have been forwarded
+	holdTimer    holdTimer
+	pingApps     ping.Apps
+	// currentUplink forwards the node's messages to the replica. While it is nil, only the ledger sees them.
+	currentUplink atomic.Pointer[uplink]
+	ledger        *ledger.Ledger
+	// withdrawalRun delays commands while the node withdraws the names of a lost link.
+	withdrawalRun    withdrawalRun
+	refusedDeletions refusedDeletions
+	// announceMu is held while the node's announcements and withdrawals are forwarded, so that a new one
+	// does not overtake those being resent.
+	announceMu sync.Mutex
+	// localRequest is the sidecar's own request that awaits the node's answer, or nil.
+	localRequest atomic.Pointer[localRequest]
+	// everAttached is true once any cluster has served the node on this stream. Only stayAttached uses it.
+	everAttached bool
+	// canStepAside is true if the cluster, when it last sent its HoldTerms, supported a hub's stepping aside.
+	canStepAside atomic.Bool
+	// stopAnswer is the replica's latest answer to a StopRequest.
 	stopAnswer atomic.Pointer[slimcppb.StopAnswer]
-	// endExpectedUntil is nil unless ExpectEnd was called.
+	// endExpectedUntil is the time until which the node's end is reported to the cluster as final. It
+	// is nil unless ExpectNodeEnd was called.
 	endExpectedUntil atomic.Pointer[time.Time]
 }
 
-// greet answers the node's registration at once: a node that waits for 10 s gives up for good
-// (protocol A1).
-func greet(stream nodeStream, s *Sidecar) (*node, error) {
-	n := &node{sidecar: s, ledger: ledger.New(), queue: make(chan *message, queuedMessages), unread: make(chan struct{})}
-	n.pings.Open = s.options.OpenPing
+// acceptNode waits for the node's registration and answers it at once, since a node that waits for 10 s
+// gives up for good (protocol A1).
+func acceptNode(stream nodeStream, s *Sidecar) (*node, error) {
+	n := &node{sidecar: s, ledger: ledger.New(), sendQueue: make(chan *message, maxQueuedMessages), readDone: make(chan struct{})}
+	n.pingApps.Open = s.options.OpenPing
 	n.ctx, n.end = context.WithCancelCause(context.WithoutCancel(stream.Context()))
 	registered := make(chan *message, 1)
-	go n.read(stream, registered)
-	go n.write(stream)
-	_ = n.send(&message{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}}}) // It carries the headers.
+	go n.readLoop(stream, registered)
+	go n.writeLoop(stream)
+	_ = n.send(&message{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}}}) // Sending this Ack makes gRPC send the response headers to the node.
 	select {
 	case first := <-registered:
-		n.request = first.GetRegisterNodeRequest()
-		n.log = s.options.Logger.With("node", fmt.Sprintf("%.253s/%.253s", n.request.GetDomainName(), n.request.GetNodeId()))
-		n.hold = hold{log: n.log, withdraw: n.withdrawMoved, release: n.release, aloneSince: time.Now()}
+		n.registration = first.GetRegisterNodeRequest()
+		n.log = s.options.Logger.With("node", fmt.Sprintf("%.253s/%.253s", n.registration.GetDomainName(), n.registration.GetNodeId()))
+		n.holdTimer = holdTimer{log: n.log, beforeRelease: n.deleteRoutesMovedToPeers, releaseLinks: n.releaseLinks, detachedSince: time.Now()}
 		return n, n.send(&message{Payload: &controllerpb.ControlMessage_RegisterNodeResponse{
 			RegisterNodeResponse: &controllerpb.RegisterNodeResponse{OriginalMessageId: first.GetMessageId(), Success: true},
 		}})
@@ -87,32 +92,32 @@ func greet(stream nodeStream, s *Sidecar) (*node, error) {
 	return nil, context.Cause(n.ctx)
 }
 
-// read passes the node's messages on. The stream's end ends the node at once, even while the
-// reader waits for a replica that has died.
-func (n *node) read(stream nodeStream, registered chan<- *message) {
-	defer close(n.unread)
+// readLoop receives the node's messages and forwards them. The end of the stream cancels n.ctx at once,
+// even while the loop is blocked on a dead replica.
+func (n *node) readLoop(stream nodeStream, registered chan<- *message) {
+	defer close(n.readDone)
 	context.AfterFunc(stream.Context(), func() { n.end(errors.New("the connection to the node has ended")) })
 	for {
 		m := &message{}
-		err := stream.RecvMsg(incoming{m, n})
+		err := stream.RecvMsg(incomingMessage{m, n})
 		if err != nil {
 			n.end(err)
 			return
 		}
-		n.ledger.Answered(m)
-		n.kept.addTo(m.GetConfigCommandAck())
+		n.ledger.ObserveAnswer(m)
+		n.refusedDeletions.addToAck(m.GetConfigCommandAck())
 		if dials := n.sidecar.options.Dials; dials != nil && m.GetConfigCommandAck() != nil {
-			dials.Answered(m.GetConfigCommandAck())
+			dials.AnnotateAck(m.GetConfigCommandAck())
 		}
-		switch up := n.uplink.Load(); {
+		switch up := n.currentUplink.Load(); {
 		case registered != nil && m.GetRegisterNodeRequest() != nil:
 			registered <- m
 			registered = nil
-		case n.question.Load().take(m):
+		case n.localRequest.Load().deliverAnswer(m):
 		case m.GetConfigCommand() != nil:
-			n.takeNotice(m)
+			n.handleNotice(m)
 		case up != nil:
-			n.passAnswer(up, m)
+			n.forwardAnswer(up, m)
 		case m.GetDeregisterNodeRequest() != nil:
 			_ = n.send(&message{Payload: &controllerpb.ControlMessage_DeregisterNodeResponse{
 				DeregisterNodeResponse: &controllerpb.DeregisterNodeResponse{OriginalMessageId: m.GetMessageId(), Success: true},
@@ -121,18 +126,18 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 	}
 }
 
-func (n *node) write(stream nodeStream) {
+func (n *node) writeLoop(stream nodeStream) {
 	for {
 		select {
-		case m := <-n.queue:
-			if m.GetConfigCommand() != nil { // A deletion or a test dial must not get far ahead of the routes that follow it.
-				n.forgetting.await(n.ctx)
+		case m := <-n.sendQueue:
+			if m.GetConfigCommand() != nil { // Delay every command, so that a deletion or a test dial does not run long before the delayed routes that follow it.
+				n.withdrawalRun.awaitEnd(n.ctx)
 			}
-			n.kept.takeOut(m, n.sidecar.keepsRoute)
-			n.sidecar.noteRoutes(m)
-			n.ledger.Sending(m)
+			n.refusedDeletions.stripFromCommand(m, n.sidecar.refusesRouteDeletion)
+			n.sidecar.observeRoutes(m)
+			n.ledger.ObserveRequest(m)
 			if dials := n.sidecar.options.Dials; dials != nil {
-				dials.Sending(m.GetConfigCommand())
+				dials.ObserveCommand(m.GetConfigCommand())
 			}
 			if err := stream.Send(m); err != nil {
 				n.end(err)
@@ -143,24 +148,24 @@ func (n *node) write(stream nodeStream) {
 	}
 }
 
-// send never blocks. Messages reach the node in order, so the lists of a new session show the effect
-// of all commands of the sessions before it.
+// send queues a message for the node without blocking. Messages reach the node in order, so when a new
+// session lists the node's routes and connections, all commands of earlier sessions have taken effect.
 func (n *node) send(m *message) error {
 	select {
-	case n.queue <- m:
+	case n.sendQueue <- m:
 		return nil
 	default:
-		return errNodeDeaf
+		return errNodeNotReading
 	}
 }
 
-// release takes the node's routes and dialled links away, by an empty full state. The list of
-// neighbours is too old by then to admit anybody.
-func (n *node) release() {
-	n.sidecar.releases.Add(1)
-	n.sidecar.shutLinks()
+// releaseLinks removes the node's routes and dialled links by sending it an empty full state. It also
+// stops accepting links, since the sidecar's list of neighbours may be out of date.
+func (n *node) releaseLinks() {
+	n.sidecar.linkReleases.Add(1)
+	n.sidecar.stopAcceptingLinks()
 	empty := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{Reconcile: true}}
 	if err := n.send(&message{MessageId: uuid.NewString(), Payload: empty}); err != nil {
-		n.end(err) // The end of its stream drops the links too.
+		n.end(err) // Ending the node's stream also makes it drop its links.
 	}
 }

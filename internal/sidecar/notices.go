@@ -8,62 +8,67 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file passes the node's notices to a replica, without the withdrawals that only repeat the loss of a link
-// (protocol H16). When a hub crashes, 200 sites with 10,000 names would send two million of those.
+// This file forwards the node's notices (its announcements and withdrawals) to a replica. It drops the
+// withdrawals that only result from the loss of a link (protocol H16). When a hub crashes, 200 sites
+// with 10,000 names would send two million of those.
 //
-// The last one of them is passed all the same, so that the leader reads the node's lists once the node is done. A node
-// drops announcements while its queue is full of withdrawals, and only its route list shows those names.
+// The last such withdrawal is still forwarded, so that the leader requests the node's route list once
+// the withdrawals are over. That is needed because a node drops announcements while its queue is full
+// of withdrawals, and only the route list shows those names.
 
-// notices has what an uplink knows between two notices.
-type notices struct {
-	// mu is held while one is sent, so that they keep their order.
+// noticeState is an uplink's state for forwarding the node's announcements and withdrawals.
+type noticeState struct {
+	// mu is held while an announcement or withdrawal is sent, so that they keep their order.
 	mu sync.Mutex
-	// withheld is the latest withdrawal that has not been passed, or nil, and number is its number in the ledger.
-	withheld *message
-	number   uint64
-	// pause passes that withdrawal when no further one has come. It is nil until the first.
-	pause *time.Timer
+	// withheldWithdrawal is the latest withdrawal that has not been forwarded, or nil.
+	withheldWithdrawal *message
+	// withheldNumber is the withheld withdrawal's sequence number in the ledger.
+	withheldNumber uint64
+	// flushTimer forwards the withheld withdrawal if no other follows within withdrawalPause. It is nil
+	// until first used.
+	flushTimer *time.Timer
 }
 
-// passNotice sends a notice behind the one that is withheld. The opposite order could end a name that the node has
-// just announced.
-func (u *uplink) passNotice(m *message, number uint64) {
+// forwardNotice sends m, an announcement or withdrawal, to the replica. A withheld withdrawal goes
+// first, since otherwise it could withdraw a name that the node has just announced.
+func (u *uplink) forwardNotice(m *message, number uint64) {
 	u.notices.mu.Lock()
 	defer u.notices.mu.Unlock()
-	u.sendWithheld()
-	u.sendNotice(m, number)
+	u.flushWithdrawalLocked()
+	u.sendNoticeLocked(m, number)
 }
 
-// withhold keeps a withdrawal in place of the one before, which is dropped.
-func (u *uplink) withhold(m *message, number uint64) {
+// withholdWithdrawal buffers a withdrawal instead of sending it, and drops the previously buffered one.
+func (u *uplink) withholdWithdrawal(m *message, number uint64) {
 	u.notices.mu.Lock()
 	defer u.notices.mu.Unlock()
-	u.notices.withheld, u.notices.number = m, number
-	if u.notices.pause == nil {
-		u.notices.pause = time.AfterFunc(withdrawalPause, u.passWithheld)
+	u.notices.withheldWithdrawal, u.notices.withheldNumber = m, number
+	if u.notices.flushTimer == nil {
+		u.notices.flushTimer = time.AfterFunc(withdrawalPause, u.flushWithdrawal)
 	} else {
-		u.notices.pause.Reset(withdrawalPause)
+		u.notices.flushTimer.Reset(withdrawalPause)
 	}
 }
 
-func (u *uplink) passWithheld() {
+func (u *uplink) flushWithdrawal() {
 	u.notices.mu.Lock()
 	defer u.notices.mu.Unlock()
-	u.sendWithheld()
+	u.flushWithdrawalLocked()
 }
 
-// sendWithheld needs notices.mu.
-func (u *uplink) sendWithheld() {
-	if m := u.notices.withheld; m != nil {
-		u.notices.withheld = nil
-		u.sendNotice(m, u.notices.number)
+// flushWithdrawalLocked sends the withheld withdrawal, if any. The caller holds notices.mu.
+func (u *uplink) flushWithdrawalLocked() {
+	if m := u.notices.withheldWithdrawal; m != nil {
+		u.notices.withheldWithdrawal = nil
+		u.sendNoticeLocked(m, u.notices.withheldNumber)
 	}
 }
 
-// sendNotice needs notices.mu.
-func (u *uplink) sendNotice(m *message, number uint64) {
-	if u.numbers {
-		note.Attach(m.GetConfigCommand(), &slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: number, Resumed: u.resumed}})
+// sendNoticeLocked sends an announcement or withdrawal to the replica, with its sequence number if the
+// replica acknowledges such numbers. The caller holds notices.mu.
+func (u *uplink) sendNoticeLocked(m *message, number uint64) {
+	if u.usesSequenceNumbers {
+		note.Attach(m.GetConfigCommand(), &slimcppb.SidecarNote{Notice: &slimcppb.Notice{Number: number, Resumed: u.resumedFromLedger}})
 	}
-	u.pass(m)
+	u.send(m)
 }

@@ -28,7 +28,7 @@ func (r *numberedReplica) Send(m *message) error {
 func TestOnlyTheLastWithheldNoticeIsPassedAndInItsPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		replica := &numberedReplica{}
-		up := &uplink{stream: replica, listID: "list", numbers: true, announced: func() {}}
+		up := &uplink{stream: replica, ownListRequestID: "list", usesSequenceNumbers: true, onAnnounce: func() {}}
 		notice := func() *message { return noticeMessage(&controllerpb.ConfigurationCommand{}) }
 		expectAfter := func(wait time.Duration, want ...uint64) {
 			t.Helper()
@@ -41,16 +41,16 @@ func TestOnlyTheLastWithheldNoticeIsPassedAndInItsPlace(t *testing.T) {
 			}
 		}
 		for number := range uint64(3) {
-			up.withhold(notice(), number+1)
+			up.withholdWithdrawal(notice(), number+1)
 			expectAfter(withdrawalPause - time.Millisecond)
 		}
 		expectAfter(time.Millisecond, 3)
-		up.withhold(notice(), 4)
-		up.withhold(notice(), 5)
-		up.passNotice(notice(), 6)
+		up.withholdWithdrawal(notice(), 4)
+		up.withholdWithdrawal(notice(), 5)
+		up.forwardNotice(notice(), 6)
 		expectAfter(0, 3, 5, 6)
 		expectAfter(time.Minute, 3, 5, 6)
-		up.withhold(notice(), 7)
+		up.withholdWithdrawal(notice(), 7)
 		expectAfter(withdrawalPause, 3, 5, 6, 7)
 	})
 }

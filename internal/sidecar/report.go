@@ -14,69 +14,70 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file has what a sidecar says of itself, and what it learns of the replicas (protocol H9).
+// This file sends the sidecar's status report, and receives the list of replicas (protocol H9).
 
-// rereadPeriod is how often an attached sidecar looks at its files, and tries a failed write again.
-const rereadPeriod = 2 * time.Second
+// fileCheckInterval is how often an attached sidecar rereads its files, and retries a failed write.
+const fileCheckInterval = 2 * time.Second
 
-// report returns nil for a sidecar without a version.
-func (s *Sidecar) report() *slimcppb.SidecarReport {
+// statusReport retries the sidecar's failed file writes, and returns its status report for the cluster.
+// It returns nil if Options.Version is empty.
+func (s *Sidecar) statusReport() *slimcppb.SidecarReport {
 	if s.options.Version == "" {
 		return nil
 	}
 	var failures []string
-	if s.options.Links != nil {
-		failures = s.options.Links.WriteFailures()
+	if s.options.LinkTrust != nil {
+		failures = s.options.LinkTrust.WriteFailures()
 	}
-	if s.options.Flush != nil {
-		failures = append(failures, s.options.Flush()...)
+	if s.options.RetryFileWrites != nil {
+		failures = append(failures, s.options.RetryFileWrites()...)
 	}
 	failures = slices.DeleteFunc(failures, func(failure string) bool { return failure == "" })
-	report := &slimcppb.SidecarReport{Version: s.options.Version, WriteFailure: strings.Join(failures, "; "), Guards: s.options.Links != nil}
-	if s.options.Unreached != nil {
-		report.Unreached = s.options.Unreached()
+	report := &slimcppb.SidecarReport{Version: s.options.Version, WriteFailure: strings.Join(failures, "; "), Guards: s.options.LinkTrust != nil}
+	if s.options.UnreachedReplicas != nil {
+		report.Unreached = s.options.UnreachedReplicas()
 	}
-	return note.Bounded(report)
+	return note.BoundedReport(report)
 }
 
-// introduce adds the sidecar's note to a registration.
-func (a *attempt) introduce(ctx context.Context, request *controllerpb.RegisterNodeRequest) error {
+// addRegistrationNote attaches the sidecar's mTLS offer and status report to a registration.
+func (a *attachAttempt) addRegistrationNote(ctx context.Context, request *controllerpb.RegisterNodeRequest) error {
 	offer, err := a.offerMTLS(ctx)
 	if err != nil {
 		return err
 	}
-	if a.reported = a.sidecar.report(); a.reported != nil || offer != nil {
-		note.Attach(request, &slimcppb.SidecarNote{Mtls: offer, Report: a.reported})
+	if a.lastReport = a.sidecar.statusReport(); a.lastReport != nil || offer != nil {
+		note.Attach(request, &slimcppb.SidecarNote{Mtls: offer, Report: a.lastReport})
 	}
 	return nil
 }
 
-// takeReplicas passes the cluster's list on to whoever connects.
-func (a *attempt) takeReplicas(list *slimcppb.ReplicaList) {
-	if learn := a.sidecar.options.Learn; learn != nil {
+// handleReplicaList passes the cluster's list of replicas to Options.OnReplicaList.
+func (a *attachAttempt) handleReplicaList(list *slimcppb.ReplicaList) {
+	if learn := a.sidecar.options.OnReplicaList; learn != nil {
 		learn(list)
-		sleep.Wake(a.sidecar.wrote)
+		sleep.Wake(a.sidecar.fileWritten)
 	}
 }
 
-// followFiles runs until the attempt ends. It tells the replica when a write begins or ceases to fail,
-// and ends the attempt when the sidecar should register with a new secret.
-func (a *attempt) followFiles(ctx context.Context, end context.CancelCauseFunc) {
-	for ticks := time.Tick(rereadPeriod); ; {
+// watchFiles runs until the attempt ends. It sends a new status report when a file write begins or
+// ceases to fail, and ends the attempt when the sidecar should register with a new secret.
+func (a *attachAttempt) watchFiles(ctx context.Context, end context.CancelCauseFunc) {
+	for ticks := time.Tick(fileCheckInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-a.sidecar.wrote:
+		case <-a.sidecar.fileWritten:
 		case <-ticks:
-			if a.refreshLinks(ctx) {
+			if a.refreshLinkTrust(ctx) {
 				end(errNewSecret)
 				return
 			}
 		}
 		// Once the node is gone, the stream is closed for sending.
-		if report := a.sidecar.report(); !proto.Equal(report, a.reported) && a.ctx.Err() == nil {
-			a.reported = report
-			a.up.pass(note.Message(&slimcppb.SidecarNote{Report: report}))
+		if report := a.sidecar.statusReport(); !proto.Equal(report, a.lastReport) && a.ctx.Err() == nil {
+			a.lastReport = report
+			a.up.send(note.NewAckMessage(&slimcppb.SidecarNote{Report: report}))
 		}
 	}
 }

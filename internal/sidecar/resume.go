@@ -7,62 +7,66 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file brings a replica up to date with the node's names (protocol H11). If the ledger can tell
-// what the cluster has missed, only that is sent. Otherwise the uplink repeats all names from the node's list.
+// This file brings a replica up to date with the node's names (protocol H11). If the ledger can
+// determine what the cluster has missed, only that is sent. Otherwise the uplink announces all names
+// again, from the node's route list.
 
-// beginPassing has the node's messages go to the replica, which has just answered the registration.
-func (a *attempt) beginPassing() error {
-	a.noticeOrder.Lock()
-	defer a.noticeOrder.Unlock()
+// startForwarding directs the node's messages to the replica that has just answered the registration,
+// and resends the names that the cluster has missed.
+func (a *attachAttempt) startForwarding() error {
+	a.announceMu.Lock()
+	defer a.announceMu.Unlock()
 	missed, resumed := a.ledger.Resume(a.knownNames)
-	a.up.numbers, a.up.resumed = a.knownNames != nil, resumed
+	a.up.usesSequenceNumbers, a.up.resumedFromLedger = a.knownNames != nil, resumed
 	if !resumed {
-		// The uplink needs only the names of applications, and a digest keeps the rest from being decoded.
-		a.up.summed.expect(a.up.listID, &slimcppb.SumRoutes{Digest: &slimcppb.DigestRequest{}})
-		a.uplink.Store(a.up)
+		// Only the names of local applications are needed from the node's route list. Requesting a
+		// checksum of the other routes keeps them from being decoded.
+		a.up.listSummer.expect(a.up.ownListRequestID, &slimcppb.SumRoutes{Digest: &slimcppb.DigestRequest{}})
+		a.currentUplink.Store(a.up)
 		list := &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}
-		return a.send(&message{MessageId: a.up.listID, Payload: list})
+		return a.send(&message{MessageId: a.up.ownListRequestID, Payload: list})
 	}
-	a.uplink.Store(a.up)
+	a.currentUplink.Store(a.up)
 	for _, notice := range missed {
 		again := &controllerpb.ConfigurationCommand{RoutesToSet: notice.Announced, RoutesToDelete: notice.Withdrawn}
-		a.up.passNotice(noticeMessage(again), notice.Number)
+		a.up.forwardNotice(noticeMessage(again), notice.Number)
 	}
 	return nil
 }
 
-// takeNotice passes a notice of the node on. While no replica takes it, only the ledger does.
-func (n *node) takeNotice(m *message) {
-	if lost := n.ledger.CountForeign(m.GetConfigCommand().GetRoutesToDelete()); lost > 0 {
-		n.forgetting.begin(lost)
-		defer n.forgetting.end()
+// handleNotice records in the ledger that the node announces or withdraws names, and forwards the
+// message if there is a stream to a replica.
+func (n *node) handleNotice(m *message) {
+	if lost := n.ledger.CountForeignNames(m.GetConfigCommand().GetRoutesToDelete()); lost > 0 {
+		n.withdrawalRun.beginForwarding(lost)
+		defer n.withdrawalRun.endForwarding()
 	}
-	n.sidecar.noteRoutes(m)
-	n.noticeOrder.Lock()
-	defer n.noticeOrder.Unlock()
-	repeatsLoss := n.ledger.OnlyRepeatsLoss(m.GetConfigCommand())
-	number := n.ledger.Noticed(m.GetConfigCommand())
-	switch up := n.uplink.Load(); {
+	n.sidecar.observeRoutes(m)
+	n.announceMu.Lock()
+	defer n.announceMu.Unlock()
+	repeatsLoss := n.ledger.IsRedundantWithdrawal(m.GetConfigCommand())
+	number := n.ledger.RecordNotice(m.GetConfigCommand())
+	switch up := n.currentUplink.Load(); {
 	case up == nil:
 	case repeatsLoss:
-		up.withhold(m, number)
+		up.withholdWithdrawal(m, number)
 	default:
-		up.passNotice(m, number)
+		up.forwardNotice(m, number)
 	}
 }
 
-// passAnswer passes on any other message of the node.
-func (n *node) passAnswer(up *uplink, m *message) {
+// forwardAnswer forwards a message of the node that is neither an announcement nor a withdrawal.
+func (n *node) forwardAnswer(up *uplink, m *message) {
 	list := m.GetRouteListResponse()
-	repeats := list.GetDone() && list.GetOriginalMessageId() == up.listID
-	up.pass(m)
-	if !repeats || !up.numbers {
+	repeats := list.GetDone() && list.GetOriginalMessageId() == up.ownListRequestID
+	up.send(m)
+	if !repeats || !up.usesSequenceNumbers {
 		return
 	}
-	n.noticeOrder.Lock()
-	defer n.noticeOrder.Unlock()
-	if n.uplink.Load() == up { // Otherwise the next stream has begun a repetition of its own.
-		up.passNotice(noticeMessage(&controllerpb.ConfigurationCommand{}), n.ledger.Repeated())
+	n.announceMu.Lock()
+	defer n.announceMu.Unlock()
+	if n.currentUplink.Load() == up { // Skip this if a newer stream to a replica is already resending the names.
+		up.forwardNotice(noticeMessage(&controllerpb.ConfigurationCommand{}), n.ledger.EndFullResend())
 	}
 }
 

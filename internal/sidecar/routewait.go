@@ -10,48 +10,52 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file ties package routewait to the streams (protocol H14). Without Options.RouteWait it does nothing.
+// This file connects the sidecar's control streams with package routewait, which delays a session's
+// first messages until their routes are set (protocol H14). Without Options.RouteWait it does nothing.
 
-func (s *Sidecar) resetWaits(node routewait.Node) {
+func (s *Sidecar) resetRouteWait(node routewait.Node) {
 	if stage := s.options.RouteWait; stage != nil {
 		stage.Reset(node)
 	}
 }
 
-// noteRoutes must see a command or a notice before the ledger does.
-func (s *Sidecar) noteRoutes(m *message) {
+// observeRoutes passes the route changes in m to Options.RouteWait, which delays messages until their
+// routes are set. Call it before the ledger sees m.
+func (s *Sidecar) observeRoutes(m *message) {
 	if stage := s.options.RouteWait; stage != nil {
-		stage.NoteRoutes(m.GetConfigCommand())
+		stage.ObserveRoutes(m.GetConfigCommand())
 	}
 }
 
-func (s *Sidecar) keepsRoute(name *dataplanepb.Name) bool {
+func (s *Sidecar) refusesRouteDeletion(name *dataplanepb.Name) bool {
 	stage := s.options.RouteWait
 	return stage != nil && stage.KeepsRoute(name)
 }
 
-func (s *Sidecar) takeRouteAnswers(answers *slimcppb.RouteAnswers) {
+func (s *Sidecar) handleRouteAnswers(answers *slimcppb.RouteAnswers) {
 	if stage := s.options.RouteWait; stage != nil {
-		stage.TakeAnswers(answers)
+		stage.HandleAnswers(answers)
 	}
 }
 
-// drainWaits returns when the messages that have waited at a stopping hub have had the time to pass it.
-func (s *Sidecar) drainWaits(ctx context.Context) {
+// drainRouteWait blocks until the messages that were waiting for their routes have had the time to pass
+// through a stopping hub.
+func (s *Sidecar) drainRouteWait(ctx context.Context) {
 	if stage := s.options.RouteWait; stage != nil && stage.Drain(ctx) {
 		sleep.For(ctx, inFlightTime)
 	}
 }
 
-// sendRouteQueries runs until the attempt ends.
-func (a *attempt) sendRouteQueries(ctx context.Context) {
+// sendRouteQueries sends the replica the queries of Options.RouteWait, which ask whether a name's
+// routes are set, until the attempt ends.
+func (a *attachAttempt) sendRouteQueries(ctx context.Context) {
 	stage := a.sidecar.options.RouteWait
 	if stage == nil {
 		return
 	}
-	stage.Serve(ctx, func(queries *slimcppb.RouteQueries) {
+	stage.SendQueries(ctx, func(queries *slimcppb.RouteQueries) {
 		if a.ctx.Err() == nil { // Once the node is gone, the stream is closed for sending.
-			a.up.pass(note.Message(&slimcppb.SidecarNote{RouteQueries: queries}))
+			a.up.send(note.NewAckMessage(&slimcppb.SidecarNote{RouteQueries: queries}))
 		}
 	})
 }

@@ -24,86 +24,94 @@ import (
 )
 
 const (
-	// maxNodeMessage bounds a message of the node, as a replica does.
+	// maxNodeMessage bounds the size of a message from the node, in bytes. A replica has the same limit.
 	maxNodeMessage = 64 << 20
-	// windowBytes is fixed on both sides of the sidecar. Left to gRPC, the window grows with the path,
-	// which gRPC measures by a ping for each message.
+	// windowBytes is the fixed HTTP/2 flow-control window towards both the node and the replica. A
+	// dynamic window would cost a ping for each message, by which gRPC measures the path.
 	windowBytes = 4 << 20
-	// A frozen node is given up as soon as a replica would (protocol X8).
+	// The keepalive towards the node detects a frozen node as fast as a replica's keepalive would (protocol X8).
 	nodePingAfter, nodePingTimeout = 10 * time.Second, 5 * time.Second
 )
 
-// Options are what a Sidecar needs.
+// Options configures a Sidecar.
 type Options struct {
 	// Connect prepares a connection to some replica. It is called for each attempt, so that it can
 	// read files that were renewed. Several probes may call it at once.
 	Connect func(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error)
-	// Token makes the credentials of one registration. If it is nil there are none: the node's own
-	// token would open only the first session.
+	// Token returns the credentials for one registration. If it is nil, none are sent, since the node's
+	// own token is valid only for the first session.
 	Token  func(ctx context.Context, group, node string) (string, error)
 	Logger hclog.Logger
-	// OpenPing is how a ping reaches a simulated node. If it is nil, a ping dials the node's listeners.
+	// OpenPing connects a ping to a simulated node. If it is nil, a ping dials the node's listeners.
 	OpenPing ping.Opener
-	// Reach connects to the URL of a link by the way that the node takes, and hangs up. Only the context
-	// bounds it. If it is nil, the sidecar cannot tell the leader whether a hub answers.
-	Reach func(ctx context.Context, endpoint string) error
-	// Links gives the node's links mTLS. If it is nil, the node secures them by itself.
-	Links *links.Trust
-	// Traffic returns what passes the links that the sidecar accepts. It is nil if it accepts none.
+	// ProbeEndpoint connects to a link's URL as the node would, and closes the connection. It has no
+	// timeout but that of the context. If it is nil, the sidecar cannot probe hubs for the leader.
+	ProbeEndpoint func(ctx context.Context, endpoint string) error
+	// LinkTrust gives the node's links mTLS. If it is nil, the node secures them by itself.
+	LinkTrust *links.Trust
+	// Traffic returns the traffic on the links that the sidecar accepts. It is nil if the sidecar accepts none.
 	Traffic func() *slimcppb.TrafficReport
-	// Transit and IsWell are the methods of the gate that accepts those links, or nil.
-	Transit func(own traffic.Services) map[string]traffic.Transit
-	IsWell  func(silentAfter time.Duration) bool
-	// RouteWait is the stage of that gate which delays first messages, or nil.
-	RouteWait *routewait.Stage
-	// Unreached returns the addresses of the other replicas if only one is reached. It may be nil.
-	Unreached func() string
-	// Dials examines and tunnels the dials of the node. It is nil for a simulated one.
+	// TransitTraffic returns, by neighbour, the traffic that the node relays between other groups on
+	// the accepted links. IsHealthy reports whether the node and its links respond. Both are nil if the
+	// sidecar accepts no links.
+	TransitTraffic func(own traffic.Services) map[string]traffic.Transit
+	IsHealthy      func(silentAfter time.Duration) bool
+	// RouteWait delays the first messages of a session on accepted links until their routes are set. It
+	// may be nil.
+	RouteWait *routewait.Delayer
+	// UnreachedReplicas returns the addresses of the replicas that the sidecar cannot reach, if it
+	// reaches just one replica. It may be nil.
+	UnreachedReplicas func() string
+	// Dials diagnoses the node's failed dials, and tunnels dials through a proxy. It is nil for a simulated node.
 	Dials *outbound.Dials
-	// Version is what the cluster is told. Without one the sidecar says nothing of itself, and gets no list of replicas.
+	// Version is the version reported to the cluster. If it is empty, the sidecar sends no status
+	// report and gets no list of replicas.
 	Version string
-	// Learn takes each list of replicas. It may be nil.
-	Learn func(*slimcppb.ReplicaList)
-	// Flush tries the caller's failed writes again, and returns the note.WriteFailure of each file. It may be nil.
-	Flush func() []string
+	// OnReplicaList is called with each list of replicas from the cluster. It may be nil.
+	OnReplicaList func(*slimcppb.ReplicaList)
+	// RetryFileWrites retries the caller's failed file writes, and returns for each file why it still
+	// fails, as formatted by note.WriteFailure. It may be nil.
+	RetryFileWrites func() []string
 }
 
-// Sidecar serves one node at a time.
+// Sidecar relays a node's control stream to the replicas, and keeps it open while none answers. It
+// serves one node at a time.
 type Sidecar struct {
 	options Options
-	// turn is taken by the stream that is served.
-	turn chan struct{}
-	node atomic.Pointer[node] // It is nil while no node is served.
-	// wrote holds a token when a file may have been written.
-	wrote chan struct{}
-	// stopping says that the sidecar itself is ending the node's stream.
+	// nodePermit is a semaphore of size one, acquired by the node stream that is being served.
+	nodePermit chan struct{}
+	node       atomic.Pointer[node] // nil while no node is served
+	// fileWritten wakes watchFiles after the sidecar may have written a file, so that a failure is
+	// reported at once.
+	fileWritten chan struct{}
+	// stopping is true once the sidecar itself is ending the node's stream.
 	stopping atomic.Bool
 
-	attachments, failures, releases, nodesEnded atomic.Uint64
+	attachCount, attachFailures, linkReleases, nodesEnded atomic.Uint64
 }
 
-// New returns a sidecar that does not serve yet.
+// New returns a sidecar. Call Serve to run it.
 func New(options Options) *Sidecar {
-	return &Sidecar{options: options, turn: make(chan struct{}, 1), wrote: make(chan struct{}, 1)}
+	return &Sidecar{options: options, nodePermit: make(chan struct{}, 1), fileWritten: make(chan struct{}, 1)}
 }
 
-// Serve serves nodes until the context ends. It returns when the cluster has been told that the node
-// is gone, or after a second. A sidecar that is alone may take withdrawTimeout more, and that of a hub
-// first steps aside, since the node's links end with the sidecar.
-// The caller chooses how the node proves itself.
+// Serve serves nodes until the context ends. A hub's sidecar then first steps aside, since the node's
+// links end with the sidecar. A detached sidecar spends up to withdrawTimeout on deleting routes. Serve
+// returns once it has reported the node's end to the cluster, for which it waits a second at most. The
+// security option sets how the node authenticates.
 func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption, more ...grpc.ServerOption) error {
 	server := grpc.NewServer(append(more, security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(windowBytes),
 		grpc.ConnectionTimeout(nodePingAfter), grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))...)
-	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})
+	controllerpb.RegisterControllerServiceServer(server, controllerService{sidecar: s})
 	defer s.disconnectLinks("the sidecar stops")
 	defer server.Stop()
 	defer context.AfterFunc(ctx, func() {
 		if n := s.node.Load(); n != nil {
-			_, _ = s.StepAside(context.Background()) // It logs the outcome, and the sidecar stops in any case.
-			n.withdrawMoved()
+			_, _ = s.StepAside(context.Background()) // StepAside logs the outcome, and the sidecar stops in any case.
+			n.deleteRoutesMovedToPeers()
 		}
 		s.stopping.Store(true)
 		server.Stop()
@@ -114,59 +122,62 @@ func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grp
 	return nil
 }
 
-type service struct {
+type controllerService struct {
 	controllerpb.UnimplementedControllerServiceServer
 	sidecar *Sidecar
 }
 
 // OpenControlChannel implements controllerpb.ControllerServiceServer.
-func (v service) OpenControlChannel(stream nodeStream) error {
+func (v controllerService) OpenControlChannel(stream nodeStream) error {
 	s := v.sidecar
-	n, err := greet(stream, s)
+	n, err := acceptNode(stream, s)
 	if err != nil {
 		return err
 	}
 	defer n.end(nil)
 	select {
-	case s.turn <- struct{}{}:
-	case <-time.After(2 * partingTimeout):
-		// To refuse this node would lose it for good, and to serve it would cut the links of the other.
+	case s.nodePermit <- struct{}{}:
+	case <-time.After(2 * nodeGoneTimeout):
+		// A second node has connected. It must wait: if refused, it would never retry, and serving it
+		// would cut the first node's links.
 		n.log.Error("this node waits, since the sidecar serves another one: give each node a sidecar of its own")
 		select {
-		case s.turn <- struct{}{}:
+		case s.nodePermit <- struct{}{}:
 		case <-n.ctx.Done():
 			return nil
 		}
 	}
-	defer func() { s.node.Store(nil); s.nodesEnded.Add(1); <-s.turn }()
+	defer func() { s.node.Store(nil); s.nodesEnded.Add(1); <-s.nodePermit }()
 	s.node.Store(n)
 	n.log.Info("node connected")
-	s.resetWaits(n.ledger)
+	s.resetRouteWait(n.ledger)
 	n.stayAttached()
-	s.resetWaits(nil)
-	s.shutLinks()
+	s.resetRouteWait(nil)
+	s.stopAcceptingLinks()
 	n.log.Info("the node's stream ended", "reason", context.Cause(n.ctx))
 	return status.Error(codes.Unavailable, context.Cause(n.ctx).Error())
 }
 
-// Status is where a sidecar stands.
+// Status is a snapshot of a sidecar's state and counters.
 type Status struct {
 	NodeConnected bool
 	Attached      bool
-	// Alone is for how long the node has been connected, and the sidecar not attached.
-	Alone time.Duration
-	// Hold is how long it may be alone; 0 means without a limit.
-	Hold time.Duration
-	// These count since the start. A release takes the node's links and routes away.
-	Attachments, Failures, Releases, NodesEnded uint64
+	// DetachedFor is how long the node has been connected while the sidecar is not attached to a replica.
+	DetachedFor time.Duration
+	// HoldTime is how long the sidecar may stay detached before the node loses its links; 0 means no limit.
+	HoldTime time.Duration
+	// These counters run from the sidecar's start. They count how often it has attached to a replica,
+	// failed to attach or stay attached, taken the node's links and routes away, and seen a node's
+	// stream end.
+	Attachments, AttachFailures, LinkReleases, NodesEnded uint64
 }
 
-// Status never blocks.
+// Status returns the sidecar's current status without blocking.
 func (s *Sidecar) Status() Status {
-	status := Status{Attachments: s.attachments.Load(), Failures: s.failures.Load(), Releases: s.releases.Load(), NodesEnded: s.nodesEnded.Load()}
+	status := Status{Attachments: s.attachCount.Load(), AttachFailures: s.attachFailures.Load(), LinkReleases: s.linkReleases.Load(), NodesEnded: s.nodesEnded.Load()}
 	if n := s.node.Load(); n != nil {
 		status.NodeConnected = true
-		status.Attached, status.Alone, status.Hold = n.hold.status()
+		status.Attached, status.DetachedFor, status.HoldTime = n.holdTimer.status()
 	}
 	return status
 }

@@ -99,9 +99,9 @@ func withLinks(t *testing.T, trust *links.Trust, play func(*testing.T, *rig)) {
 		go func() { _ = server.Serve(southbound) }()
 		t.Cleanup(server.Stop)
 		r.Sidecar = sidecar.New(sidecar.Options{
-			Logger:  hclog.NewNullLogger(),
-			Links:   trust,
-			Traffic: r.traffic.Load,
+			Logger:    hclog.NewNullLogger(),
+			LinkTrust: trust,
+			Traffic:   r.traffic.Load,
 			Connect: func(context.Context, ...grpc.DialOption) (*grpc.ClientConn, error) {
 				return grpc.NewClient("passthrough:///replica", grpc.WithTransportCredentials(plain),
 					grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return southbound.DialContext(ctx) }))
@@ -178,7 +178,7 @@ func answer(success bool) *message {
 func attach(replica, node *end) string {
 	replica.t.Helper()
 	replica.send(answer(true))
-	replica.send(note.Message(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{}}))
+	replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{}}))
 	return node.next().GetMessageId()
 }
 
@@ -221,7 +221,7 @@ func TestRefusedSidecarPausesAndTakesNothingAway(t *testing.T) {
 		replica, _ := r.accept()
 		replica.send(answer(false))
 		refused := time.Now()
-		if r.accept(); time.Since(refused) < 3*time.Second || r.Status().Releases > 0 {
+		if r.accept(); time.Since(refused) < 3*time.Second || r.Status().LinkReleases > 0 {
 			t.Errorf("the sidecar is back after %v, and is %+v", time.Since(refused), r.Status())
 		}
 	})
@@ -233,7 +233,7 @@ func TestEachEvictionTakesTheLinksAway(t *testing.T) {
 		for range 2 {
 			replica, _ := r.accept()
 			attach(replica, node)
-			replica.send(note.Message(&slimcppb.SidecarNote{Evicted: true}))
+			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true}))
 			if m := node.next(); !m.GetConfigCommand().GetReconcile() {
 				t.Fatalf("the node is sent %v", m)
 			}

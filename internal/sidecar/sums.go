@@ -12,71 +12,74 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// A node lists every name of the fleet, with up to a kilobyte for each. The leader mostly compares
-// sums, so the sidecar makes them before the list leaves the site (protocol H7).
+// A node's route list has every name of the fleet, with up to a kilobyte for each. The leader mostly
+// compares checksums, so the sidecar computes them before the list leaves the site (protocol H7).
 
 const (
-	// maxSummedLists bounds the requests that the node has not answered. A leader has two open at a
-	// time, so the oldest of so many has long timed out.
+	// maxSummedLists bounds the unanswered route list requests that the sidecar tracks. A leader has
+	// only two pending at a time, so at this limit the oldest has long timed out and is dropped.
 	maxSummedLists = 16
-	// signOfLifeAfter is when a chunk is passed on even if nothing is left of it. A replica takes a
-	// node for silent that says nothing about a request for 10 s (protocol C9).
-	signOfLifeAfter = time.Second
+	// emptyChunkInterval is the time after which a chunk of a route list is forwarded even if it is
+	// empty. A replica considers a node silent if a request gets no response for 10 s (protocol C9).
+	emptyChunkInterval = time.Second
 )
 
-// incoming is a message of the node that is about to be decoded.
-type incoming struct {
+// incomingMessage is a message from the node that is about to be decoded.
+type incomingMessage struct {
 	*message
 	node *node
 }
 
-var _ budget.Trimmer = incoming{}
+var _ budget.Trimmer = incomingMessage{}
 
-// Trim takes out of a chunk what the sums stand for, so that it is never decoded.
-func (m incoming) Trim(encoded []byte) []byte {
+// Trim removes from an encoded route list chunk the entries that checksums replace, so that they are
+// never decoded.
+func (m incomingMessage) Trim(encoded []byte) []byte {
 	chunk, ok := brief.Open(encoded)
 	if !ok {
 		return encoded
 	}
-	m.node.ledger.ReadChunk(chunk)
-	if up := m.node.uplink.Load(); up != nil {
-		if list := up.summed.find(chunk.RequestID); list != nil {
+	m.node.ledger.ReadRouteListChunk(chunk)
+	if up := m.node.currentUplink.Load(); up != nil {
+		if list := up.listSummer.find(chunk.RequestID); list != nil {
 			return list.reader.Trim(chunk)
 		}
 	}
 	return encoded
 }
 
-// summedLists are the route lists that are being summed for one stream to a replica, the oldest first.
-// They have their own lock, since that of the uplink is held while the replica does not read.
-type summedLists struct {
-	mu   sync.Mutex
-	open []*summedList
+// routeListSummer computes the checksums of the route lists that are requested for one stream to a
+// replica; the oldest request is first. It has its own lock, since the uplink's lock is held while the
+// replica does not read.
+type routeListSummer struct {
+	mu      sync.Mutex
+	pending []*summedRouteList
 }
 
-// summedList is changed only by the reader of the node's stream.
-type summedList struct {
-	requestID string
-	reader    *brief.Reader
-	passedAt  time.Time
+// summedRouteList is one route list whose checksums are being computed. Only the node's readLoop changes it.
+type summedRouteList struct {
+	requestID       string
+	reader          *brief.Reader
+	lastChunkSentAt time.Time
 }
 
-// expect must be called before the node gets the request.
-func (s *summedLists) expect(requestID string, asked *slimcppb.SumRoutes) {
-	reader := brief.NewReader(nil, asked.GetDigest())
-	reader.SumPeers(asked.GetPeerSeed())
+// expect registers a request whose route list is to be replaced by checksums. Call it before the node
+// gets the request.
+func (s *routeListSummer) expect(requestID string, requested *slimcppb.SumRoutes) {
+	reader := brief.NewReader(nil, requested.GetDigest())
+	reader.SumPeers(requested.GetPeerSeed())
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.open) == maxSummedLists {
-		s.open = slices.Delete(s.open, 0, 1)
+	if len(s.pending) == maxSummedLists {
+		s.pending = slices.Delete(s.pending, 0, 1)
 	}
-	s.open = append(s.open, &summedList{requestID: requestID, reader: reader, passedAt: time.Now()})
+	s.pending = append(s.pending, &summedRouteList{requestID: requestID, reader: reader, lastChunkSentAt: time.Now()})
 }
 
-func (s *summedLists) find(requestID string) *summedList {
+func (s *routeListSummer) find(requestID string) *summedRouteList {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, list := range s.open {
+	for _, list := range s.pending {
 		if list.requestID == requestID {
 			return list
 		}
@@ -84,14 +87,15 @@ func (s *summedLists) find(requestID string) *summedList {
 	return nil
 }
 
-func (s *summedLists) forget(list *summedList) {
+func (s *routeListSummer) forget(list *summedRouteList) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.open = slices.DeleteFunc(s.open, func(other *summedList) bool { return other == list })
+	s.pending = slices.DeleteFunc(s.pending, func(other *summedRouteList) bool { return other == list })
 }
 
-// shorten finishes a decoded chunk, and reports whether it is worth sending. The last one gets the sums.
-func (s *summedLists) shorten(chunk *controllerpb.RouteListResponse) (send bool) {
+// shorten trims a decoded chunk of a route list, and reports whether it is worth sending. It attaches
+// the checksums to the last chunk.
+func (s *routeListSummer) shorten(chunk *controllerpb.RouteListResponse) (send bool) {
 	list := s.find(chunk.GetOriginalMessageId())
 	if list == nil {
 		return true
@@ -102,9 +106,9 @@ func (s *summedLists) shorten(chunk *controllerpb.RouteListResponse) (send bool)
 		s.forget(list)
 		sums := &slimcppb.RouteSums{Digest: list.reader.Digest(), Peers: list.reader.PeerSums()}
 		note.Attach(chunk, &slimcppb.SidecarNote{RouteSums: sums})
-	case len(chunk.GetEntries()) == 0 && time.Since(list.passedAt) < signOfLifeAfter:
+	case len(chunk.GetEntries()) == 0 && time.Since(list.lastChunkSentAt) < emptyChunkInterval:
 		return false
 	}
-	list.passedAt = time.Now()
+	list.lastChunkSentAt = time.Now()
 	return true
 }

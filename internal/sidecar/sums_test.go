@@ -65,7 +65,7 @@ func TestSumsFollowASignOfLifeEachSecond(t *testing.T) {
 				t.Fatalf("chunk %d is %v", i, chunk)
 			}
 		}
-		sums := note.OfList(chunk).GetRouteSums()
+		sums := note.OfListMessage(chunk).GetRouteSums()
 		sum, _ := brief.Sum(sums.GetDigest(), 3)
 		if sum != 50*brief.Hash(7, routedName.Key().Encoded(), "link") || sums.GetPeers().GetOffered() == 0 {
 			t.Errorf("the sums are %v", sums)
@@ -124,7 +124,7 @@ func TestSumsOfTwoOpenRequestsHaveTheirOwnSeeds(t *testing.T) {
 		}
 		for id, seed := range seeds {
 			node.send(routeChunk(id, true))
-			got := note.OfList(replica.next().GetRouteListResponse()).GetRouteSums().GetPeers().GetOffered()
+			got := note.OfListMessage(replica.next().GetRouteListResponse()).GetRouteSums().GetPeers().GetOffered()
 			want := brief.PeerKey(seed, routedName.Key().Encoded()) // Names and peers have the same hash.
 			if got != want {
 				t.Errorf("the list %q offers %d, want %d", id, got, want)

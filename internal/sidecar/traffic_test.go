@@ -22,7 +22,7 @@ func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
 			t.Helper()
 			var got []uint64
 			for pass(7 * time.Second); len(replica.received) > 0; {
-				if report := note.OfSidecar(replica.next().GetAck()).GetTraffic(); report != nil {
+				if report := note.OfSidecarAck(replica.next().GetAck()).GetTraffic(); report != nil {
 					got = append(got, note.TrafficOf(report, "a").GetSent().GetMessages())
 				}
 			}
@@ -32,11 +32,11 @@ func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {
 		}
 		count(1)
 		expect("at a replica of 0.5.0")
-		replica.send(note.Message(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{TakesTraffic: true}}))
+		replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{TakesTraffic: true}}))
 		expect("at first", 1)
 		expect("while nothing changes")
 		for range 11 { // The replica must not seem silent.
-			replica.send(note.Message(&slimcppb.SidecarNote{}))
+			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{}))
 			pass(5 * time.Second)
 		}
 		expect("after a minute", 1)

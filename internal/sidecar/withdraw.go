@@ -10,47 +10,49 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// While a sidecar is alone, the cluster may give its node's link to a sibling. The node keeps its old
-// connection, and both offer the same names. If that connection then ends, the node does not tell its
-// peers, since it still reaches the names through the sibling. A third node would go on sending it half
-// of their messages, for good (protocol C16). A route that is deleted is always told, so the sidecar
-// deletes these routes before it lets the links go.
+// While a sidecar is detached, the cluster may give its node's link to a peer. The node keeps its old
+// connection, so both offer the link's names to the group. If the old connection then ends, the node
+// does not withdraw the names from its peers, since it still reaches them through the new gateway. A
+// third node of the group would go on sending it half of the messages for these names, for good
+// (protocol C16). But a node always notifies its peers of a deleted route, so the sidecar deletes these
+// routes before it releases the links.
 
 const (
-	// withdrawTimeout bounds that. A node with peers deletes about 500 routes a second.
+	// withdrawTimeout bounds deleteRoutesMovedToPeers. A node with peers deletes about 500 routes a second.
 	withdrawTimeout = 5 * time.Second
-	// routesPerCommand keeps a command far below what a node accepts.
+	// routesPerCommand keeps a command far below the largest size that a node accepts.
 	routesPerCommand = 100
 )
 
-// question is a request of the sidecar's own that waits for the node's answer.
-type question struct {
+// localRequest is a request from the sidecar itself, not from a replica, that awaits the node's answer.
+type localRequest struct {
 	id      string
 	answers chan *message
-	over    <-chan struct{}
+	done    <-chan struct{}
 }
 
-// take reports whether a message answers the question, and hands it over if so.
-func (q *question) take(m *message) bool {
+// deliverAnswer reports whether m answers the request, and if so passes it to the waiting caller. q may be nil.
+func (q *localRequest) deliverAnswer(m *message) bool {
 	if q == nil || m.GetRouteListResponse().GetOriginalMessageId() != q.id && m.GetConfigCommandAck().GetOriginalMessageId() != q.id {
 		return false
 	}
 	select {
 	case q.answers <- m:
-	case <-q.over:
+	case <-q.done:
 	}
 	return true
 }
 
-// ask sends the node a request, and gives read the answers until it reports the last one. It returns
-// false if that has not come, or if a replica drives the node.
-func (n *node) ask(ctx context.Context, request *message, read func(*message) (last bool)) bool {
+// callNode sends the node a request, and calls read with each answer until read returns true. It
+// returns false if the last answer has not come, if the sidecar is attached, or if another such request
+// is pending.
+func (n *node) callNode(ctx context.Context, request *message, read func(*message) (last bool)) bool {
 	request.MessageId = uuid.NewString()
-	q := &question{id: request.GetMessageId(), answers: make(chan *message), over: ctx.Done()}
-	if attached, _, _ := n.hold.status(); attached || !n.question.CompareAndSwap(nil, q) {
+	q := &localRequest{id: request.GetMessageId(), answers: make(chan *message), done: ctx.Done()}
+	if attached, _, _ := n.holdTimer.status(); attached || !n.localRequest.CompareAndSwap(nil, q) {
 		return false
 	}
-	defer n.question.Store(nil)
+	defer n.localRequest.Store(nil)
 	for err := n.send(request); err == nil; err = ctx.Err() {
 		select {
 		case answer := <-q.answers:
@@ -63,34 +65,35 @@ func (n *node) ask(ctx context.Context, request *message, read func(*message) (l
 	return false
 }
 
-// withdrawMoved deletes the routes over the links that the node has dialled whose names a peer offers
-// too. It does nothing while the sidecar is attached, since the leader has then done so.
-func (n *node) withdrawMoved() {
+// deleteRoutesMovedToPeers deletes the routes over the node's dialled links whose names a peer offers too. It
+// does nothing while the sidecar is attached, since the leader then deletes them.
+func (n *node) deleteRoutesMovedToPeers() {
 	ctx, cancel := context.WithTimeout(n.ctx, withdrawTimeout)
 	defer cancel()
 	var moved []*controllerpb.Route
 	list := &message{Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
-	if !n.ask(ctx, list, func(answer *message) bool {
-		moved = append(moved, movedRoutes(answer.GetRouteListResponse().GetEntries())...)
+	if !n.callNode(ctx, list, func(answer *message) bool {
+		moved = append(moved, routesMovedToPeers(answer.GetRouteListResponse().GetEntries())...)
 		return answer.GetRouteListResponse().GetDone()
 	}) {
 		return
 	}
 	for routes := range slices.Chunk(moved, routesPerCommand) {
 		command := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: routes}}
-		if !n.ask(ctx, &message{Payload: command}, func(*message) bool { return true }) {
+		if !n.callNode(ctx, &message{Payload: command}, func(*message) bool { return true }) {
 			n.log.Warn("the node has not deleted all routes that a peer has taken over", "routes", len(moved))
 			return
 		}
 	}
 }
 
-func movedRoutes(entries []*controllerpb.RouteEntry) (moved []*controllerpb.Route) {
+func routesMovedToPeers(entries []*controllerpb.RouteEntry) (moved []*controllerpb.Route) {
 	isPeer := func(over *controllerpb.ConnectionEntry) bool {
 		return over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER
 	}
 	for _, entry := range entries {
-		// A name without one of its parts would kill the node's control task (protocol C13).
+		// Skip a name that lacks its hashes or its text: in a command it would kill the node's control
+		// task (protocol C13).
 		if entry.GetName().GetName() == nil || entry.GetName().GetStrName() == nil || !slices.ContainsFunc(entry.GetConnections(), isPeer) {
 			continue
 		}

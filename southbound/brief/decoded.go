@@ -7,8 +7,8 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// Connections shortens decoded entries in place. It leaves out the connections to peers, and of a
-// configuration all but whether it has a keepalive.
+// Connections shortens a node's decoded connection list in place. It removes the connections to peers,
+// and reduces each configuration to whether it has a keepalive.
 func Connections(entries []*controllerpb.ConnectionEntry) []*controllerpb.ConnectionEntry {
 	kept := slices.DeleteFunc(entries, func(entry *controllerpb.ConnectionEntry) bool {
 		return entry.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER
@@ -19,7 +19,8 @@ func Connections(entries []*controllerpb.ConnectionEntry) []*controllerpb.Connec
 	return kept
 }
 
-// Routes applies Connections to each entry, and leaves out those that have no connection then.
+// Routes shortens a node's decoded route list. It shortens each entry's connections as Connections
+// does, and removes the entries that have none left.
 func Routes(entries []*controllerpb.RouteEntry) []*controllerpb.RouteEntry {
 	return slices.DeleteFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 		entry.Connections = Connections(entry.GetConnections())

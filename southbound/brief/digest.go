@@ -9,38 +9,39 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxConnections bounds the sums of one list: a node chooses the numbers.
+// maxConnections bounds the per-connection checksums of one list, since a node chooses the connection ids.
 const maxConnections = 1 << 14
 
-// Hash returns what one route adds to the sum of its connection. A sum does not depend on the
+// Hash returns what one route adds to the checksum of its connection. A checksum does not depend on the
 // order of a list, and a route that is listed twice counts twice. Replicas and sidecars of different
-// versions must agree on it, or they read every list in full (protocol H7).
+// versions must agree on Hash, or they read every list in full (protocol H7).
 func Hash(seed uint64, encodedName, linkID string) uint64 {
 	return HashRoute(hashString(seed, encodedName), linkID)
 }
 
-// HashName is the first half of Hash.
+// HashName hashes an encoded name, as the first step of Hash.
 func HashName(seed uint64, encodedName []byte) uint64 { return hash(seed, encodedName) }
 
-// HashRoute is the second half of Hash.
+// HashRoute combines the result of HashName with a link id, as the second step of Hash.
 func HashRoute(nameHash uint64, linkID string) uint64 { return hashString(nameHash, linkID) }
 
-// hashString is hash without a copy.
+// hashString is like hash, but takes a string without copying it.
 func hashString(seed uint64, content string) uint64 {
 	var state xxhash.Digest
 	state.ResetWithSeed(seed)
-	_, _ = state.WriteString(content) // never fails
+	_, _ = state.WriteString(content) // WriteString never fails.
 	return state.Sum64()
 }
 
 func hash(seed uint64, content []byte) uint64 {
 	var state xxhash.Digest
 	state.ResetWithSeed(seed)
-	_, _ = state.Write(content) // never fails
+	_, _ = state.Write(content) // Write never fails.
 	return state.Sum64()
 }
 
-// Sum returns the sum of a connection; false: the node lists no route over it.
+// Sum returns the checksum of a connection's routes in a digest. It returns false if the node lists no
+// route over that connection.
 func Sum(digest *slimcppb.Digest, connection uint64) (uint64, bool) {
 	at, ok := slices.BinarySearch(digest.GetConnections(), connection)
 	if !ok || at >= len(digest.GetSums()) {
@@ -49,56 +50,59 @@ func Sum(digest *slimcppb.Digest, connection uint64) (uint64, bool) {
 	return digest.GetSums()[at], true
 }
 
-// digest sums the routes of one list.
-type digest struct {
-	seed    uint64
-	names   map[string]bool
-	sums    map[uint64]uint64 // by connection
-	spoiled bool
+// routeDigest accumulates the checksums of the routes in one list, by connection.
+type routeDigest struct {
+	seed                 uint64
+	keptNames            map[string]bool
+	checksumByConnection map[uint64]uint64 // by connection id
+	invalid              bool
 }
 
-func newDigest(request *slimcppb.DigestRequest) *digest {
+func newDigest(request *slimcppb.DigestRequest) *routeDigest {
 	if request == nil {
 		return nil
 	}
-	d := &digest{seed: request.GetSeed(), names: map[string]bool{}, sums: map[uint64]uint64{}}
+	d := &routeDigest{seed: request.GetSeed(), keptNames: map[string]bool{}, checksumByConnection: map[uint64]uint64{}}
 	for _, name := range request.GetNames() {
-		d.names[string(name)] = true
+		d.keptNames[string(name)] = true
 	}
 	return d
 }
 
-// add sums a route as Hash does, given the hash of its name; false: there is no room.
-func (d *digest) add(name uint64, over *connection) bool {
-	if len(d.sums) == maxConnections {
+// add adds a route to its connection's checksum as Hash does, given the hash of its name. It returns
+// false once maxConnections is reached.
+func (d *routeDigest) add(name uint64, over *connection) bool {
+	if len(d.checksumByConnection) == maxConnections {
 		return false
 	}
-	d.sums[over.number] += hash(name, over.linkID)
+	d.checksumByConnection[over.id] += hash(name, over.linkID)
 	return true
 }
 
-// spoil withholds the sums: a field that is not understood may change what was summed.
-func (d *digest) spoil() {
+// invalidate makes the digest omit its checksums. It is called for a route with an unknown field, which
+// may change the meaning of the routes that were summed.
+func (d *routeDigest) invalidate() {
 	if d != nil {
-		d.spoiled = true
+		d.invalid = true
 	}
 }
 
-// Digest returns the sums of all chunks, nil if none were asked for.
+// Digest returns the checksums over all chunks, or nil if none were requested.
 func (r *Reader) Digest() *slimcppb.Digest {
 	if r.digest == nil {
 		return nil
 	}
-	result := &slimcppb.Digest{Connections: slices.Sorted(maps.Keys(r.digest.sums))}
-	if !r.digest.spoiled {
+	result := &slimcppb.Digest{Connections: slices.Sorted(maps.Keys(r.digest.checksumByConnection))}
+	if !r.digest.invalid {
 		for _, connection := range result.Connections {
-			result.Sums = append(result.Sums, r.digest.sums[connection])
+			result.Sums = append(result.Sums, r.digest.checksumByConnection[connection])
 		}
 	}
 	return result
 }
 
-// Bounded reports whether a sidecar's sums are no more than a Reader makes.
+// Bounded reports whether the checksums that a sidecar has sent cover at most maxConnections
+// connections and peers, as those of a Reader do.
 func Bounded(sums *slimcppb.RouteSums) bool {
 	links := sums.GetDigest()
 	return max(len(links.GetConnections()), len(links.GetSums()), len(sums.GetPeers().GetHeard())) <= maxConnections

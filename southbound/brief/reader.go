@@ -10,32 +10,33 @@ import (
 )
 
 const (
-	// maxChunkBytes bounds what is trimmed, since that copies it. Nodes put 100 entries into a
-	// chunk, and a command has 3 MiB at most.
+	// maxChunkBytes bounds a message that is trimmed, since trimming copies it. Nodes put 100 entries
+	// into a chunk, and a command has 3 MiB at most.
 	maxChunkBytes = 4 << 20
 
 	remote = uint64(controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE)
 	peer   = uint64(controllerpb.ConnectionType_CONNECTION_TYPE_PEER)
 )
 
-// Chunk is an encoded message that answers a request.
+// Chunk is one encoded message of a node's answer: an acknowledgement, or a part of a list.
 type Chunk struct {
 	RequestID string
 
 	encoded []byte
-	tag     uint64 // of the payload
-	body    []byte // the payload behind the request id
+	tag     uint64 // the protobuf tag of the payload, which identifies the kind of answer
+	body    []byte // the payload after the request id
 }
 
-// Open returns the chunk in an encoded ControlMessage. It is false for other messages, for a
-// long one, and for one in which a later field could replace the payload or its request id.
+// Open parses an encoded ControlMessage as a part of a node's answer. It returns false for other
+// messages, for one over maxChunkBytes, and for one that repeats the payload or its request id, since
+// the decoder would use the later one.
 func Open(encoded []byte) (Chunk, bool) {
 	message, ok := payloadOf(encoded)
 	if !ok {
 		return Chunk{}, false
 	}
-	payload := fields{message: message.value()}
-	if message.tag != routeListTag && message.tag != connectionListTag && message.tag != ackTag || !payload.take(requestIDTag) {
+	payload := fieldIter{message: message.value()}
+	if message.tag != routeListTag && message.tag != connectionListTag && message.tag != ackTag || !payload.nextHasTag(requestIDTag) {
 		return Chunk{}, false
 	}
 	chunk := Chunk{string(payload.value()), encoded, message.tag, payload.message[payload.end:]}
@@ -47,34 +48,35 @@ func Open(encoded []byte) (Chunk, bool) {
 	return chunk, payload.done()
 }
 
-// payloadOf stops at the payload of a ControlMessage. It is false for a long message, and if
-// there is more than an id before the payload, or anything behind it.
-func payloadOf(encoded []byte) (fields, bool) {
-	message := fields{message: encoded}
+// payloadOf returns an iterator at the payload of a ControlMessage. It returns false for a message over
+// maxChunkBytes, and if there is more than an id before the payload, or anything after it.
+func payloadOf(encoded []byte) (fieldIter, bool) {
+	message := fieldIter{message: encoded}
 	ok := len(encoded) <= maxChunkBytes && message.next() && (message.tag != messageIDTag || message.next()) && message.done()
 	return message, ok
 }
 
-// with encodes the chunk with another body.
-func (c Chunk) with(body []byte) []byte {
+// encodeWithBody encodes the chunk with another body.
+func (c Chunk) encodeWithBody(body []byte) []byte {
 	payload := protowire.AppendString([]byte{byte(requestIDTag)}, c.RequestID)
 	return protowire.AppendBytes(protowire.AppendVarint(nil, c.tag), append(payload, body...))
 }
 
-// Reader shortens the answer to one request. It is for one goroutine.
+// Reader shortens the answer to one request. It is not safe for concurrent use.
 type Reader struct {
-	// Entries counts what was taken out of a list.
+	// Entries counts the entries that were removed from a list.
 	Entries int
-	// AllRoutesDone says that the node has acknowledged each route of the command as done.
+	// AllRoutesDone is true if the node has acknowledged each route of the command as successful.
 	AllRoutesDone bool
 
-	command   []byte // It is nil for a full state, which may be large.
+	command   []byte // the encoded command; nil for a full state, which may be large
 	fullState bool
-	digest    *digest // nil: routes over links stay in the list
-	peers     peerSums
-	// A list repeats a few connections for all its names: last is lastEncoded, as it was read.
-	lastEncoded []byte
-	last        connection
+	digest    *routeDigest // nil: routes over links stay in the list
+	peers     peerChecksums
+	// lastEncoded and lastConnection cache the latest parsed ConnectionEntry, since a list repeats a
+	// few connections for all its names.
+	lastEncoded    []byte
+	lastConnection connection
 }
 
 // NewReader returns a reader for the answer to an encoded command, or for a list. Each
@@ -86,97 +88,98 @@ func NewReader(command []byte, request *slimcppb.DigestRequest) *Reader {
 	return &Reader{command: command, digest: newDigest(request)}
 }
 
-// isFullState looks only at the fields ahead of the routes, where the leader puts the mark.
+// isFullState reports whether an encoded command has Reconcile set. It reads only the fields ahead of
+// the routes, where the leader puts that flag.
 func isFullState(command []byte) bool {
-	for f := (fields{message: command}); f.next() && f.tag != setTag && f.tag != deleteTag; {
+	for f := (fieldIter{message: command}); f.next() && f.tag != setTag && f.tag != deleteTag; {
 		if f.tag == reconcileTag {
-			return f.integer == 1
+			return f.varintValue == 1
 		}
 	}
 	return false
 }
 
 func withoutRoutes(ack []byte) (kept []byte) {
-	for f := (fields{message: ack}); f.next(); {
+	for f := (fieldIter{message: ack}); f.next(); {
 		if f.tag != routeAckTag {
-			kept = append(kept, f.whole()...)
+			kept = append(kept, f.encodedField()...)
 		}
 	}
 	return kept
 }
 
-// Trim returns the message to decode in place of a chunk. It keeps none of the chunk's bytes.
+// Trim returns the shortened message to decode instead of a chunk. It retains no reference to the chunk's bytes.
 func (r *Reader) Trim(chunk Chunk) []byte {
 	if chunk.tag == ackTag {
 		if r.fullState {
-			return chunk.with(withoutRoutes(chunk.body))
+			return chunk.encodeWithBody(withoutRoutes(chunk.body))
 		}
 		if r.AllRoutesDone = allRoutesDone(r.command, chunk.body); r.AllRoutesDone {
-			return chunk.with(nil)
+			return chunk.encodeWithBody(nil)
 		}
 		return chunk.encoded
 	}
-	needed := r.routeNeeded
+	needed := r.digestRoute
 	if chunk.tag == connectionListTag {
 		needed = func(entry []byte) bool { return readConnection(entry).kind != peer }
 	}
 	var kept []byte
-	list := fields{message: chunk.body}
+	list := fieldIter{message: chunk.body}
 	for list.next() {
 		if list.tag != entryTag || needed(list.value()) {
-			kept = append(kept, list.whole()...)
+			kept = append(kept, list.encodedField()...)
 		} else {
 			r.Entries++
 		}
 	}
-	r.lastEncoded, r.last = nil, connection{} // they are the chunk's bytes
-	return chunk.with(kept)
+	r.lastEncoded, r.lastConnection = nil, connection{} // Clear the cache, which aliases the chunk's bytes.
+	return chunk.encodeWithBody(kept)
 }
 
 // allRoutesDone reports whether an acknowledgement repeats exactly the routes of a command,
 // in their order, each with success and nothing else.
 func allRoutesDone(command, ack []byte) bool {
-	routes, acks := fields{message: command}, fields{message: ack}
+	routes, acks := fieldIter{message: command}, fieldIter{message: ack}
 	for routes.next() {
-		if routes.tag != setTag && routes.tag != deleteTag || !acks.take(routeAckTag) {
+		if routes.tag != setTag && routes.tag != deleteTag || !acks.nextHasTag(routeAckTag) {
 			return false
 		}
-		status := fields{message: acks.value()}
-		if !status.take(routeTag) || !bytes.Equal(status.value(), routes.value()) ||
-			!status.take(successTag) || status.integer != 1 || !status.done() {
+		status := fieldIter{message: acks.value()}
+		if !status.nextHasTag(routeTag) || !bytes.Equal(status.value(), routes.value()) ||
+			!status.nextHasTag(successTag) || status.varintValue != 1 || !status.done() {
 			return false
 		}
 	}
 	return len(command) > 0 && routes.done() && acks.done()
 }
 
-// routeNeeded adds an encoded RouteEntry to the digest, and reports whether the leader needs
-// the entry itself. A route that stays in the list and is missing from the digest makes the
-// leader's sum differ, so that it reads the list in full.
-func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
-	entry := fields{message: encoded}
-	if !entry.take(nameTag) {
+// digestRoute adds an encoded RouteEntry to the checksums, and reports whether the leader needs the
+// entry itself. A route that cannot be summed stays in the list. The leader then finds that the
+// checksum differs, and reads the list in full.
+func (r *Reader) digestRoute(encoded []byte) (needed bool) {
+	entry := fieldIter{message: encoded}
+	if !entry.nextHasTag(nameTag) {
 		return true
 	}
 	var name uint64
-	if r.digest != nil { // once: a node chooses the name's length and the number of connections
-		name, needed = hash(r.digest.seed, entry.value()), r.digest.names[string(entry.value())]
+	if r.digest != nil { // Hash the name once for all its connections, since a node controls its length and their number.
+		name, needed = hash(r.digest.seed, entry.value()), r.digest.keptNames[string(entry.value())]
 	}
 	forPeers, offered := hash(r.peers.seed, entry.value()), false
 	for entry.next() {
 		if entry.tag != connectionTag {
-			r.digest.spoil()
+			r.digest.invalidate()
 			return true
 		}
-		over := r.connection(entry.value())
+		over := r.parseConnection(entry.value())
 		if over.kind != peer && !offered {
 			offered = true
-			r.peers.offered += forPeers
+			r.peers.offeredSum += forPeers
 		}
 		switch {
 		case over.kind == peer:
-			r.peers.hear(forPeers, over.peerID)
-		case over.kind == remote && !over.unknown && r.digest != nil:
+			r.peers.addPeerRoute(forPeers, over.peerID)
+		case over.kind == remote && !over.hasUnknownField && r.digest != nil:
 			needed = !r.digest.add(name, over) || needed
 		default:
 			needed = true
@@ -185,40 +188,40 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 	return needed || !entry.done()
 }
 
-// connection reads a ConnectionEntry, unless it is the one before.
-func (r *Reader) connection(encoded []byte) *connection {
+// parseConnection parses a ConnectionEntry, or returns the cached result if it equals the previous one.
+func (r *Reader) parseConnection(encoded []byte) *connection {
 	if !bytes.Equal(encoded, r.lastEncoded) {
-		r.lastEncoded, r.last = encoded, readConnection(encoded)
+		r.lastEncoded, r.lastConnection = encoded, readConnection(encoded)
 	}
-	return &r.last
+	return &r.lastConnection
 }
 
-// connection is what counts of a ConnectionEntry.
+// connection has the fields of a ConnectionEntry that the Reader needs.
 type connection struct {
-	number, kind   uint64
-	linkID, peerID []byte
-	unknown        bool // it has a field that this version does not know
+	id, kind        uint64
+	linkID, peerID  []byte
+	hasUnknownField bool // true if the entry has a field that this version does not know, or is malformed
 }
 
 func readConnection(encoded []byte) (c connection) {
-	entry := fields{message: encoded}
+	entry := fieldIter{message: encoded}
 	for entry.next() {
 		switch entry.tag {
 		case numberTag:
-			c.number = entry.integer
+			c.id = entry.varintValue
 		case typeTag:
-			c.kind = entry.integer
+			c.kind = entry.varintValue
 		case linkIDTag:
 			c.linkID = entry.value()
 		case peerTag:
 			c.peerID = entry.value()
 		case configTag, directionTag:
 		default:
-			c.unknown = true
+			c.hasUnknownField = true
 		}
 	}
 	if !entry.done() {
-		return connection{unknown: true}
+		return connection{hasUnknownField: true}
 	}
 	return c
 }

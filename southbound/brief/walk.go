@@ -8,26 +8,26 @@ const (
 )
 
 // WalkRoutes calls overLink for each route over a link in a chunk of a route list, and served for each
-// route to an application of the node. They get encoded names, and must not keep their arguments. It is false
-// if some of the chunk was not understood.
+// route to an application of the node. They get encoded names, and must not keep their arguments. It
+// returns false if part of the chunk could not be parsed.
 func (c Chunk) WalkRoutes(overLink func(name, linkID []byte, connection uint64), served func(name []byte)) bool {
 	var connections Reader
-	list := fields{message: c.body}
+	list := fieldIter{message: c.body}
 	for list.next() {
 		if list.tag != entryTag {
 			continue
 		}
-		entry := fields{message: list.value()}
-		if !entry.take(nameTag) {
+		entry := fieldIter{message: list.value()}
+		if !entry.nextHasTag(nameTag) {
 			return false
 		}
 		name := entry.value()
 		for entry.next() {
-			switch over := connections.connection(entry.value()); {
-			case entry.tag != connectionTag || over.unknown:
+			switch over := connections.parseConnection(entry.value()); {
+			case entry.tag != connectionTag || over.hasUnknownField:
 				return false
 			case over.kind == remote && len(over.linkID) > 0:
-				overLink(name, over.linkID, over.number)
+				overLink(name, over.linkID, over.id)
 			case over.kind == local || over.kind == edge:
 				served(name)
 			}

@@ -16,19 +16,19 @@ const (
 	// maxBacklog bounds the connections that wait to be accepted; the kernel's own limit
 	// applies too.
 	maxBacklog = 4096
-	// acceptRetry is how long Accept waits while it shares the socket with Pause.
+	// acceptRetry is how long Accept waits before it retries while a Pause is in progress.
 	acceptRetry = 5 * time.Millisecond
 )
 
-// Listener is a TCP or unix listener that can be paused. A closed listener
-// resets what waits in its queue, and each node that is reset is lost for good;
-// one that is paused serves what waits and has newcomers refused, which they try
-// again. The server that accepts from it never sees the pause (protocol A2).
+// Listener is a TCP or Unix listener that can be paused. Closing a listener resets the connections in
+// its queue, and each node that is reset is lost for good. Pausing serves the queued connections and
+// refuses new ones, which nodes retry. The server that accepts from it never sees the pause (protocol
+// A2).
 type Listener struct {
-	socket pausable
+	socket pausableSocket
 
-	// turning lets one Pause or Resume run at a time.
-	turning sync.Mutex
+	// pauseMu serializes Pause, Resume and Close.
+	pauseMu sync.Mutex
 
 	mu      sync.Mutex
 	paused  bool
@@ -37,11 +37,10 @@ type Listener struct {
 	queued  []net.Conn    // accepted by Pause, for Accept to hand out
 }
 
-// pausable is a bound socket. Its methods but accept and close are called by one
-// goroutine at a time.
-type pausable interface {
+// pausableSocket is a bound socket. Except for accept and close, its methods are called by one goroutine at a time.
+type pausableSocket interface {
 	accept() (net.Conn, error)
-	// pause stops the kernel from accepting and returns what it had accepted.
+	// pause stops the kernel from accepting, and returns the connections that it had queued.
 	pause() ([]net.Conn, error)
 	resume() error
 	addr() net.Addr
@@ -51,7 +50,7 @@ type pausable interface {
 // Listen binds a listener that is paused: no connection is accepted, not even by
 // the kernel, before Resume. The network is "tcp", "tcp4", "tcp6" or "unix".
 func Listen(network, address string) (*Listener, error) {
-	var socket pausable
+	var socket pausableSocket
 	var err error
 	if network == "unix" {
 		socket, err = &unixSocket{path: address}, RemoveStaleSocket(address)
@@ -64,8 +63,8 @@ func Listen(network, address string) (*Listener, error) {
 	return &Listener{socket: socket, paused: true, changed: make(chan struct{})}, nil
 }
 
-// LimitBacklog bounds the connections that wait to be accepted; it counts from the
-// next Resume of a TCP listener on. A pause accepts them all.
+// LimitBacklog bounds the connections that wait to be accepted, from the next Resume of a TCP listener
+// on. Pause accepts all waiting connections, so this also bounds their number.
 func (l *Listener) LimitBacklog(connections int) {
 	if socket, ok := l.socket.(*tcpSocket); ok {
 		socket.backlog.Store(int32(min(connections, maxBacklog)))
@@ -75,47 +74,47 @@ func (l *Listener) LimitBacklog(connections int) {
 // Addr returns the bound address.
 func (l *Listener) Addr() net.Addr { return l.socket.addr() }
 
-// Paused reports whether newcomers are refused.
+// Paused reports whether new connections are refused.
 func (l *Listener) Paused() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.paused
 }
 
-// Pause makes the kernel refuse newcomers. Connections that it had accepted
-// already are still handed out by Accept. The address stays bound.
+// Pause makes the kernel refuse new connections. Connections that it had accepted already are still
+// handed out by Accept. The address stays bound.
 func (l *Listener) Pause() error {
-	l.turning.Lock()
-	defer l.turning.Unlock()
+	l.pauseMu.Lock()
+	defer l.pauseMu.Unlock()
 	if l.Paused() {
 		return nil
 	}
 	queued, err := l.socket.pause()
-	l.change(func() {
+	l.update(func() {
 		l.queued = append(l.queued, queued...)
 		l.paused = err == nil
 	})
 	return err
 }
 
-// Resume accepts newcomers again.
+// Resume accepts new connections again.
 func (l *Listener) Resume() error {
-	l.turning.Lock()
-	defer l.turning.Unlock()
+	l.pauseMu.Lock()
+	defer l.pauseMu.Unlock()
 	if !l.Paused() {
 		return nil
 	}
 	if err := l.socket.resume(); err != nil {
 		return err
 	}
-	l.change(func() { l.paused = false })
+	l.update(func() { l.paused = false })
 	return nil
 }
 
-func (l *Listener) change(how func()) {
+func (l *Listener) update(change func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	how()
+	change()
 	close(l.changed)
 	l.changed = make(chan struct{})
 }
@@ -128,7 +127,7 @@ func (l *Listener) change(how func()) {
 // flooded connection would not be preempted until the next timer fires.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
-		conn, changed, err := l.next()
+		conn, changed, err := l.nextQueued()
 		if conn != nil || err != nil {
 			return conn, err
 		}
@@ -140,14 +139,15 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if err == nil {
 			return conn, nil
 		}
-		if !l.interrupted(err) {
+		if !l.isPauseError(err) {
 			return nil, err
 		}
 	}
 }
 
-// next returns a channel if there is nothing to do until it is closed.
-func (l *Listener) next() (net.Conn, <-chan struct{}, error) {
+// nextQueued returns a connection that Pause has queued, if any. Otherwise, while the listener is
+// paused, it returns a channel that is closed at the next change.
+func (l *Listener) nextQueued() (net.Conn, <-chan struct{}, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch {
@@ -163,14 +163,13 @@ func (l *Listener) next() (net.Conn, <-chan struct{}, error) {
 	return nil, nil, nil
 }
 
-// interrupted reports whether an error of accept is that of a pause, which may
-// not be complete yet.
-func (l *Listener) interrupted(err error) bool {
+// isPauseError reports whether an accept error was caused by a pause or Close, which may still be in progress.
+func (l *Listener) isPauseError(err error) bool {
 	l.mu.Lock()
 	changed, paused, closed := l.changed, l.paused, l.closed
 	l.mu.Unlock()
 	if paused || closed {
-		return true // next tells which
+		return true // Accept then calls nextQueued, which distinguishes paused from closed.
 	}
 	if !errors.Is(err, syscall.EINVAL) && !errors.Is(err, net.ErrClosed) {
 		return false
@@ -182,10 +181,10 @@ func (l *Listener) interrupted(err error) bool {
 	return true
 }
 
-// Close closes the socket; what waits in its queue is reset, so pause it first.
+// Close closes the socket. Connections in its queue are reset, so pause it first.
 func (l *Listener) Close() error {
-	l.turning.Lock()
-	defer l.turning.Unlock()
+	l.pauseMu.Lock()
+	defer l.pauseMu.Unlock()
 	l.mu.Lock()
 	closed := l.closed
 	l.mu.Unlock()
@@ -193,18 +192,18 @@ func (l *Listener) Close() error {
 		return net.ErrClosed
 	}
 	err := l.socket.close()
-	l.change(func() { l.closed = true })
+	l.update(func() { l.closed = true })
 	return err
 }
 
 // tcpSocket is one file descriptor that lives as long as the listener.
 type tcpSocket struct {
 	*net.TCPListener
-	bound   *net.TCPAddr // with the wildcard as it was written
-	backlog atomic.Int32 // 0: as many as may be
+	bound   *net.TCPAddr // the bound address, with a wildcard host as the caller wrote it
+	backlog atomic.Int32 // 0 means maxBacklog
 }
 
-// newTCPSocket binds without listening: the standard library does both at once.
+// newTCPSocket binds a socket without listening, which the standard library cannot do.
 func newTCPSocket(network, address string) (*tcpSocket, error) {
 	resolved, err := net.ResolveTCPAddr(network, address)
 	if err != nil {
@@ -213,15 +212,15 @@ func newTCPSocket(network, address string) (*tcpSocket, error) {
 	if resolved.Port != 0 {
 		return bindTCP(network, resolved)
 	}
-	// The kernel takes a port that it chose back when the socket is shut down;
-	// one that was asked for stays. So it only chooses, and holds the port until
-	// it was asked for.
+	// The kernel releases a port that it has chosen when the socket is shut down, but keeps one that
+	// was bound explicitly. So a first socket only chooses the port, and reserves it until a second one
+	// has bound it.
 	choice, err := bindTCP(network, resolved)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = choice.close() }()
-	if err := control(choice.TCPListener, func(fd int) error { return shareAddress(fd, true) }); err != nil {
+	if err := withFD(choice.TCPListener, func(fd int) error { return setReuseAddr(fd, true) }); err != nil {
 		return nil, err
 	}
 	resolved.Port = choice.addr().(*net.TCPAddr).Port
@@ -231,7 +230,7 @@ func newTCPSocket(network, address string) (*tcpSocket, error) {
 func bindTCP(network string, address *net.TCPAddr) (*tcpSocket, error) {
 	socket, err := bindFamilies(network, address)
 	if errors.Is(err, syscall.EADDRINUSE) && network == "tcp" && address.IP.Equal(net.IPv4zero) {
-		return bindFamilies("tcp4", address) // Somebody may have the port for IPv6 alone.
+		return bindFamilies("tcp4", address) // Another process may use the port for IPv6 only, so retry with IPv4 only.
 	}
 	return socket, err
 }
@@ -246,7 +245,7 @@ func bindFamilies(network string, address *net.TCPAddr) (*tcpSocket, error) {
 		_ = syscall.Close(fd)
 		return nil, err
 	}
-	listener, err := adopt(fd, "listener", net.FileListener)
+	listener, err := wrapFD(fd, "listener", net.FileListener)
 	if err != nil {
 		return nil, err
 	}
@@ -257,8 +256,8 @@ func bindFamilies(network string, address *net.TCPAddr) (*tcpSocket, error) {
 	return &tcpSocket{TCPListener: listener.(*net.TCPListener), bound: &bound}, nil
 }
 
-// tcpSockaddr chooses one socket for both families where the address allows it. As in
-// net.Listen, 0.0.0.0 does.
+// tcpSockaddr returns the address family and socket address to bind. It chooses a dual-stack socket
+// where the address allows it, which includes 0.0.0.0, as in net.Listen.
 func tcpSockaddr(network string, address *net.TCPAddr) (int, syscall.Sockaddr) {
 	ip4 := address.IP.To4()
 	wildcard := len(address.IP) == 0 || address.IP.IsUnspecified()
@@ -311,18 +310,18 @@ func bind(fd, family int, network string, address syscall.Sockaddr) error {
 			return os.NewSyscallError("setsockopt", err)
 		}
 	}
-	// Connections of an earlier process may still be closing.
-	if err := shareAddress(fd, true); err != nil {
+	// Set SO_REUSEADDR, since connections of an earlier process may still be closing.
+	if err := setReuseAddr(fd, true); err != nil {
 		return err
 	}
 	if err := syscall.Bind(fd, address); err != nil {
 		return os.NewSyscallError("bind", err)
 	}
-	// While it does not listen, another process that shares could listen here.
-	return shareAddress(fd, false)
+	// Clear SO_REUSEADDR, or another process could listen on the port while this socket is paused.
+	return setReuseAddr(fd, false)
 }
 
-func shareAddress(fd int, share bool) error {
+func setReuseAddr(fd int, share bool) error {
 	value := 0
 	if share {
 		value = 1
@@ -330,8 +329,8 @@ func shareAddress(fd int, share bool) error {
 	return os.NewSyscallError("setsockopt", syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, value))
 }
 
-// adopt makes a listener of a bound socket, which it owns then.
-func adopt[T any](fd int, name string, as func(*os.File) (T, error)) (T, error) {
+// wrapFD converts a file descriptor into a listener or a connection, and takes ownership of it.
+func wrapFD[T any](fd int, name string, as func(*os.File) (T, error)) (T, error) {
 	file := os.NewFile(uintptr(fd), name)
 	defer func() { _ = file.Close() }()
 	return as(file)
@@ -341,11 +340,11 @@ func (t *tcpSocket) accept() (net.Conn, error) { return t.Accept() }
 func (t *tcpSocket) addr() net.Addr            { return t.bound }
 func (t *tcpSocket) close() error              { return t.Close() }
 
-// pause shrinks the backlog so that the queue cannot fill again while it is
-// emptied; only then is the socket shut down, which resets what is queued.
+// pause accepts the queued connections, and then shuts the socket down, which would reset any that are
+// still queued. It first shrinks the backlog, so that the queue cannot fill again while it is emptied.
 func (t *tcpSocket) pause() ([]net.Conn, error) {
 	var queued []net.Conn
-	err := control(t.TCPListener, func(fd int) error {
+	err := withFD(t.TCPListener, func(fd int) error {
 		if err := syscall.Listen(fd, 0); err != nil {
 			return os.NewSyscallError("listen", err)
 		}
@@ -353,22 +352,22 @@ func (t *tcpSocket) pause() ([]net.Conn, error) {
 		if err := syscall.Shutdown(fd, syscall.SHUT_RD); err != nil {
 			return os.NewSyscallError("shutdown", err)
 		}
-		return shareAddress(fd, false)
+		return setReuseAddr(fd, false)
 	})
 	return queued, err
 }
 
 func (t *tcpSocket) resume() error {
-	return control(t.TCPListener, func(fd int) error {
-		// Its own open connections are on the same port.
-		if err := shareAddress(fd, true); err != nil {
+	return withFD(t.TCPListener, func(fd int) error {
+		// Set SO_REUSEADDR, since the listener's own open connections are on the same port.
+		if err := setReuseAddr(fd, true); err != nil {
 			return err
 		}
 		return os.NewSyscallError("listen", syscall.Listen(fd, cmp.Or(int(t.backlog.Load()), maxBacklog)))
 	})
 }
 
-func control(conn syscall.Conn, use func(fd int) error) error {
+func withFD(conn syscall.Conn, use func(fd int) error) error {
 	raw, err := conn.SyscallConn()
 	if err != nil {
 		return err
@@ -380,7 +379,7 @@ func control(conn syscall.Conn, use func(fd int) error) error {
 	return used
 }
 
-// acceptAll empties the queue of a socket that does not block.
+// acceptAll accepts all queued connections of a non-blocking socket.
 func acceptAll(listener int) []net.Conn {
 	var conns []net.Conn
 	for {
@@ -392,7 +391,7 @@ func acceptAll(listener int) []net.Conn {
 		syscall.ForkLock.RUnlock()
 		switch {
 		case err == nil:
-			if conn, err := adopt(fd, "connection", net.FileConn); err == nil {
+			if conn, err := wrapFD(fd, "connection", net.FileConn); err == nil {
 				conns = append(conns, conn)
 			}
 		case errors.Is(err, syscall.EINTR), errors.Is(err, syscall.ECONNABORTED):

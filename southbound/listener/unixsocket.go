@@ -9,20 +9,19 @@ import (
 	"time"
 )
 
-// unixSocket is a new socket after each pause: one that was shut down never
-// accepts again. While it is paused the path does not exist.
+// unixSocket is a pausable Unix socket. It opens a new socket after each pause, since one that was shut
+// down never accepts again. While it is paused the path does not exist.
 type unixSocket struct {
 	path string
 
 	listener atomic.Pointer[net.UnixListener] // nil while it is paused
 }
 
-// staleDialTimeout bounds the question whether somebody listens on a socket.
+// staleDialTimeout bounds the dial that checks whether a process listens on a socket.
 const staleDialTimeout = time.Second
 
-// RemoveStaleSocket removes a Unix socket that a process which was killed left behind.
-// One on which somebody listens, be it too busy to answer, stays, and so does any other
-// file: the error is EADDRINUSE.
+// RemoveStaleSocket removes a Unix socket that a killed process has left behind. It returns EADDRINUSE
+// for a socket on which a process listens, even one too busy to answer, and for any other kind of file.
 func RemoveStaleSocket(path string) error {
 	info, err := os.Lstat(path)
 	switch {
@@ -53,14 +52,15 @@ func (u *unixSocket) accept() (net.Conn, error) {
 	return listener.Accept()
 }
 
-// pause takes the path away first, so that the queue cannot fill again.
+// pause stops listening, and returns the queued connections. It removes the socket's path first, so
+// that the queue cannot fill again.
 func (u *unixSocket) pause() ([]net.Conn, error) {
 	listener := u.listener.Load()
 	if err := os.Remove(u.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	var queued []net.Conn
-	if err := control(listener, func(fd int) error {
+	if err := withFD(listener, func(fd int) error {
 		queued = acceptAll(fd)
 		return nil
 	}); err != nil {

@@ -15,25 +15,25 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// KeepConfig stands in a full state for the configuration of a link that is only
-// kept: a live one is found by its id, a dead one is refused at once and not
-// dialled (protocol C6).
+// KeepConfig is the empty configuration by which a full state keeps a link without dialling it. A node
+// keeps the link if it has a connection with that id, and otherwise reports a failure at once (protocol
+// C6).
 const KeepConfig = "{}"
 
 const (
-	// connectTimeout bounds the first dial of a link, whose failure the detour waits for.
+	// connectTimeout bounds the first dial of a link. It is short, since routes take a detour only
+	// after that dial has failed.
 	connectTimeout = 2 * time.Second
-	// redialTimeout bounds the later ones. It outlasts a lookup that first waits 5 s for a dead name
-	// server, and ends before the node counts as silent (protocol C9).
+	// redialTimeout bounds each later dial of a link. It outlasts a lookup that first waits 5 s for a
+	// dead name server, and ends before the node counts as silent (protocol C9).
 	redialTimeout = 8 * time.Second
-	// requestTimeout bounds the wait for the first answer on a new connection: the
-	// kernel of a process that hangs takes connections on. It does not end the
-	// stream that the answer begins.
+	// requestTimeout bounds the wait for the first response on a new connection, since the kernel
+	// accepts connections for a hung process. It does not limit the stream that follows.
 	requestTimeout  = 3 * time.Second
 	connectInterval = 500 * time.Millisecond
-	// testLinkPrefix begins the id of a test dial. No link has such an id.
+	// testLinkPrefix is the prefix of a test dial's id. No link has such an id.
 	testLinkPrefix = "test-"
-	// connectionType must be said: without it a node makes a connection of
+	// connectionType must be set in each link's configuration. Without it a node makes a connection of
 	// another kind, under an id of its own.
 	connectionType = "remote"
 )
@@ -42,11 +42,11 @@ const (
 type tlsConfig struct {
 	Insecure   bool   `json:"insecure"`
 	SkipVerify bool   `json:"insecure_skip_verify,omitempty"`
-	Version    string `json:"tls_version,omitempty"` // A node speaks only this one, and 1.3 if it is empty.
+	Version    string `json:"tls_version,omitempty"` // A node speaks only this version, or 1.3 if it is empty.
 }
 
-// backoffConfig bounds a dial. A node works off nothing else while it dials, for
-// ever if it is not told when to stop.
+// backoffConfig bounds a dial's retries. A node handles nothing else while it dials, and retries for
+// ever without a bound.
 type backoffConfig struct {
 	Type        string `json:"type"`
 	Interval    string `json:"interval"`
@@ -60,7 +60,7 @@ type keepaliveConfig struct {
 	KeepAliveWhileIdle bool   `json:"keep_alive_while_idle"`
 }
 
-// clientConfig is what an increment says of a link.
+// clientConfig is a link's configuration in a delta command, a command that is not a full state.
 type clientConfig struct {
 	Endpoint       string           `json:"endpoint"`
 	LinkID         string           `json:"link_id"`
@@ -72,10 +72,9 @@ type clientConfig struct {
 	Keepalive      *keepaliveConfig `json:"keepalive,omitempty"`
 }
 
-// serverConfig is what a full state says of a link: requirements, which a node
-// merges with its local credentials. Nodes of an older generation read it as a
-// client configuration; the last three keys are for them, and an unset timeout
-// or backoff must be absent.
+// serverConfig is a link's configuration in a full state. It has the far end's requirements, which a
+// node merges with its local credentials. Older nodes read it as a client configuration: the last three
+// keys are for them, and an unset timeout or backoff must be omitted.
 type serverConfig struct {
 	Endpoint       string           `json:"endpoint"`
 	TLSRequired    bool             `json:"tls_required"`
@@ -88,13 +87,13 @@ type serverConfig struct {
 	TLS            tlsConfig        `json:"tls"`
 }
 
-// ClientConfig renders a link for an increment: self-contained, with bounded
-// dialling. The settings that the fleet enforces may be nil.
+// ClientConfig renders a link's configuration for a delta command: self-contained, with bounded
+// dialling. enforced, the fleet's connection settings, may be nil.
 func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string {
-	return marshal(boundedConfig(link, enforced))
+	return marshal(newClientConfig(link, enforced))
 }
 
-func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) clientConfig {
+func newClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) clientConfig {
 	config := clientConfig{
 		Endpoint:       EndpointURL(link),
 		LinkID:         link.ID,
@@ -105,8 +104,8 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 		Backoff:        backoffConfig{Type: "fixed_interval", Interval: durationString(connectInterval)},
 		Keepalive:      keepaliveOf(enforced),
 	}
-	// A node takes no routes while it dials, those of a detour included. So it tries once more
-	// by itself only where a failure would be news.
+	// Let the node retry by itself only for a link that has not failed yet, since it applies no routes
+	// while it dials, not even those of a detour.
 	if link.Failures == 0 {
 		config.Backoff.MaxAttempts = 1
 	}
@@ -126,21 +125,22 @@ func dialTimeout(link *fsm.Link, enforced *slimcppb.EnforcedConnection) time.Dur
 	return connectTimeout
 }
 
-// TestWasSlow reports whether a test dial has taken so long that the node's own timeout, which is 2 s in the
-// files of "group join", may not do for the real dial.
+// TestWasSlow reports whether a test dial has taken so long that the node's own timeout, which is 2 s
+// in the files of "group join", may be too short for the real dial.
 func TestWasSlow(took time.Duration) bool { return took > connectTimeout/2 }
 
-// AfterSlowTest returns the settings for the real dial that follows such a test. It gets the time of a redial.
+// AfterSlowTest returns the settings for the real dial after a slow test dial. It gets the longer
+// timeout of a redial.
 func AfterSlowTest(enforced *slimcppb.EnforcedConnection) *slimcppb.EnforcedConnection {
 	return withTimeout(enforced, redialTimeout)
 }
 
-// ShortRedial returns the settings for a redial that gets only the time of a first dial.
+// ShortRedial returns the settings for a redial that gets only the timeout of a first dial.
 func ShortRedial(enforced *slimcppb.EnforcedConnection) *slimcppb.EnforcedConnection {
 	return withTimeout(enforced, connectTimeout)
 }
 
-// withTimeout leaves a timeout that an operator has set.
+// withTimeout returns a copy of the settings with a dial timeout, unless an operator has set one.
 func withTimeout(enforced *slimcppb.EnforcedConnection, timeout time.Duration) *slimcppb.EnforcedConnection {
 	changed := &slimcppb.EnforcedConnection{}
 	proto.Merge(changed, enforced)
@@ -156,11 +156,13 @@ func TestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection) *controller
 	return testDial(link, enforced, "")
 }
 
-// SecondTestDial renders the test that follows one which has failed after some time, or nil. A node
-// speaks only one version of TLS in a dial, and does not say why the dial failed. So the endpoint may
-// have refused TLS 1.3, unless it was silent until the timeout.
+// SecondTestDial renders a test dial with TLS 1.2 after one with TLS 1.3 has failed. A node tries only
+// one TLS version per dial and does not report why it failed, so the endpoint may have refused TLS 1.3.
+// took is how long the failed test lasted.
 //
-// A detour waits for a link's first failure, so that one is not put off.
+// It returns nil if the link has no TLS, or if the failed test ran into its timeout, which is no
+// refusal. It also returns nil for a link that has not failed before, since a second test would delay
+// the detour.
 func SecondTestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, took time.Duration) *controllerpb.Connection {
 	if !link.TLSRequired || link.Failures == 0 || took >= dialTimeout(link, enforced) {
 		return nil
@@ -169,37 +171,38 @@ func SecondTestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, took 
 }
 
 func testDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, tlsVersion string) *controllerpb.Connection {
-	config := boundedConfig(link, enforced)
+	config := newClientConfig(link, enforced)
 	config.LinkID, config.TLS.SkipVerify, config.Keepalive = testLinkPrefix+link.ID, link.TLSRequired, nil
 	config.RequestTimeout, config.Backoff.MaxAttempts = durationString(time.Nanosecond), 0
 	config.TLS.Version = tlsVersion
 	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
 }
 
-// unreachable is a node's word for every failure of TCP or TLS.
-const unreachable = "configuration error"
+// unreachableText is the error text that a node reports for every failure of TCP or TLS.
+const unreachableText = "configuration error"
 
-// TestFailed reports whether a node's answer to a test dial says that TCP or TLS failed. An
-// answer in unknown words is no failure, so that a new release of the nodes still gets its links.
+// TestFailed reports whether a node's answer to a test dial shows that TCP or TLS failed. An unknown
+// error text is no failure, so that a new release of the nodes still gets its links.
 func TestFailed(ack *controllerpb.ConnectionAck) bool {
-	return strings.Contains(ack.GetErrorMsg(), unreachable)
+	return strings.Contains(ack.GetErrorMsg(), unreachableText)
 }
 
-// DialError is a node's answer to a dial, for people.
+// DialError returns the error in a node's answer to a dial, reworded for operators.
 func DialError(link *fsm.Link, ack *controllerpb.ConnectionAck) string {
-	return strings.Replace(ack.GetErrorMsg(), unreachable,
-		`unreachable, or TLS failed (the node's "`+unreachable+`"): check the external_endpoint of node `+link.EndpointNode, 1)
+	return strings.Replace(ack.GetErrorMsg(), unreachableText,
+		`unreachable, or TLS failed (the node's "`+unreachableText+`"): check the external_endpoint of node `+link.EndpointNode, 1)
 }
 
-// IsOurs reports whether this cluster had a connection made, as a link or by a test dial that
-// was answered before its request timed out.
+// IsOurs reports whether this cluster has created a connection: as a link, or as a test dial, which
+// leaves a connection behind if the endpoint answers before its request times out.
 func IsOurs(view *fsm.View, linkID string) bool {
 	return view.OwnLinkID(strings.TrimPrefix(linkID, testLinkPrefix))
 }
 
-// Enforced returns the settings with which a link is dialled: those of its groups, else the fleet's,
-// and by default a keepalive. A keepalive leads to more dials, so a link whose dial has no bound gets
-// it only where the state can remember its test dials.
+// Enforced returns the connection settings with which a link is dialled: those of its groups, else the
+// fleet's, and by default a keepalive. A keepalive leads to more dials, and a dial that needs the
+// node's credentials has no bound. So such a link gets the default keepalive only from the schema on
+// that records test dials.
 func Enforced(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConnection {
 	configured := view.ConnectionSettings(link.SourceGroup, link.DestGroup)
 	if configured.GetKeepalive() != nil || configured.GetNoKeepalive() || link.NeedsCredentials() && view.ActiveSchema() < fsm.FlowSchema {
@@ -212,8 +215,8 @@ func Enforced(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConnection {
 	return enforced
 }
 
-// ServerConfig renders a link for a full state, and for listings. The settings
-// that the fleet enforces may be nil.
+// ServerConfig renders a link's configuration for a full state, and for listings. enforced, the link's
+// connection settings, may be nil.
 func ServerConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string {
 	config := serverConfig{
 		Endpoint:       EndpointURL(link),
@@ -241,8 +244,8 @@ func Route(name fsm.Name, linkID string) *controllerpb.Route {
 	return &controllerpb.Route{Name: name.Wire(), LinkId: &linkID}
 }
 
-// EndpointURL is what the source of a link dials: the endpoint with a scheme. A
-// node may have been configured with one, which must not be doubled.
+// EndpointURL returns the URL that the source of a link dials. The endpoint may already have a scheme,
+// which is replaced.
 func EndpointURL(link *fsm.Link) string {
 	host := withoutScheme(link.Endpoint)
 	if link.TLSRequired {
@@ -258,8 +261,8 @@ func withoutScheme(endpoint string) string {
 	return endpoint
 }
 
-// CanDial reports whether a node could make an address of an external endpoint. Nodes
-// take a URL of ASCII characters; without a port they dial the one of the scheme.
+// CanDial reports whether a node could parse an external endpoint as an address. Nodes accept a URL of
+// ASCII characters; without a port they dial the scheme's default.
 func CanDial(external string) bool {
 	address := withoutScheme(external)
 	if strings.Contains(address, "://") || strings.ContainsAny(address, "\"<>\\^`{|}") || strings.ContainsFunc(address, func(r rune) bool { return r <= ' ' || r > '~' }) {
@@ -326,7 +329,7 @@ func durationString(d time.Duration) string {
 	return fmt.Sprintf("%dns", d)
 }
 
-// marshal encodes one of the structs above, which cannot fail.
+// marshal encodes one of this file's configuration structs as JSON, which cannot fail.
 func marshal(config any) string {
 	var text strings.Builder
 	encoder := json.NewEncoder(&text)

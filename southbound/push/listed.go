@@ -11,8 +11,9 @@ const (
 // HasKeepalive reports whether a connection's settings, as sent or as listed, have a keepalive.
 func HasKeepalive(config string) bool { return strings.Contains(config, keepaliveKey) }
 
-// BriefConfig cuts the settings of a listed connection down to what HasKeepalive reads. The result
-// is never empty, since a replica of 0.2.0 leaves the settings out.
+// BriefConfig reduces the settings of a connection in a node's list to whether they have a keepalive.
+// The result is never empty, so that it differs from an answer through a replica of 0.2.0, which has no
+// settings.
 func BriefConfig(config string) string {
 	if HasKeepalive(config) {
 		return keepaliveOnly

@@ -8,10 +8,10 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// Section is a list of routes in a ConfigurationCommand, by its field number.
+// Section identifies a list of routes in a ConfigurationCommand, by its field number.
 type Section protowire.Number
 
-// The sections.
+// These are the lists of routes in a ConfigurationCommand.
 const (
 	RoutesToSet    Section = 2
 	RoutesToDelete Section = 3
@@ -30,12 +30,12 @@ func AppendRoute(command []byte, section Section, name fsm.NameKey, linkID strin
 		return command
 	}
 	command = protowire.AppendTag(command, protowire.Number(section), protowire.BytesType)
-	command = protowire.AppendVarint(command, uint64(routeContent(name, linkID)))
+	command = protowire.AppendVarint(command, uint64(routeContentSize(name, linkID)))
 	command = protowire.AppendString(protowire.AppendTag(command, nameField, protowire.BytesType), name.Encoded())
 	return protowire.AppendString(protowire.AppendTag(command, linkIDField, protowire.BytesType), linkID)
 }
 
-// FirstRoutes decodes up to count routes of what AppendRoute has encoded.
+// FirstRoutes decodes the first routes, at most count, of a command that AppendRoute has encoded.
 func FirstRoutes(encoded []byte, count int) *controllerpb.ConfigurationCommand {
 	end := 0
 	for range count {
@@ -43,14 +43,14 @@ func FirstRoutes(encoded []byte, count int) *controllerpb.ConfigurationCommand {
 		end += max(0, length)
 	}
 	command := &controllerpb.ConfigurationCommand{}
-	_ = proto.Unmarshal(encoded[:end], command) // whole fields of our own
+	_ = proto.Unmarshal(encoded[:end], command) // Unmarshal cannot fail, since these are whole fields from AppendRoute.
 	return command
 }
 
 // RouteSize returns the bytes that a route adds to a command.
-func RouteSize(name fsm.NameKey, linkID string) int { return fieldSize(routeContent(name, linkID)) }
+func RouteSize(name fsm.NameKey, linkID string) int { return fieldSize(routeContentSize(name, linkID)) }
 
-func routeContent(name fsm.NameKey, linkID string) int {
+func routeContentSize(name fsm.NameKey, linkID string) int {
 	return fieldSize(len(name.Encoded())) + fieldSize(len(linkID))
 }
 

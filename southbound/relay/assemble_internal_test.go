@@ -19,7 +19,7 @@ func TestReplicaIsHeardWhileItsMessageWaitsForMemory(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		a := &attachment{started: time.Now(), ctx: t.Context()}
+		a := &attachment{startedAt: time.Now(), ctx: t.Context()}
 		assembly := parts.NewAssembly(memory, parts.MaxBytes, func() {})
 		defer assembly.Close()
 		done := make(chan error, 1)

@@ -57,7 +57,7 @@ type leading struct {
 // attachedAndDraining reports whether the leader knows that a replica is attached and
 // shuts down.
 func (l *leading) attachedAndDraining(replicaID string) bool {
-	c := l.router.leading()
+	c := l.router.currentRegistry()
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	state, ok := c.replicas[replicaID]
@@ -192,9 +192,9 @@ func TestReachedIsWhoWasHeardOf(t *testing.T) {
 // calls it (protocol S4).
 func TestDeniedSessionEnds(t *testing.T) {
 	name := fsm.SessionName{ReplicaID: "leader", BootID: "boot", Counter: 7}
-	for how, deny := range map[string]func(c *registry){
-		"seen": func(c *registry) { node, _ := c.router.store.View().Node("g/denied"); c.follow(node) },
-		"called": func(c *registry) {
+	for how, deny := range map[string]func(c *replicaRegistry){
+		"seen": func(c *replicaRegistry) { node, _ := c.router.store.View().Node("g/denied"); c.checkSessions(node) },
+		"called": func(c *replicaRegistry) {
 			c.router.Call(southbound.Call{NodeID: "g/denied", Session: name, Term: 1}, func(southbound.Answer) {})
 		},
 	} {
@@ -334,10 +334,10 @@ func TestAttachmentKeepsBursts(t *testing.T) {
 			c := newRegistry(t.Context(), &Router{}, 1)
 			a := newAttachment(c, "cp-2")
 			for _, event := range events {
-				a.take(event)
+				a.handleEvent(event)
 			}
-			a.beginCalls()
-			if first, _ := a.firstCommand(a.name(1)); !first.Burst {
+			a.onCallStreamOpen()
+			if first, _ := a.firstCommand(a.sessionName(1)); !first.Burst {
 				t.Errorf("the leader does not know of the burst: %+v", first)
 			}
 		})
@@ -363,7 +363,7 @@ func TestLeaderHearsOfEachMissedBeatAtAFollower(t *testing.T) {
 		session := fsm.SessionName{ReplicaID: own.ReplicaID(), BootID: own.BootID(), Counter: 7}
 		for range 2 {
 			pass(time.Second)
-			relay.tell(func(u *uplink) { u.missedBeat("hub/n", session) })
+			relay.withUplink(func(u *uplink) { u.queueMissedHeartbeat("hub/n", session) })
 			if synctest.Wait(); len(heard) != 1 || <-heard != session {
 				t.Fatal("the leader has not heard of the beat")
 			}

@@ -20,84 +20,85 @@ import (
 )
 
 const (
-	// maxSessions bounds the sessions of one replica. It takes half as many connections.
+	// maxSessions bounds the sessions of one replica. It is twice the number of connections that a
+	// replica accepts.
 	maxSessions = 131_072
-	// maxNodeIDBytes is more than the id of a node can have.
+	// maxNodeIDBytes bounds a node id in an event. It is longer than any valid id.
 	maxNodeIDBytes = 4 << 10
-	// maxEventBytes bounds an event: with a first push of 3 MiB, of which it has a part.
+	// maxEventBytes bounds an event from a follower. An event may carry a part of a first command,
+	// which has up to 3 MiB.
 	maxEventBytes = 4 << 20
 )
 
 var (
-	errTooMuch       = errors.New("the replica says more than any replica can")
+	errOverLimits    = errors.New("the replica says more than any replica can")
 	errRelayEnded    = errors.New("relay ended")
 	errRelayReplaced = errors.New("the replica attached again")
 	errRelaySilent   = errors.New("the replica says nothing")
 	errNoAttach      = status.Error(codes.InvalidArgument, "the first event must be attach")
 )
 
-// attachment is a follower that is attached to this leader, from the leader's
-// side.
+// attachment is the leader's state for one follower's relay connection.
 type attachment struct {
-	registry  *registry
+	registry  *replicaRegistry
 	replicaID string
 
-	ctx    context.Context // ends with the attachment; its cause says why
-	cancel context.CancelCauseFunc
-	heard  atomic.Int64 // when the replica spoke last, in nanoseconds since started
-	// assembling streams have a long message under way to memory.
-	assembling atomic.Int32
-	// started is also the origin of heard.
-	started time.Time
-	// signals are what the replica is told beside ticks.
+	ctx               context.Context // ends with the attachment; its cause is the reason
+	cancel            context.CancelCauseFunc
+	lastReceivedNanos atomic.Int64 // when the replica's last message arrived, in nanoseconds since startedAt
+	// assemblingStreams counts the streams that are reassembling a long message, and may be waiting for memory.
+	assemblingStreams atomic.Int32
+	// startedAt is when the attachment was created.
+	startedAt time.Time
+	// signals queues the leader's control messages for the follower, except for heartbeats.
 	signals chan *slimcppb.RelaySignal
 	calls   *messageQueue[*slimcppb.RelayCall]
 
-	// Set by attach, before the registry knows the attachment.
-	token   string
-	bootID  string
-	counter uint64
-	live    map[uint64]struct{} // at the moment of the attach
+	// token, bootID, counterAtAttach and liveSessionsAtAttach come from the follower's Attach message. They are
+	// set before the registry has the attachment.
+	token                string
+	bootID               string
+	counterAtAttach      uint64
+	liveSessionsAtAttach map[uint64]struct{} // counters of the sessions that had not ended
 
-	mu       sync.Mutex
-	closed   bool
-	calling  bool                          // the stream of the calls is open
-	sessions map[uint64]southbound.Session // that can be called, by counter
-	pending  map[uint64]*relayedCall
-	// overdue are the calls of a session that may be answered late.
-	overdue  map[uint64][]uint64
-	lastCall uint64
+	mu             sync.Mutex
+	closed         bool
+	callStreamOpen bool                          // true once the stream of calls is open
+	sessions       map[uint64]southbound.Session // the sessions to which requests can be sent, by session counter
+	pendingCalls   map[uint64]*relayedCall
+	// timedOutCalls maps a session counter to the ids of its timed-out calls, which may still be answered late.
+	timedOutCalls map[uint64][]uint64
+	lastCallID    uint64
 }
 
-// relayedCall waits for its answer.
+// relayedCall has the callbacks of a call that was relayed to a follower and awaits its answer.
 type relayedCall struct {
-	counter uint64                  // of the session
-	done    func(southbound.Answer) // nil: it was answered with a timeout
-	late    func()                  // nil, as silent: nobody cares
-	silent  func()
+	sessionCounter uint64
+	done           func(southbound.Answer) // nil after it has been called with a timeout, while a late answer may still come
+	onLate         func()                  // onLate and onSilent may be nil
+	onSilent       func()
 }
 
-func newAttachment(c *registry, replicaID string) *attachment {
+func newAttachment(c *replicaRegistry, replicaID string) *attachment {
 	a := &attachment{
-		registry: c, replicaID: replicaID, started: time.Now(),
+		registry: c, replicaID: replicaID, startedAt: time.Now(),
 		signals:  make(chan *slimcppb.RelaySignal, 4),
 		calls:    newMessageQueue[*slimcppb.RelayCall](maxRelayBytes),
-		sessions: map[uint64]southbound.Session{}, pending: map[uint64]*relayedCall{}, overdue: map[uint64][]uint64{},
+		sessions: map[uint64]southbound.Session{}, pendingCalls: map[uint64]*relayedCall{}, timedOutCalls: map[uint64][]uint64{},
 	}
 	a.ctx, a.cancel = context.WithCancelCause(c.ctx)
 	return a
 }
 
-// end ends the attachment; the first cause counts. Calls that were not answered
-// fail.
+// end ends the attachment, and fails its pending calls with ErrUnreachable. Only the first cause counts.
 func (a *attachment) end(cause error) {
 	a.cancel(cause)
 	a.mu.Lock()
 	a.closed = true
-	pending := a.pending
-	a.pending = nil
+	pending := a.pendingCalls
+	a.pendingCalls = nil
 	a.mu.Unlock()
-	a.registry.detached(a)
+	a.registry.onDetached(a)
 	for _, call := range pending {
 		if call.done != nil {
 			go call.done(southbound.Answer{Err: southbound.ErrUnreachable})
@@ -105,8 +106,8 @@ func (a *attachment) end(cause error) {
 	}
 }
 
-// cause returns what ends the RPCs of an attachment that is over.
-func (a *attachment) cause() error {
+// endStatus returns the gRPC status with which the RPCs of an ended attachment finish.
+func (a *attachment) endStatus() error {
 	cause := context.Cause(a.ctx)
 	if _, ok := status.FromError(cause); ok {
 		return cause
@@ -114,18 +115,18 @@ func (a *attachment) cause() error {
 	return status.Error(codes.Unavailable, cause.Error())
 }
 
-func (a *attachment) hear() { a.heard.Store(int64(time.Since(a.started))) }
+func (a *attachment) recordContact() { a.lastReceivedNanos.Store(int64(time.Since(a.startedAt))) }
 
-func (a *attachment) heardAt() time.Time {
-	if a.assembling.Load() > 0 {
+func (a *attachment) lastContactAt() time.Time {
+	if a.assemblingStreams.Load() > 0 {
 		return time.Now()
 	}
-	return a.started.Add(time.Duration(a.heard.Load()))
+	return a.startedAt.Add(time.Duration(a.lastReceivedNanos.Load()))
 }
 
-func (a *attachment) silentFor() time.Duration { return time.Since(a.heardAt()) }
+func (a *attachment) silentFor() time.Duration { return time.Since(a.lastContactAt()) }
 
-// receiveEvents takes the replica's events until the stream ends.
+// receiveEvents handles the replica's events until the stream ends.
 func (a *attachment) receiveEvents(stream slimcppb.RelayService_EventsServer) error {
 	event, err := stream.Recv()
 	if err != nil {
@@ -135,18 +136,18 @@ func (a *attachment) receiveEvents(stream slimcppb.RelayService_EventsServer) er
 		return errNoAttach
 	}
 	a.attach(event.GetAttach())
-	return receive(a, maxEventBytes, stream.Recv, a.take)
+	return receiveMessages(a, maxEventBytes, stream.Recv, a.handleEvent)
 }
 
-// inParts is a message that may carry a part of a longer one of its type.
-type inParts[M any] interface {
+// splittableMessage is a message type whose long values are sent in several parts.
+type splittableMessage[M any] interface {
 	*M
 	proto.Message
 	GetPart() *slimcppb.Part
 }
 
-// receive hands on the messages of a stream, and puts together those that come in parts.
-func receive[M any, P inParts[M]](a *attachment, limit int, next func() (P, error), take func(P)) error {
+// receiveMessages calls handle for each message of a stream, and reassembles those that come in parts.
+func receiveMessages[M any, P splittableMessage[M]](a *attachment, limit int, next func() (P, error), handle func(P)) error {
 	assembly := parts.NewAssembly(a.registry.router.memory, limit, func() { a.end(parts.ErrSlow) })
 	defer assembly.Close()
 	for {
@@ -154,7 +155,7 @@ func receive[M any, P inParts[M]](a *attachment, limit int, next func() (P, erro
 		if err != nil {
 			return err
 		}
-		a.hear()
+		a.recordContact()
 		if part := message.GetPart(); part != nil {
 			message = new(M)
 			if complete, err := a.assemble(assembly, part, message); err != nil {
@@ -163,81 +164,81 @@ func receive[M any, P inParts[M]](a *attachment, limit int, next func() (P, erro
 				continue
 			}
 		}
-		take(message)
+		handle(message)
 	}
 }
 
-// assemble takes a piece of a long message, and waits for the memory for it. That this
-// replica has none is no silence of the other one.
+// assemble adds a part to a long message that is being reassembled, and may wait for memory to do so.
+// That wait does not count as silence of the follower.
 func (a *attachment) assemble(assembly *parts.Assembly, part *slimcppb.Part, message proto.Message) (complete bool, err error) {
-	a.assembling.Add(1)
+	a.assemblingStreams.Add(1)
 	defer func() {
-		a.hear()
-		a.assembling.Add(-1)
+		a.recordContact()
+		a.assemblingStreams.Add(-1)
 	}()
 	return assembly.Add(a.ctx, part, message)
 }
 
-// attach makes the attachment the replica's present one.
+// attach applies the follower's Attach message, and makes this the replica's current attachment.
 func (a *attachment) attach(message *slimcppb.Attach) {
-	a.token, a.bootID, a.counter = message.GetToken(), message.GetBootId(), message.GetCounter()
-	a.live = make(map[uint64]struct{}, len(message.GetLive()))
+	a.token, a.bootID, a.counterAtAttach = message.GetToken(), message.GetBootId(), message.GetCounter()
+	a.liveSessionsAtAttach = make(map[uint64]struct{}, len(message.GetLive()))
 	for _, counter := range message.GetLive() {
-		a.live[counter] = struct{}{}
+		a.liveSessionsAtAttach[counter] = struct{}{}
 	}
-	a.hear()
-	a.registry.attached(a)
+	a.recordContact()
+	a.registry.onAttached(a)
 	a.signals <- &slimcppb.RelaySignal{Signal: &slimcppb.RelaySignal_Attached{Attached: &slimcppb.Attached{Term: a.registry.term, TakesParts: true}}}
 }
 
-// denies reports whether the attach says that a session of the replica is over
-// (protocol S2).
-func (a *attachment) denies(session fsm.SessionName) bool {
+// showsSessionEnded reports whether the follower's Attach message shows that one of its sessions has ended (protocol S2).
+func (a *attachment) showsSessionEnded(session fsm.SessionName) bool {
 	if session.BootID != a.bootID {
 		return true
 	}
-	_, live := a.live[session.Counter]
-	return session.Counter <= a.counter && !live
+	_, live := a.liveSessionsAtAttach[session.Counter]
+	return session.Counter <= a.counterAtAttach && !live
 }
 
-func (a *attachment) take(event *slimcppb.RelayEvent) {
+func (a *attachment) handleEvent(event *slimcppb.RelayEvent) {
 	switch event := event.GetEvent().(type) {
 	case *slimcppb.RelayEvent_Ready:
-		a.sessionReady(event.Ready)
+		a.handleSessionReady(event.Ready)
 	case *slimcppb.RelayEvent_Ended:
 		counter := event.Ended.GetCounter()
 		a.mu.Lock()
 		delete(a.sessions, counter)
-		for _, id := range a.overdue[counter] {
-			delete(a.pending, id)
+		for _, id := range a.timedOutCalls[counter] {
+			delete(a.pendingCalls, id)
 		}
-		delete(a.overdue, counter)
+		delete(a.timedOutCalls, counter)
 		a.mu.Unlock()
 	case *slimcppb.RelayEvent_Burst:
-		a.noteBurst(event.Burst.GetCounter())
-		a.registry.router.sessionBurst(event.Burst.GetNodeId(), a.name(event.Burst.GetCounter()))
+		a.recordBurst(event.Burst.GetCounter())
+		a.registry.router.notifyBurst(event.Burst.GetNodeId(), a.sessionName(event.Burst.GetCounter()))
 	case *slimcppb.RelayEvent_MissedBeat:
-		a.registry.router.missedBeat(event.MissedBeat.GetNodeId(), a.name(event.MissedBeat.GetCounter()))
+		a.registry.router.notifyMissedHeartbeat(event.MissedBeat.GetNodeId(), a.sessionName(event.MissedBeat.GetCounter()))
 	case *slimcppb.RelayEvent_RouteQueries:
-		asked := event.RouteQueries
-		a.registry.router.routeQueries(asked.GetNodeId(), a.name(asked.GetCounter()), asked.GetQueries())
+		queries := event.RouteQueries
+		a.registry.router.notifyRouteQueries(queries.GetNodeId(), a.sessionName(queries.GetCounter()), queries.GetQueries())
 	case *slimcppb.RelayEvent_Draining:
 		a.registry.logger.Info("a replica is shutting down", "replica", a.replicaID)
-		a.registry.draining(a)
+		a.registry.onDraining(a)
 		select {
 		case a.signals <- &slimcppb.RelaySignal{Signal: &slimcppb.RelaySignal_DrainingNoted{DrainingNoted: &slimcppb.DrainingNoted{}}}:
-		default: // it was told already
+		default: // The queue is full of earlier acknowledgements of the drain, so this one can be dropped.
 		}
 	}
 }
 
-// name is that of one of the replica's sessions.
-func (a *attachment) name(counter uint64) fsm.SessionName {
+// sessionName returns the full name of the replica's session with this counter.
+func (a *attachment) sessionName(counter uint64) fsm.SessionName {
 	return fsm.SessionName{ReplicaID: a.replicaID, BootID: a.bootID, Counter: counter}
 }
 
-// noteBurst keeps it for a driver that does not run yet.
-func (a *attachment) noteBurst(counter uint64) {
+// recordBurst records that a session's node may have dropped announcements, so that a driver which
+// starts later reads its route list.
+func (a *attachment) recordBurst(counter uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if session, ok := a.sessions[counter]; ok {
@@ -246,42 +247,43 @@ func (a *attachment) noteBurst(counter uint64) {
 	}
 }
 
-func (a *attachment) sessionReady(message *slimcppb.SessionReady) {
-	session := southbound.Session{NodeID: message.GetNodeId(), Name: a.name(message.GetCounter()), Burst: message.GetBurst()}
+func (a *attachment) handleSessionReady(message *slimcppb.SessionReady) {
+	session := southbound.Session{NodeID: message.GetNodeId(), Name: a.sessionName(message.GetCounter()), Burst: message.GetBurst()}
 	session.First = firstFromProto(message.GetFirst(), session.NodeID)
 	a.mu.Lock()
 	_, known := a.sessions[session.Name.Counter]
 	if !known && len(a.sessions) >= maxSessions || len(session.NodeID) > maxNodeIDBytes {
 		a.mu.Unlock()
-		a.end(errTooMuch)
+		a.end(errOverLimits)
 		return
 	}
 	a.sessions[session.Name.Counter] = session
-	calling := a.calling
+	calling := a.callStreamOpen
 	a.mu.Unlock()
 	if calling {
-		a.registry.router.sessionReady(session)
+		a.registry.router.notifyReady(session)
 	}
 }
 
-// beginCalls: from here on sessions can be called.
-func (a *attachment) beginCalls() {
+// onCallStreamOpen records that requests can be relayed to the follower, and calls the Ready hook for
+// each of its known sessions.
+func (a *attachment) onCallStreamOpen() {
 	a.mu.Lock()
-	a.calling = true
+	a.callStreamOpen = true
 	sessions := slices.Collect(maps.Values(a.sessions))
 	a.mu.Unlock()
 	for _, session := range sessions {
-		a.registry.router.sessionReady(session)
+		a.registry.router.notifyReady(session)
 	}
 }
 
-// firstCommand returns the first message of a session; its replica is asked for the
-// answer.
+// firstCommand returns the first command of a session. Its OnAnswer fetches the answer from the
+// session's replica.
 func (a *attachment) firstCommand(name fsm.SessionName) (southbound.First, bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	session, ok := a.sessions[name.Counter]
-	if !ok || !a.calling || session.Name != name {
+	if !ok || !a.callStreamOpen || session.Name != name {
 		return southbound.First{}, false
 	}
 	first, ok := session.FirstCommand()
@@ -289,31 +291,31 @@ func (a *attachment) firstCommand(name fsm.SessionName) (southbound.First, bool)
 		return first, false
 	}
 	first.OnAnswer = func(done func(southbound.Answer), late, silent func()) {
-		a.call(&slimcppb.RelayCall{
+		a.enqueueCall(&slimcppb.RelayCall{
 			Kind: slimcppb.CallKind_CALL_KIND_FIRST, Term: a.registry.term, NodeId: session.NodeID, Session: name.Proto(),
 			TellSilence: silent != nil,
-		}, relayedCall{done: done, late: late, silent: silent})
+		}, relayedCall{done: done, onLate: late, onSilent: silent})
 	}
 	return first, true
 }
 
-// call queues a request. Its done is called once, from another goroutine, late at
-// most once behind an ErrTimeout.
-func (a *attachment) call(message *slimcppb.RelayCall, call relayedCall) {
+// enqueueCall queues a request for the follower. call.done is called once, from another goroutine.
+// call.onLate is called at most once, after an ErrTimeout.
+func (a *attachment) enqueueCall(message *slimcppb.RelayCall, call relayedCall) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.closed {
 		go call.done(southbound.Answer{Err: southbound.ErrUnreachable})
 		return
 	}
-	a.lastCall++
-	message.CallId = a.lastCall
+	a.lastCallID++
+	message.CallId = a.lastCallID
 	if !a.calls.put(message) {
 		go call.done(southbound.Answer{Err: southbound.ErrQueueFull})
 		return
 	}
-	call.counter = message.GetSession().GetCounter()
-	a.pending[message.CallId] = &call
+	call.sessionCounter = message.GetSession().GetCounter()
+	a.pendingCalls[message.CallId] = &call
 }
 
 func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) error {
@@ -327,13 +329,13 @@ func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) erro
 			attached = true
 		case <-ticks:
 			if signal = tick; !attached {
-				if time.Since(a.started) > attachTimeout {
+				if time.Since(a.startedAt) > attachTimeout {
 					return errNoAttach
 				}
-				continue // the first signal is the answer to the attach
+				continue // Send no heartbeat yet, since the first signal must answer the follower's Attach message.
 			}
 		case <-a.ctx.Done():
-			return a.cause()
+			return a.endStatus()
 		}
 		if err := stream.Send(signal); err != nil {
 			return err
@@ -341,22 +343,22 @@ func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) erro
 	}
 }
 
-// settle hands an answer to who waits for it.
-func (a *attachment) settle(message *slimcppb.RelayAnswer) {
+// handleAnswer passes a follower's answer to the callbacks of its call.
+func (a *attachment) handleAnswer(message *slimcppb.RelayAnswer) {
 	id := message.GetCallId()
 	a.mu.Lock()
-	call, ok := a.pending[id]
+	call, ok := a.pendingCalls[id]
 	if !ok || message.GetSilent() {
 		a.mu.Unlock()
-		if ok && call.silent != nil {
-			go call.silent()
+		if ok && call.onSilent != nil {
+			go call.onSilent()
 		}
 		return
 	}
-	if message.GetError() == slimcppb.CallError_CALL_ERROR_TIMEOUT && call.late != nil && call.done != nil {
-		a.overdue[call.counter] = append(a.overdue[call.counter], id)
+	if message.GetError() == slimcppb.CallError_CALL_ERROR_TIMEOUT && call.onLate != nil && call.done != nil {
+		a.timedOutCalls[call.sessionCounter] = append(a.timedOutCalls[call.sessionCounter], id)
 	} else {
-		delete(a.pending, id)
+		delete(a.pendingCalls, id)
 	}
 	done := call.done
 	call.done = nil
@@ -366,12 +368,12 @@ func (a *attachment) settle(message *slimcppb.RelayAnswer) {
 		if done != nil {
 			go done(answerFromProto(message))
 		}
-	case done != nil: // it overtook the timeout
+	case done != nil: // The late answer has arrived before the timeout's report, so report the timeout first.
 		go done(southbound.Answer{Err: southbound.ErrTimeout, MessageID: message.GetMessageId()})
 		fallthrough
 	default:
-		if call.late != nil {
-			go call.late()
+		if call.onLate != nil {
+			go call.onLate()
 		}
 	}
 }

@@ -194,12 +194,12 @@ func TestLongMessagesAreSentInParts(t *testing.T) {
 				defer serving.Wait()
 				defer u.cancel(nil)
 				sent := longList(7, 10_000)
-				u.answer(proto.Clone(sent).(*slimcppb.RelayAnswer))
+				u.queueAnswer(proto.Clone(sent).(*slimcppb.RelayAnswer))
 				links := make([]*fsm.Link, 5_000)
 				for i := range links {
 					links[i] = &fsm.Link{ID: "0190aaaa-bbbb-8ccc-8ddd-eeeeffff0000", Endpoint: "gateway.example:46357"}
 				}
-				u.ready(southbound.Session{NodeID: "g/n", Name: fsm.SessionName{Counter: 1}, First: &southbound.First{Links: links}})
+				u.queueReady(southbound.Session{NodeID: "g/n", Name: fsm.SessionName{Counter: 1}, First: &southbound.First{Links: links}})
 				synctest.Wait()
 				answers, events := leader.assembled(t)
 				if len(answers) != 1 || !proto.Equal(answers[0], sent) {

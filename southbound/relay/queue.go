@@ -14,21 +14,21 @@ import (
 )
 
 const (
-	// maxRelayEvents bounds the events that wait for a leader. Beyond it the
-	// attachment is given up: the next one begins with all there is to know.
+	// maxRelayEvents bounds the events that a follower queues for the leader. Beyond it the follower's
+	// connection to the leader is ended, and the next one begins by reporting all live sessions.
 	maxRelayEvents = 200_000
-	// maxRelayCalls and maxRelayBytes bound what waits to be sent to one replica, or
-	// from it.
+	// maxRelayCalls and maxRelayBytes bound the calls queued for one replica, and likewise its queued answers.
 	maxRelayCalls = 100_000
 	maxRelayBytes = 256 << 20
 )
 
 var errRelayOverrun = errors.New("too much waits to be sent")
 
-// eventKey: of the events of one session of the same kind only the newest counts. Route queries add up.
+// eventKey identifies the events of one kind for one session. Only the newest is sent, except that
+// route queries are merged.
 type eventKey struct {
-	counter uint64
-	kind    eventKind
+	sessionCounter uint64
+	kind           eventKind
 }
 
 type eventKind int
@@ -42,10 +42,9 @@ const (
 	eventDraining
 )
 
-// eventQueue holds the newest event of each key until it is sent, in the order in
-// which the keys came.
+// eventQueue keeps the newest event of each key until it is sent, in the order in which the keys were added.
 type eventQueue struct {
-	ready chan struct{} // holds a token while something may wait
+	ready chan struct{} // signalled when an event may be queued
 
 	mu     sync.Mutex
 	order  []eventKey
@@ -56,16 +55,16 @@ func newEventQueue() *eventQueue {
 	return &eventQueue{ready: make(chan struct{}, 1), events: map[eventKey]*slimcppb.RelayEvent{}}
 }
 
-// put never blocks. It returns errRelayOverrun when there is no room.
+// put queues an event without blocking. It returns errRelayOverrun if the queue is full.
 func (q *eventQueue) put(key eventKey, event *slimcppb.RelayEvent) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if _, over := q.events[eventKey{counter: key.counter, kind: eventEnded}]; over {
+	if _, over := q.events[eventKey{sessionCounter: key.sessionCounter, kind: eventEnded}]; over {
 		return nil
 	}
-	if key.kind == eventEnded { // what was not said of it does not matter any more
-		delete(q.events, eventKey{counter: key.counter, kind: eventReady})
-		delete(q.events, eventKey{counter: key.counter, kind: eventBurst})
+	if key.kind == eventEnded { // the session's unsent events no longer matter
+		delete(q.events, eventKey{sessionCounter: key.sessionCounter, kind: eventReady})
+		delete(q.events, eventKey{sessionCounter: key.sessionCounter, kind: eventBurst})
 	}
 	if _, known := q.events[key]; !known {
 		if len(q.order) >= maxRelayEvents {
@@ -73,7 +72,7 @@ func (q *eventQueue) put(key eventKey, event *slimcppb.RelayEvent) error {
 		}
 		q.order = append(q.order, key)
 	}
-	// A sidecar repeats the queries that find no room.
+	// Merge route queries up to a size limit. A sidecar repeats those that are dropped.
 	if earlier := q.events[key].GetRouteQueries(); earlier != nil && proto.Size(earlier) <= note.MaxQueryBytes {
 		event.GetRouteQueries().Queries = slices.Concat(earlier.GetQueries(), event.GetRouteQueries().GetQueries())
 	}
@@ -82,7 +81,7 @@ func (q *eventQueue) put(key eventKey, event *slimcppb.RelayEvent) error {
 	return nil
 }
 
-// take returns the next event, nil if none waits.
+// take removes and returns the next event, or nil if the queue is empty.
 func (q *eventQueue) take() *slimcppb.RelayEvent {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -99,7 +98,7 @@ func (q *eventQueue) take() *slimcppb.RelayEvent {
 
 // messageQueue is a queue that is bounded by count and bytes.
 type messageQueue[M proto.Message] struct {
-	ready    chan struct{} // holds a token while something may wait
+	ready    chan struct{} // signalled when a message may be queued
 	maxBytes int
 
 	mu      sync.Mutex
@@ -111,7 +110,7 @@ func newMessageQueue[M proto.Message](maxBytes int) *messageQueue[M] {
 	return &messageQueue[M]{ready: make(chan struct{}, 1), maxBytes: maxBytes}
 }
 
-// put never blocks; false: there is no room.
+// put queues a message without blocking. It returns false if the queue is full.
 func (q *messageQueue[M]) put(message M) bool {
 	size := proto.Size(message)
 	q.mu.Lock()
@@ -125,7 +124,7 @@ func (q *messageQueue[M]) put(message M) bool {
 	return true
 }
 
-// take returns the oldest message; false: none waits.
+// take removes and returns the oldest message. It returns false if the queue is empty.
 func (q *messageQueue[M]) take() (message M, ok bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

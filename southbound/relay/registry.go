@@ -14,33 +14,34 @@ import (
 )
 
 const (
-	// reachInterval is how often a leader looks which replicas it reaches.
-	reachInterval = 200 * time.Millisecond
-	// stallTime: a leader that did not watch for so long stood still itself, and
-	// what it did not hear meanwhile says nothing about the others.
-	stallTime = time.Second
-	// defaultReplicaGrace stands for replica_grace while the state has none, and
-	// leastReplicaGrace is the shortest that is heeded.
+	// reachCheckInterval is how often a leader checks which replicas it reaches.
+	reachCheckInterval = 200 * time.Millisecond
+	// processPauseThreshold is the gap between two checks of the replicas above which the leader
+	// assumes that its own process was paused. The other replicas' silence during that gap proves
+	// nothing.
+	processPauseThreshold = time.Second
+	// defaultReplicaGrace is how long a replica may be silent before its sessions are ended, while the
+	// state has no replica_grace. leastReplicaGrace is the lower bound of that setting.
 	defaultReplicaGrace = 5 * time.Second
 	leastReplicaGrace   = 3 * relayTick
-	// maxLosing bounds the SessionLost proposals under way.
-	maxLosing = 64
+	// maxLossProposals bounds the SessionLost proposals in flight.
+	maxLossProposals = 64
 )
 
-// registry is what a leader knows of the other replicas, and does about their
-// sessions, during one leadership.
-type registry struct {
+// replicaRegistry tracks the other replicas during one term as leader, and ends the sessions of a
+// replica that is lost.
+type replicaRegistry struct {
 	router *Router
 	term   uint64
 	logger hclog.Logger
 
 	ctx  context.Context
 	stop context.CancelFunc
-	// lost ends the sessions that are over. A session is added under mu.
-	lost *southbound.LostSessions
-	// pause waits between two rounds of watch; tests make it take longer than it should.
-	pause func(context.Context, time.Duration) bool
-	// running are the goroutines of the registry.
+	// lostSessions proposes the ends of sessions. Hold mu while adding a session to it.
+	lostSessions *southbound.LostSessions
+	// sleep waits between two rounds of watchReplicas. Tests replace it to simulate a pause of the process.
+	sleep func(context.Context, time.Duration) bool
+	// running tracks the registry's goroutines.
 	running sync.WaitGroup
 
 	mu       sync.Mutex
@@ -48,36 +49,36 @@ type registry struct {
 	replicas map[string]*replicaState
 }
 
-// replicaState is another replica.
+// replicaState is the leader's record of another replica.
 type replicaState struct {
-	attachment *attachment // nil: it is not attached
-	// reachedAt is when it was heard of last; while it is attached the attachment
-	// knows better.
-	reachedAt time.Time
-	// draining: it is shutting down, and its sessions are over when its relay ends.
+	attachment *attachment // nil while the replica is not attached
+	// lastContactAt is when the grace period of a detached replica began: at the last contact, or when
+	// the period was restarted. While the replica is attached, the attachment has a more recent time.
+	lastContactAt time.Time
+	// draining is true if the replica is shutting down, so that its sessions end when its relay does.
 	draining bool
 	bootID   string
-	// inState: the state may have sessions of it.
-	inState bool
+	// mayHaveSessions is true if the state may have sessions of the replica.
+	mayHaveSessions bool
 }
 
-func newRegistry(ctx context.Context, r *Router, term uint64) *registry {
-	c := &registry{
+func newRegistry(ctx context.Context, r *Router, term uint64) *replicaRegistry {
+	c := &replicaRegistry{
 		router: r, term: term, logger: r.logger,
-		replicas: map[string]*replicaState{}, pause: retry.Pause,
+		replicas: map[string]*replicaState{}, sleep: retry.Pause,
 	}
 	c.ctx, c.stop = context.WithCancel(ctx)
-	c.lost = southbound.NewLostSessions(c.ctx, r.store, maxLosing, func(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+	c.lostSessions = southbound.NewLostSessions(c.ctx, r.store, maxLossProposals, func(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 		return r.proposer.ProposeAsLeader(ctx, term, command)
 	})
 	return c
 }
 
 // run follows the state until the context ends.
-func (c *registry) run() {
+func (c *replicaRegistry) run() {
 	feed := c.router.store.Subscribe()
 	defer feed.Close()
-	c.running.Go(c.watch)
+	c.running.Go(c.watchReplicas)
 	for {
 		changes, view, err := feed.Next(c.ctx)
 		if err != nil {
@@ -85,20 +86,20 @@ func (c *registry) run() {
 		}
 		if changes.All {
 			for node := range view.Nodes() {
-				c.follow(node)
+				c.checkSessions(node)
 			}
 			continue
 		}
 		for _, id := range changes.Nodes {
 			if node, ok := view.Node(id); ok {
-				c.follow(node)
+				c.checkSessions(node)
 			}
 		}
 	}
 }
 
-// close lets all replicas go.
-func (c *registry) close() {
+// close ends all attachments, and waits for the registry's goroutines.
+func (c *replicaRegistry) close() {
 	c.stop()
 	c.mu.Lock()
 	c.closed = true
@@ -107,54 +108,56 @@ func (c *registry) close() {
 		a.end(errNotLeading)
 	}
 	c.running.Wait()
-	c.lost.Wait()
+	c.lostSessions.Wait()
 }
 
-// follow looks after the sessions of a node that changed.
-func (c *registry) follow(node *fsm.Node) {
+// checkSessions ends each of a node's sessions in the state that the session's replica no longer has.
+// It is called when the node has changed.
+func (c *replicaRegistry) checkSessions(node *fsm.Node) {
 	for _, session := range node.Sessions {
 		name := session.Name
 		if name.ReplicaID == c.router.proposer.ReplicaID() {
 			if c.router.service.Denies(name) {
-				c.lose(name, slimcppb.LossReason_LOSS_REASON_ENDED)
+				c.endSession(name, slimcppb.LossReason_LOSS_REASON_ENDED)
 			}
 			continue
 		}
 		c.mu.Lock()
-		replica := c.replica(name.ReplicaID)
-		if !replica.inState && replica.attachment == nil {
-			// It was given up, and put this session into the log since.
-			replica.reachedAt = time.Now()
+		replica := c.replicaLocked(name.ReplicaID)
+		if !replica.mayHaveSessions && replica.attachment == nil {
+			// The replica's sessions were ended as unreachable, but it has registered this one since.
+			// Restart its grace period.
+			replica.lastContactAt = time.Now()
 		}
-		replica.inState = true
-		denied := replica.attachment != nil && replica.attachment.denies(name)
-		reason := replica.reason(name)
+		replica.mayHaveSessions = true
+		denied := replica.attachment != nil && replica.attachment.showsSessionEnded(name)
+		reason := replica.lossReason(name)
 		c.mu.Unlock()
 		if denied {
-			c.lose(name, reason)
+			c.endSession(name, reason)
 		}
 	}
 }
 
-// reason is why a session of a replica that is here ended.
-func (r *replicaState) reason(session fsm.SessionName) slimcppb.LossReason {
+// lossReason returns the reason to record for an ended session of an attached replica.
+func (r *replicaState) lossReason(session fsm.SessionName) slimcppb.LossReason {
 	if r.draining && session.BootID == r.bootID {
 		return slimcppb.LossReason_LOSS_REASON_DRAINING
 	}
 	return slimcppb.LossReason_LOSS_REASON_ENDED
 }
 
-// replica returns a replica. c.mu is held.
-func (c *registry) replica(replicaID string) *replicaState {
+// replicaLocked returns the record of a replica, and creates it if necessary. c.mu is held.
+func (c *replicaRegistry) replicaLocked(replicaID string) *replicaState {
 	replica, ok := c.replicas[replicaID]
 	if !ok {
-		replica = &replicaState{reachedAt: time.Now(), inState: true}
+		replica = &replicaState{lastContactAt: time.Now(), mayHaveSessions: true}
 		c.replicas[replicaID] = replica
 	}
 	return replica
 }
 
-func (c *registry) attachmentOf(replicaID string) *attachment {
+func (c *replicaRegistry) attachmentOf(replicaID string) *attachment {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if replica, ok := c.replicas[replicaID]; ok {
@@ -163,7 +166,7 @@ func (c *registry) attachmentOf(replicaID string) *attachment {
 	return nil
 }
 
-func (c *registry) attachments() (attached []*attachment) {
+func (c *replicaRegistry) attachments() (attached []*attachment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, replica := range c.replicas {
@@ -174,15 +177,15 @@ func (c *registry) attachments() (attached []*attachment) {
 	return attached
 }
 
-// attached takes a replica's new attachment, and ends the sessions that it says
-// are over (protocol S2).
-func (c *registry) attached(a *attachment) {
+// onAttached stores a replica's new attachment, and ends the sessions that the replica no longer has
+// (protocol S2).
+func (c *replicaRegistry) onAttached(a *attachment) {
 	c.mu.Lock()
-	replica := c.replica(a.replicaID)
+	replica := c.replicaLocked(a.replicaID)
 	old := replica.attachment
 	drained := replica.draining && replica.bootID != a.bootID
 	oldBoot := replica.bootID
-	replica.attachment, replica.reachedAt, replica.inState = a, time.Now(), true
+	replica.attachment, replica.lastContactAt, replica.mayHaveSessions = a, time.Now(), true
 	closed := c.closed
 	c.mu.Unlock()
 	if old != nil {
@@ -192,14 +195,14 @@ func (c *registry) attached(a *attachment) {
 		a.end(errNotLeading)
 		return
 	}
-	c.logger.Info("a replica attached", "replica", a.replicaID, "live", len(a.live))
+	c.logger.Info("a replica attached", "replica", a.replicaID, "live", len(a.liveSessionsAtAttach))
 	for _, session := range c.sessionsOf(a.replicaID) {
 		switch {
-		case !a.denies(session):
+		case !a.showsSessionEnded(session):
 		case drained && session.BootID == oldBoot:
-			c.lose(session, slimcppb.LossReason_LOSS_REASON_DRAINING)
+			c.endSession(session, slimcppb.LossReason_LOSS_REASON_DRAINING)
 		default:
-			c.lose(session, slimcppb.LossReason_LOSS_REASON_ENDED)
+			c.endSession(session, slimcppb.LossReason_LOSS_REASON_ENDED)
 		}
 	}
 	c.mu.Lock()
@@ -207,75 +210,76 @@ func (c *registry) attached(a *attachment) {
 		replica.bootID, replica.draining = a.bootID, false
 	}
 	c.mu.Unlock()
-	c.router.replicaAttached(a.replicaID)
+	c.router.notifyAttached(a.replicaID)
 }
 
-// detached notes that an attachment has ended.
-func (c *registry) detached(a *attachment) {
+// onDetached records that an attachment has ended.
+func (c *replicaRegistry) onDetached(a *attachment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	replica, ok := c.replicas[a.replicaID]
 	if !ok || replica.attachment != a {
 		return
 	}
-	replica.attachment, replica.reachedAt = nil, a.heardAt()
+	replica.attachment, replica.lastContactAt = nil, a.lastContactAt()
 	c.logger.Info("a replica detached", "replica", a.replicaID, "reason", context.Cause(a.ctx))
 }
 
-// draining notes that the sessions of a replica are over when its relay ends.
-func (c *registry) draining(a *attachment) {
+// onDraining records that a replica is shutting down, so that its sessions end when its relay does.
+func (c *replicaRegistry) onDraining(a *attachment) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if replica := c.replica(a.replicaID); replica.attachment == a {
+	if replica := c.replicaLocked(a.replicaID); replica.attachment == a {
 		replica.draining = true
 	}
 }
 
-// watch looks for replicas that are gone until the context ends.
-func (c *registry) watch() {
+// watchReplicas checks periodically for unreachable replicas, until the context ends.
+func (c *replicaRegistry) watchReplicas() {
 	last := time.Now()
-	for c.pause(c.ctx, reachInterval) {
+	for c.sleep(c.ctx, reachCheckInterval) {
 		now := time.Now()
-		if stood := now.Sub(last); stood > stallTime {
-			c.forgive(stood)
+		if stalledFor := now.Sub(last); stalledFor > processPauseThreshold {
+			c.resetAfterProcessPause(stalledFor)
 		}
 		last = now
-		c.endUnreachable(now)
+		c.endSessionsOfUnreachable(now)
 	}
 }
 
-// forgive counts no time during which this replica itself stood still.
-func (c *registry) forgive(stood time.Duration) {
-	c.logger.Warn("this process was paused", "for", stood)
+// resetAfterProcessPause restarts every replica's grace period, after this process was paused.
+func (c *replicaRegistry) resetAfterProcessPause(stalledFor time.Duration) {
+	c.logger.Warn("this process was paused", "for", stalledFor)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, replica := range c.replicas {
 		if replica.attachment != nil {
-			replica.attachment.hear()
+			replica.attachment.recordContact()
 		}
-		replica.reachedAt = time.Now()
+		replica.lastContactAt = time.Now()
 	}
 }
 
-// endUnreachable ends the sessions of replicas that are gone (protocol D2).
-func (c *registry) endUnreachable(now time.Time) {
+// endSessionsOfUnreachable ends the sessions of replicas that are gone (protocol D2).
+func (c *replicaRegistry) endSessionsOfUnreachable(now time.Time) {
 	grace := c.replicaGrace()
 	c.mu.Lock()
 	var silent []*attachment
 	var gone []string
-	drained := map[string]string{} // boot ids
+	drained := map[string]string{} // boot id by replica id
 	for id, replica := range c.replicas {
 		switch {
 		case replica.attachment != nil:
-			if now.Sub(replica.attachment.heardAt()) >= grace {
+			if now.Sub(replica.attachment.lastContactAt()) >= grace {
 				silent = append(silent, replica.attachment)
 			}
 		case replica.draining:
-			// What it registers from now on is of its next boot.
+			// The replica has finished shutting down. Any session that it registers from now on belongs
+			// to its next boot.
 			replica.draining = false
 			drained[id] = replica.bootID
-		case replica.inState && now.Sub(replica.reachedAt) >= grace:
-			replica.inState = false
+		case replica.mayHaveSessions && now.Sub(replica.lastContactAt) >= grace:
+			replica.mayHaveSessions = false
 			gone = append(gone, id)
 		}
 	}
@@ -284,16 +288,16 @@ func (c *registry) endUnreachable(now time.Time) {
 		a.end(errRelaySilent)
 	}
 	for id, boot := range drained {
-		c.giveUp(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(s fsm.SessionName) bool { return s.BootID == boot })
+		c.endSessionsOf(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(s fsm.SessionName) bool { return s.BootID == boot })
 	}
 	for _, id := range gone {
-		c.giveUp(id, slimcppb.LossReason_LOSS_REASON_UNREACHABLE, func(fsm.SessionName) bool { return true })
+		c.endSessionsOf(id, slimcppb.LossReason_LOSS_REASON_UNREACHABLE, func(fsm.SessionName) bool { return true })
 	}
 }
 
-// replicaGrace is how long a replica may be silent. Less than a few ticks would
-// tell nothing.
-func (c *registry) replicaGrace() time.Duration {
+// replicaGrace returns how long a replica may be silent before its sessions are ended. It is at least a
+// few heartbeat intervals, since a shorter silence proves nothing.
+func (c *replicaRegistry) replicaGrace() time.Duration {
 	graces := c.router.store.View().Fleet().GetGraces()
 	if graces == nil {
 		return defaultReplicaGrace
@@ -301,17 +305,17 @@ func (c *registry) replicaGrace() time.Duration {
 	return max(time.Duration(graces.GetReplicaMs())*time.Millisecond, leastReplicaGrace)
 }
 
-// giveUp ends the sessions of a replica that are over.
-func (c *registry) giveUp(replicaID string, reason slimcppb.LossReason, over func(fsm.SessionName) bool) {
+// endSessionsOf ends the sessions of a replica for which over returns true.
+func (c *replicaRegistry) endSessionsOf(replicaID string, reason slimcppb.LossReason, over func(fsm.SessionName) bool) {
 	count := 0
 	for _, session := range c.sessionsOf(replicaID) {
 		if over(session) {
-			c.lose(session, reason)
+			c.endSession(session, reason)
 			count++
 		}
 	}
 	level := hclog.Warn
-	if reason == slimcppb.LossReason_LOSS_REASON_DRAINING { // it stops in order
+	if reason == slimcppb.LossReason_LOSS_REASON_DRAINING { // An orderly shutdown needs no warning.
 		level = hclog.Info
 	}
 	if count > 0 {
@@ -320,7 +324,7 @@ func (c *registry) giveUp(replicaID string, reason slimcppb.LossReason, over fun
 }
 
 // sessionsOf returns the sessions of a replica in the state.
-func (c *registry) sessionsOf(replicaID string) []fsm.SessionName {
+func (c *replicaRegistry) sessionsOf(replicaID string) []fsm.SessionName {
 	var sessions []fsm.SessionName
 	for node := range c.router.store.View().Nodes() {
 		for _, session := range node.Sessions {
@@ -332,12 +336,11 @@ func (c *registry) sessionsOf(replicaID string) []fsm.SessionName {
 	return sessions
 }
 
-// lose ends a session in the state, and does not give up before the leadership
-// ends. It does not block.
-func (c *registry) lose(session fsm.SessionName, reason slimcppb.LossReason) {
+// endSession proposes the end of a session, and retries until the leadership ends. It does not block.
+func (c *replicaRegistry) endSession(session fsm.SessionName, reason slimcppb.LossReason) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.closed {
-		c.lost.Add(session, reason)
+		c.lostSessions.Add(session, reason)
 	}
 }

@@ -76,7 +76,7 @@ func (l *lone) begin(t *testing.T) {
 
 // watching is the registry of a leader whose state has a session on another replica
 // that never attaches. What it returns besides closes it.
-func (l *lone) watching(t *testing.T) (*registry, func()) {
+func (l *lone) watching(t *testing.T) (*replicaRegistry, func()) {
 	t.Helper()
 	l.begin(t)
 	l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
@@ -86,7 +86,7 @@ func (l *lone) watching(t *testing.T) (*registry, func()) {
 	router := NewRouter(RouterOptions{Service: service, Proposer: l, Store: l.store})
 	c := newRegistry(t.Context(), router, 1)
 	node, _ := l.store.View().Node("g/n")
-	c.follow(node)
+	c.checkSessions(node)
 	return c, func() { c.close(); service.Close() }
 }
 
@@ -98,13 +98,13 @@ func TestLeaderThatStoodStillGivesNobodyUp(t *testing.T) {
 		c, end := leader.watching(t)
 		defer end()
 		rounds := 0
-		c.pause = func(ctx context.Context, d time.Duration) bool {
+		c.sleep = func(ctx context.Context, d time.Duration) bool {
 			if rounds++; rounds == 3 {
 				d = 10 * time.Minute // the machine sleeps, or the process is stopped
 			}
 			return retry.Pause(ctx, d)
 		}
-		c.running.Go(c.watch)
+		c.running.Go(c.watchReplicas)
 		pass(10*time.Minute + 4*time.Second)
 		synctest.Wait()
 		if lost := leader.lostReplicas(); len(lost) > 0 {
@@ -126,7 +126,7 @@ func TestSessionsAreGivenUpBeforeAnUpgradeIsFinalized(t *testing.T) {
 		c, end := leader.watching(t)
 		defer end()
 		pass(5 * time.Second)
-		c.endUnreachable(time.Now())
+		c.endSessionsOfUnreachable(time.Now())
 		synctest.Wait()
 		if node, ok := leader.store.View().Node("g/n"); !ok || node.Connected() {
 			t.Error("the session of a replica that is gone was not given up")

@@ -19,23 +19,22 @@ import (
 )
 
 const (
-	// relayTick is how often each side of a relay says that it is there. It is
-	// shorter than the second after which a replica counts as not reached (protocol
-	// C7).
+	// relayTick is how often each side of a relay sends a heartbeat. It is shorter than the second
+	// after which a replica counts as not reached (protocol C7).
 	relayTick = 300 * time.Millisecond
-	// relaySilence ends an attachment to a leader that says nothing.
-	relaySilence = 5 * time.Second
-	// attachTimeout bounds the attaching.
+	// leaderSilenceTimeout is how long a leader may send nothing before the follower ends the attachment.
+	leaderSilenceTimeout = 5 * time.Second
+	// attachTimeout bounds the handshake by which a follower attaches to the leader.
 	attachTimeout = 2 * time.Second
 )
 
-// Peers is what a Relay needs of a replica. cluster.Replica is one.
+// Peers is what a Relay needs of a replica. cluster.Replica implements it.
 type Peers interface {
 	// LeaderConn returns the connection to the leader and its id, or an error if
 	// nobody leads or this replica does.
 	LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error)
-	// LeaderChanged returns a channel that is closed when another replica may lead, or the
-	// leader has begun its work.
+	// LeaderChanged returns a channel that is closed when the leader may have changed, or a new leader
+	// has become ready.
 	LeaderChanged() <-chan struct{}
 	southbound.Leadership
 }
@@ -45,26 +44,27 @@ type Options struct {
 	Service *southbound.Service
 	Peers   Peers
 	Logger  hclog.Logger
-	// OrphanTimeout and OrphanSpread are those of southbound.OrphanOptions.
+	// OrphanTimeout is how long the replica may be without a leader before it ends its streams, and
+	// OrphanSpread the time over which it ends them. See southbound.OrphanOptions.
 	OrphanTimeout time.Duration
 	OrphanSpread  time.Duration
 }
 
-// Relay lets whoever leads reach the streams of this replica while it follows. It
-// never ends a stream because the leader changes.
+// Relay lets the leader reach the streams of this replica while it is a follower. It never ends a
+// stream because the leader changes.
 type Relay struct {
-	service *southbound.Service
-	peers   Peers
-	logger  hclog.Logger
-	orphans southbound.OrphanOptions
+	service       *southbound.Service
+	peers         Peers
+	logger        hclog.Logger
+	orphanOptions southbound.OrphanOptions
 
-	attachments atomic.Uint64 // that began
+	attachCount atomic.Uint64 // successful attachments, for metrics
 
-	mu       sync.Mutex
-	uplink   *uplink // nil: not attached
-	draining bool
-	noting   sync.Once     // closes noted
-	noted    chan struct{} // closed when a leader knows that this replica drains
+	mu             sync.Mutex
+	uplink         *uplink // nil: not attached
+	draining       bool
+	drainAckedOnce sync.Once     // closes drainAcked
+	drainAcked     chan struct{} // closed when a leader has acknowledged that this replica drains
 }
 
 // New returns a relay that does nothing until Run.
@@ -72,26 +72,30 @@ func New(options Options) *Relay {
 	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	r := &Relay{
 		service: options.Service, peers: options.Peers, logger: options.Logger,
-		noted: make(chan struct{}),
-		orphans: southbound.OrphanOptions{
+		drainAcked: make(chan struct{}),
+		orphanOptions: southbound.OrphanOptions{
 			Leadership: options.Peers, Logger: options.Logger, Timeout: options.OrphanTimeout, Spread: options.OrphanSpread,
 		},
 	}
 	r.service.Observe(&southbound.Hooks{
 		Ready: func(_ string, session fsm.SessionName) {
-			r.tell(func(u *uplink) {
+			r.withUplink(func(u *uplink) {
 				if callable, ok := r.service.Session(session); ok {
-					u.ready(callable)
+					u.queueReady(callable)
 				}
 			})
 		},
-		Ended: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.ended(nodeID, session) }) },
-		Burst: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.burst(nodeID, session) }) },
+		Ended: func(nodeID string, session fsm.SessionName) {
+			r.withUplink(func(u *uplink) { u.queueEnded(nodeID, session) })
+		},
+		Burst: func(nodeID string, session fsm.SessionName) {
+			r.withUplink(func(u *uplink) { u.queueBurst(nodeID, session) })
+		},
 		RouteQueries: func(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
-			r.tell(func(u *uplink) { u.routeQueries(nodeID, session, queries) })
+			r.withUplink(func(u *uplink) { u.queueRouteQueries(nodeID, session, queries) })
 		},
 		MissedBeat: func(nodeID string, session fsm.SessionName) {
-			r.tell(func(u *uplink) { u.missedBeat(nodeID, session) })
+			r.withUplink(func(u *uplink) { u.queueMissedHeartbeat(nodeID, session) })
 		},
 	})
 	return r
@@ -102,13 +106,13 @@ func New(options Options) *Relay {
 func (r *Relay) Run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { r.service.EndOrphaned(ctx, r.orphans) })
+	running.Go(func() { r.service.EndOrphaned(ctx, r.orphanOptions) })
 	var tries retry.Backoff
 	for ctx.Err() == nil {
 		changed := r.peers.LeaderChanged()
 		events, leader, err := r.peers.LeaderConn(false)
 		calls, again, bulkErr := r.peers.LeaderConn(true)
-		if err == nil && bulkErr == nil && again == leader { // another replica leads
+		if err == nil && bulkErr == nil && again == leader { // another replica leads, and both connections go to it
 			attached, err := r.attach(ctx, leader, events, calls)
 			if attached {
 				tries = retry.Backoff{}
@@ -121,54 +125,53 @@ func (r *Relay) Run(ctx context.Context) {
 	}
 }
 
-// Drain tells the leader that this replica is shutting down (protocol A3), and
-// returns when it knows, or with the context's error. A replica that leads hands
-// over first.
+// Drain notifies the leader that this replica is shutting down (protocol A3). It returns when the
+// leader has acknowledged that, or with the context's error. A leader must transfer its leadership
+// first.
 func (r *Relay) Drain(ctx context.Context) error {
 	r.mu.Lock()
 	r.draining = true
 	if r.uplink != nil {
-		r.uplink.drain()
+		r.uplink.queueDraining()
 	}
 	r.mu.Unlock()
 	select {
-	case <-r.noted:
+	case <-r.drainAcked:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// Attached returns the id of the leader to which this replica is attached, empty
-// if it is to none.
+// Attached returns the id of the leader to which this replica is attached, or "".
 func (r *Relay) Attached() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.uplink == nil || !r.uplink.complete {
+	if r.uplink == nil || !r.uplink.established {
 		return ""
 	}
 	return r.uplink.leaderID
 }
 
-// tell tells the present leader something. It does not block.
-func (r *Relay) tell(say func(*uplink)) {
+// withUplink calls use with the uplink to the current leader, if there is one. It does not block.
+func (r *Relay) withUplink(use func(*uplink)) {
 	r.mu.Lock()
 	u := r.uplink
 	r.mu.Unlock()
 	if u != nil {
-		say(u)
+		use(u)
 	}
 }
 
-// attach holds one attachment until it ends, and says why it did. attached is
-// false if there never was one.
+// attach connects this follower to the leader, relays until that connection ends, and returns the
+// reason. attached is false if it was never established.
 func (r *Relay) attach(ctx context.Context, leader string, eventsConn, callsConn *grpc.ClientConn) (attached bool, err error) {
 	u := newUplink(ctx, r, leader)
 	defer u.cancel(nil)
 	impatient := time.AfterFunc(attachTimeout, func() { u.cancel(fmt.Errorf("no answer in %s", attachTimeout)) })
 	defer impatient.Stop()
-	// From here on events are kept for this attachment: what happens before the
-	// streams are counted may be told twice, but nothing is missed.
+	// From here on the sessions' events are queued for the leader. An event that comes before the list
+	// of sessions is taken below may be sent twice, but none is missed.
 	r.setUplink(u)
 	defer r.setUplink(nil)
 	if err := u.open(eventsConn, callsConn); err != nil {
@@ -177,12 +180,12 @@ func (r *Relay) attach(ctx context.Context, leader string, eventsConn, callsConn
 	if !impatient.Stop() {
 		return false, context.Cause(u.ctx)
 	}
-	r.attachments.Add(1)
+	r.attachCount.Add(1)
 	r.logger.Info("attached to the leader", "leader", leader, "term", u.term)
 	r.mu.Lock()
-	u.complete = true
+	u.established = true
 	if r.draining {
-		u.drain()
+		u.queueDraining()
 	}
 	r.mu.Unlock()
 	return true, u.serve()
@@ -194,5 +197,5 @@ func (r *Relay) setUplink(u *uplink) {
 	r.uplink = u
 }
 
-// drainingNoted says that a leader knows.
-func (r *Relay) drainingNoted() { r.noting.Do(func() { close(r.noted) }) }
+// onDrainAcked records that a leader has acknowledged this replica's drain.
+func (r *Relay) onDrainAcked() { r.drainAckedOnce.Do(func() { close(r.drainAcked) }) }

@@ -37,7 +37,7 @@ func TestLeaderHearsEachRouteQueryAtAFollower(t *testing.T) {
 
 		pass(time.Second)
 		for id := range uint64(100) {
-			relay.tell(func(u *uplink) { u.routeQueries("hub/n", session, []*slimcppb.RouteQuery{{Id: id}}) })
+			relay.withUplink(func(u *uplink) { u.queueRouteQueries("hub/n", session, []*slimcppb.RouteQuery{{Id: id}}) })
 		}
 		if synctest.Wait(); heard != 100 {
 			t.Errorf("the leader has heard %d queries", heard)
@@ -48,7 +48,7 @@ func TestLeaderHearsEachRouteQueryAtAFollower(t *testing.T) {
 func TestRouteQueriesThatWaitForTheLeaderAreBounded(t *testing.T) {
 	u := &uplink{events: newEventQueue()}
 	for range 1000 {
-		u.routeQueries("hub/n", fsm.SessionName{}, []*slimcppb.RouteQuery{{Name: make([]byte, 1000)}})
+		u.queueRouteQueries("hub/n", fsm.SessionName{}, []*slimcppb.RouteQuery{{Name: make([]byte, 1000)}})
 	}
 	if size := proto.Size(u.events.take()); size == 0 || size > 2*note.MaxQueryBytes || u.events.take() != nil {
 		t.Errorf("%d bytes wait in the first event", size)

@@ -22,11 +22,10 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// reachedWithin is how long ago a replica may have been heard of to count as
-// reached (protocol C7).
+// reachedWithin is how recent a replica's last message must be for it to count as reached (protocol C7).
 const reachedWithin = time.Second
 
-// LeaderProposer is what a Router needs of a replica. cluster.Replica is one.
+// LeaderProposer is what a Router needs of a replica. cluster.Replica implements it.
 type LeaderProposer interface {
 	ReplicaID() string
 	BootID() string
@@ -41,14 +40,14 @@ type RouterOptions struct {
 	Proposer LeaderProposer
 	Store    *fsm.Store
 	Logger   hclog.Logger
-	// Memory is for long answers of other replicas; nil: as much as without a limit of
-	// memory.
+	// Memory is the budget for reassembling long answers of other replicas. If it is nil, the default
+	// for a process without a memory limit is used.
 	Memory *budget.Memory
 }
 
-// Router reaches the streams of the whole fleet from the replica that leads: its
-// own through the Service, those of the others through their relays. It also ends
-// the sessions of replicas that cannot be reached any more (protocol D2).
+// Router lets the leader reach the streams of the whole fleet: its own through the Service, and those
+// of other replicas through their relays. It also ends the sessions of replicas that cannot be reached
+// any more (protocol D2).
 type Router struct {
 	service  *southbound.Service
 	proposer LeaderProposer
@@ -57,10 +56,10 @@ type Router struct {
 	memory   *budget.Memory
 	hooks    atomic.Pointer[southbound.Hooks]
 
-	registry atomic.Pointer[registry] // nil: this replica does not lead
+	registry atomic.Pointer[replicaRegistry] // nil: this replica does not lead
 }
 
-// NewRouter returns a router that refuses relays until Run.
+// NewRouter returns a router. It refuses the followers' connections until Run is called.
 func NewRouter(options RouterOptions) *Router {
 	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	return &Router{
@@ -69,14 +68,14 @@ func NewRouter(options RouterOptions) *Router {
 	}
 }
 
-// Register adds the relays' service to the cluster port. Its callers are known by
-// cluster.CallerReplica.
+// Register adds the relay service to the gRPC server that other replicas connect to. The service
+// identifies its callers by cluster.CallerReplica.
 func (r *Router) Register(registrar grpc.ServiceRegistrar) {
 	slimcppb.RegisterRelayServiceServer(registrar, relayServer{router: r})
 }
 
-// Run takes care of the replicas and their sessions during one leadership. It
-// returns when the context has ended and every relay was let go.
+// Run tracks the replicas and their sessions during one leadership. It returns when the context has
+// ended and all attachments are closed.
 func (r *Router) Run(ctx context.Context, term uint64) {
 	c := newRegistry(ctx, r, term)
 	r.registry.Store(c)
@@ -85,11 +84,11 @@ func (r *Router) Run(ctx context.Context, term uint64) {
 	c.close()
 }
 
-func (r *Router) leading() *registry { return r.registry.Load() }
+func (r *Router) currentRegistry() *replicaRegistry { return r.registry.Load() }
 
-// Observe is Service.Observe for the sessions of all replicas. Of those of other
-// replicas only the last observer is told, and of their ends nobody: the state has
-// them.
+// Observe is like Service.Observe, for the sessions of all replicas. Only the latest observer gets the
+// events of other replicas' sessions. Ended is never called for those sessions, since their ends show
+// in the state.
 func (r *Router) Observe(hooks *southbound.Hooks) (stop func()) {
 	r.hooks.Store(hooks)
 	stopOwn := r.service.Observe(hooks)
@@ -99,43 +98,43 @@ func (r *Router) Observe(hooks *southbound.Hooks) (stop func()) {
 	}
 }
 
-func (r *Router) sessionReady(session southbound.Session) {
+func (r *Router) notifyReady(session southbound.Session) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.Ready != nil {
 		hooks.Ready(session.NodeID, session.Name)
 	}
 }
 
-func (r *Router) sessionBurst(nodeID string, session fsm.SessionName) {
+func (r *Router) notifyBurst(nodeID string, session fsm.SessionName) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.Burst != nil {
 		hooks.Burst(nodeID, session)
 	}
 }
 
-func (r *Router) routeQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+func (r *Router) notifyRouteQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.RouteQueries != nil {
 		hooks.RouteQueries(nodeID, session, queries)
 	}
 }
 
-func (r *Router) missedBeat(nodeID string, session fsm.SessionName) {
+func (r *Router) notifyMissedHeartbeat(nodeID string, session fsm.SessionName) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.MissedBeat != nil {
 		hooks.MissedBeat(nodeID, session)
 	}
 }
 
-func (r *Router) replicaAttached(replicaID string) {
+func (r *Router) notifyAttached(replicaID string) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.Attached != nil {
 		hooks.Attached(replicaID)
 	}
 }
 
-// Call is Service.Call wherever the stream is. A call to a replica that cannot be
-// reached, or could not before the answer came, ends with ErrUnreachable.
+// Call is like Service.Call, for a stream on any replica. It ends with ErrUnreachable if that replica
+// cannot be reached, or is lost before the answer.
 func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 	answered := func(answer southbound.Answer) {
-		if errors.Is(answer.Err, southbound.ErrSessionDenied) { // Such a session is over (protocol S4).
-			if c := r.leading(); c != nil {
-				c.lose(call.Session, slimcppb.LossReason_LOSS_REASON_ENDED)
+		if errors.Is(answer.Err, southbound.ErrSessionDenied) { // The session's own replica no longer has it, so end it in the state (protocol S2).
+			if c := r.currentRegistry(); c != nil {
+				c.endSession(call.Session, slimcppb.LossReason_LOSS_REASON_ENDED)
 			}
 		}
 		done(answer)
@@ -149,28 +148,28 @@ func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 		go done(southbound.Answer{Err: fmt.Errorf("encode the command: %w", err)})
 		return
 	}
-	r.relay(call.Session, message, relayedCall{done: answered, late: call.Late, silent: call.Silent})
+	r.relayCall(call.Session, message, relayedCall{done: answered, onLate: call.Late, onSilent: call.Silent})
 }
 
-// relay sends a request to the replica of a session. The call's done is called once,
+// relayCall sends a request to the replica of a session. The call's done is called once,
 // from another goroutine.
-func (r *Router) relay(session fsm.SessionName, message *slimcppb.RelayCall, call relayedCall) {
+func (r *Router) relayCall(session fsm.SessionName, message *slimcppb.RelayCall, call relayedCall) {
 	a := r.attachmentOf(session.ReplicaID)
 	if a == nil {
 		go call.done(southbound.Answer{Err: southbound.ErrUnreachable})
 		return
 	}
-	a.call(message, call)
+	a.enqueueCall(message, call)
 }
 
 func (r *Router) attachmentOf(replicaID string) *attachment {
-	if c := r.leading(); c != nil {
+	if c := r.currentRegistry(); c != nil {
 		return c.attachmentOf(replicaID)
 	}
 	return nil
 }
 
-// FirstCommand is Service.FirstCommand wherever the stream is.
+// FirstCommand is like Service.FirstCommand, for a stream on any replica.
 func (r *Router) FirstCommand(session fsm.SessionName) (southbound.First, bool) {
 	if session.ReplicaID == r.proposer.ReplicaID() {
 		return r.service.FirstCommand(session)
@@ -182,7 +181,7 @@ func (r *Router) FirstCommand(session fsm.SessionName) (southbound.First, bool) 
 	return a.firstCommand(session)
 }
 
-// End is Service.End wherever the stream is.
+// End is like Service.End, for a stream on any replica.
 func (r *Router) End(term uint64, session fsm.SessionName, notify bool, done func(error)) {
 	if session.ReplicaID == r.proposer.ReplicaID() {
 		r.service.End(term, session, notify, done)
@@ -193,11 +192,11 @@ func (r *Router) End(term uint64, session fsm.SessionName, notify bool, done fun
 		kind = slimcppb.CallKind_CALL_KIND_END_NOTIFY
 	}
 	message := &slimcppb.RelayCall{Kind: kind, Term: term, Session: session.Proto()}
-	r.relay(session, message, relayedCall{done: func(answer southbound.Answer) { done(answer.Err) }})
+	r.relayCall(session, message, relayedCall{done: func(answer southbound.Answer) { done(answer.Err) }})
 }
 
-// Reached reports whether a replica was heard of within the last second (protocol
-// C7).
+// Reached reports whether a message from a replica has arrived within the last second. A full state
+// dials a node only if this is true of that node's replica (protocol C7).
 func (r *Router) Reached(replicaID string) bool {
 	if replicaID == r.proposer.ReplicaID() {
 		return true
@@ -214,9 +213,10 @@ type relayServer struct {
 
 var errNotLeading = status.Error(codes.Unavailable, "this replica does not lead")
 
-// Events serves the events of one attachment, which lives as long as the stream.
+// Events receives a follower's session events, and sends it the leader's signals. The follower stays
+// attached for as long as this stream lasts.
 func (s relayServer) Events(stream slimcppb.RelayService_EventsServer) error {
-	c := s.router.leading()
+	c := s.router.currentRegistry()
 	if c == nil {
 		return errNotLeading
 	}
@@ -225,14 +225,14 @@ func (s relayServer) Events(stream slimcppb.RelayService_EventsServer) error {
 	if a.replicaID == "" {
 		return status.Error(codes.PermissionDenied, "only replicas may attach")
 	}
-	// gRPC ends Recv when this handler has returned.
+	// This goroutine does not leak: gRPC ends Recv when this handler has returned.
 	go func() { a.end(a.receiveEvents(stream)) }()
 	return a.sendSignals(stream)
 }
 
-// Calls serves the calls of an attachment.
+// Calls sends an attached follower the leader's requests for its nodes, and receives their answers.
 func (s relayServer) Calls(stream slimcppb.RelayService_CallsServer) error {
-	c := s.router.leading()
+	c := s.router.currentRegistry()
 	if c == nil {
 		return errNotLeading
 	}
@@ -245,10 +245,10 @@ func (s relayServer) Calls(stream slimcppb.RelayService_CallsServer) error {
 		return status.Error(codes.FailedPrecondition, "there is no such attachment")
 	}
 	defer a.end(errRelayEnded)
-	a.beginCalls()
-	go func() { a.end(receive(a, parts.MaxBytes, stream.Recv, a.settle)) }()
+	a.onCallStreamOpen()
+	go func() { a.end(receiveMessages(a, parts.MaxBytes, stream.Recv, a.handleAnswer)) }()
 	if err := a.calls.sendAll(a.ctx, stream.Send); err != nil {
 		return err
 	}
-	return a.cause()
+	return a.endStatus()
 }

@@ -46,22 +46,22 @@ func (o *told) call() relayedCall {
 				o.add(answer.Err.Error())
 			}
 		},
-		late:   func() { o.add("late") },
-		silent: func() { o.add("silent") },
+		onLate:   func() { o.add("late") },
+		onSilent: func() { o.add("silent") },
 	}
 }
 
 // A caller learns once what became of its call, and that a late answer has come only
 // while the node's session lasts.
 func TestACallerIsToldWhatBecameOfItsCall(t *testing.T) {
-	answer := func(a *attachment) { a.settle(&slimcppb.RelayAnswer{CallId: 1}) }
+	answer := func(a *attachment) { a.handleAnswer(&slimcppb.RelayAnswer{CallId: 1}) }
 	timeout := func(a *attachment) {
-		a.settle(&slimcppb.RelayAnswer{CallId: 1, Error: slimcppb.CallError_CALL_ERROR_TIMEOUT})
+		a.handleAnswer(&slimcppb.RelayAnswer{CallId: 1, Error: slimcppb.CallError_CALL_ERROR_TIMEOUT})
 	}
-	late := func(a *attachment) { a.settle(&slimcppb.RelayAnswer{CallId: 1, Late: true}) }
-	silent := func(a *attachment) { a.settle(&slimcppb.RelayAnswer{CallId: 1, Silent: true}) }
+	late := func(a *attachment) { a.handleAnswer(&slimcppb.RelayAnswer{CallId: 1, Late: true}) }
+	silent := func(a *attachment) { a.handleAnswer(&slimcppb.RelayAnswer{CallId: 1, Silent: true}) }
 	ended := func(a *attachment) {
-		a.take(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ended{Ended: &slimcppb.SessionEnded{NodeId: "a/n", Counter: 7}}})
+		a.handleEvent(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ended{Ended: &slimcppb.SessionEnded{NodeId: "a/n", Counter: 7}}})
 	}
 	detached := func(a *attachment) { a.end(errRelayEnded) }
 	for name, test := range map[string]struct {
@@ -78,7 +78,7 @@ func TestACallerIsToldWhatBecameOfItsCall(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a, o := newAttachment(newRegistry(t.Context(), &Router{}, 1), "cp-2"), &told{}
-				a.call(&slimcppb.RelayCall{Session: fsm.SessionName{ReplicaID: "cp-2", Counter: 7}.Proto()}, o.call())
+				a.enqueueCall(&slimcppb.RelayCall{Session: fsm.SessionName{ReplicaID: "cp-2", Counter: 7}.Proto()}, o.call())
 				for _, event := range test.events {
 					event(a)
 					synctest.Wait()
@@ -88,8 +88,8 @@ func TestACallerIsToldWhatBecameOfItsCall(t *testing.T) {
 				}
 				a.mu.Lock()
 				defer a.mu.Unlock()
-				if len(a.pending) > 0 {
-					t.Errorf("%d calls are remembered", len(a.pending))
+				if len(a.pendingCalls) > 0 {
+					t.Errorf("%d calls are remembered", len(a.pendingCalls))
 				}
 			})
 		})
@@ -100,8 +100,8 @@ func TestACallerIsToldWhatBecameOfItsCall(t *testing.T) {
 func TestALateAnswerThatOvertakesTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a, o := newAttachment(newRegistry(t.Context(), &Router{}, 1), "cp-2"), &told{}
-		a.call(&slimcppb.RelayCall{}, o.call())
-		a.settle(&slimcppb.RelayAnswer{CallId: 1, Late: true})
+		a.enqueueCall(&slimcppb.RelayCall{}, o.call())
+		a.handleAnswer(&slimcppb.RelayAnswer{CallId: 1, Late: true})
 		synctest.Wait()
 		words := o.all()
 		slices.Sort(words)
@@ -118,8 +118,8 @@ func TestAnAnswerWithoutRoomIsToldInShort(t *testing.T) {
 	long := func(id uint64, size int) *slimcppb.RelayAnswer {
 		return &slimcppb.RelayAnswer{CallId: id, Ack: &controllerpb.ConfigurationCommandAck{OriginalMessageId: string(make([]byte, size))}}
 	}
-	u.answer(long(1, 500))
-	u.answer(long(2, 800))
+	u.queueAnswer(long(1, 500))
+	u.queueAnswer(long(2, 800))
 	first, _ := u.answers.take()
 	second, ok := u.answers.take()
 	if first.GetCallId() != 1 || first.GetError() != 0 || !ok || second.GetCallId() != 2 ||
@@ -150,7 +150,7 @@ func TestTheNextBootOfAStoppedReplicaIsNotGivenUp(t *testing.T) {
 		}
 		synctest.Wait()
 		l.register(t, "next", fsm.SessionName{ReplicaID: "other", BootID: "next", Counter: 1})
-		pass(2 * reachInterval)
+		pass(2 * reachCheckInterval)
 		if reason, over := l.over(t, "before"); !over || reason != slimcppb.LossReason_LOSS_REASON_DRAINING {
 			t.Errorf("the session of the former boot is over: %v (%v)", over, reason)
 		}

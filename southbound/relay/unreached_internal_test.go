@@ -136,12 +136,12 @@ func TestLeaderThatStoodStillKeepsItsAttachments(t *testing.T) {
 		a := newAttachment(c, "other")
 		a.attach(&slimcppb.Attach{BootId: "boot", Counter: 1, Live: []uint64{1}})
 		slow := sync.OnceFunc(func() { pass(10 * time.Minute) })
-		pause := c.pause
-		c.pause = func(ctx context.Context, d time.Duration) bool {
+		pause := c.sleep
+		c.sleep = func(ctx context.Context, d time.Duration) bool {
 			slow() // the machine sleeps, or the process is stopped
 			return pause(ctx, d)
 		}
-		c.running.Go(c.watch)
+		c.running.Go(c.watchReplicas)
 		pass(10*time.Minute + 2*time.Second)
 		if c.attachmentOf("other") != a {
 			t.Error("a replica was let go by a leader that had stood still")
@@ -161,11 +161,11 @@ func TestAFormerAttachmentDoesNotDrainThePresentOne(t *testing.T) {
 		if _, err := l.attach(t, "first"); err != nil {
 			t.Fatal(err)
 		}
-		former := l.router.leading().attachmentOf("other")
+		former := l.router.currentRegistry().attachmentOf("other")
 		if _, err := l.attach(t, "second"); err != nil {
 			t.Fatal(err)
 		}
-		former.take(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Draining{Draining: &slimcppb.Draining{}}})
+		former.handleEvent(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Draining{Draining: &slimcppb.Draining{}}})
 		if l.attachedAndDraining("other") {
 			t.Error("the present attachment is taken for one of a replica that stops")
 		}

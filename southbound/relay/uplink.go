@@ -24,20 +24,21 @@ var (
 	errNotAttached   = errors.New("the leader did not answer the attachment")
 )
 
-// uplink is one attachment of a follower to a leader, from the follower's side.
+// uplink is a follower's connection to the leader, over which it relays the leader's requests and its
+// sessions' events.
 type uplink struct {
-	relay    *Relay
-	leaderID string
-	term     uint64 // the leader's
-	complete bool   // both streams are open; Relay.mu guards it
-	parts    bool   // the leader takes long messages in parts, and only so
+	relay              *Relay
+	leaderID           string
+	term               uint64 // the leader's Raft term
+	established        bool   // both streams are open; Relay.mu guards it
+	leaderAcceptsParts bool   // true if the leader accepts long messages split into parts, and then only in that form
 
-	ctx     context.Context // ends with the attachment; its cause says why
-	cancel  context.CancelCauseFunc
-	events  *eventQueue
-	answers *messageQueue[*slimcppb.RelayAnswer]
-	heard   atomic.Int64 // when the leader spoke last, in nanoseconds since started
-	started time.Time
+	ctx               context.Context // ends with the attachment; its cause is the reason
+	cancel            context.CancelCauseFunc
+	events            *eventQueue
+	answers           *messageQueue[*slimcppb.RelayAnswer]
+	lastReceivedNanos atomic.Int64 // when the leader's last signal arrived, in nanoseconds since startedAt
+	startedAt         time.Time
 
 	eventStream grpc.BidiStreamingClient[slimcppb.RelayEvent, slimcppb.RelaySignal]
 	callStream  grpc.BidiStreamingClient[slimcppb.RelayAnswer, slimcppb.RelayCall]
@@ -46,13 +47,13 @@ type uplink struct {
 func newUplink(ctx context.Context, relay *Relay, leaderID string) *uplink {
 	u := &uplink{
 		relay: relay, leaderID: leaderID, events: newEventQueue(),
-		answers: newMessageQueue[*slimcppb.RelayAnswer](maxRelayBytes), started: time.Now(),
+		answers: newMessageQueue[*slimcppb.RelayAnswer](maxRelayBytes), startedAt: time.Now(),
 	}
 	u.ctx, u.cancel = context.WithCancelCause(ctx)
 	return u
 }
 
-// open opens both streams and says which nodes this replica holds (protocol S2).
+// open opens both streams to the leader, and reports this replica's sessions (protocol S2).
 func (u *uplink) open(eventsConn, callsConn *grpc.ClientConn) (err error) {
 	if u.eventStream, err = slimcppb.NewRelayServiceClient(eventsConn).Events(u.ctx); err != nil {
 		return err
@@ -71,7 +72,7 @@ func (u *uplink) open(eventsConn, callsConn *grpc.ClientConn) (err error) {
 	if signal.GetAttached() == nil {
 		return errNotAttached
 	}
-	u.term, u.parts = signal.GetAttached().GetTerm(), signal.GetAttached().GetTakesParts()
+	u.term, u.leaderAcceptsParts = signal.GetAttached().GetTerm(), signal.GetAttached().GetTakesParts()
 	u.callStream, err = slimcppb.NewRelayServiceClient(callsConn).Calls(u.ctx)
 	if err != nil {
 		return err
@@ -80,7 +81,7 @@ func (u *uplink) open(eventsConn, callsConn *grpc.ClientConn) (err error) {
 		return err
 	}
 	for _, session := range inventory.Callable {
-		u.ready(session)
+		u.queueReady(session)
 	}
 	return nil
 }
@@ -88,7 +89,7 @@ func (u *uplink) open(eventsConn, callsConn *grpc.ClientConn) (err error) {
 // serve returns when the attachment has ended, with the reason.
 func (u *uplink) serve() error {
 	var running sync.WaitGroup
-	for _, part := range []func() error{u.sendEvents, u.receiveSignals, u.sendAnswers, u.receiveCalls, u.watch} {
+	for _, part := range []func() error{u.sendEvents, u.receiveSignals, u.sendAnswers, u.receiveCalls, u.watchLeader} {
 		running.Go(func() { u.cancel(part()) })
 	}
 	running.Wait()
@@ -115,20 +116,20 @@ func (u *uplink) sendEvents() error {
 }
 
 func (u *uplink) sendEvent(event *slimcppb.RelayEvent) error {
-	return u.sendLong(event, func() error { return u.eventStream.Send(event) }, func(part *slimcppb.Part) error {
+	return u.sendWholeOrInParts(event, func() error { return u.eventStream.Send(event) }, func(part *slimcppb.Part) error {
 		return u.eventStream.Send(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Part{Part: part}})
 	})
 }
 
 func (u *uplink) sendAnswer(answer *slimcppb.RelayAnswer) error {
-	return u.sendLong(answer, func() error { return u.callStream.Send(answer) }, func(part *slimcppb.Part) error {
+	return u.sendWholeOrInParts(answer, func() error { return u.callStream.Send(answer) }, func(part *slimcppb.Part) error {
 		return u.callStream.Send(&slimcppb.RelayAnswer{Part: part})
 	})
 }
 
-// sendLong sends a message, in parts if it is long and the leader takes them.
-func (u *uplink) sendLong(message proto.Message, whole func() error, part func(*slimcppb.Part) error) error {
-	if !u.parts || !parts.Long(message) {
+// sendWholeOrInParts sends a message to the leader, split into parts if it is long and the leader accepts parts.
+func (u *uplink) sendWholeOrInParts(message proto.Message, whole func() error, part func(*slimcppb.Part) error) error {
+	if !u.leaderAcceptsParts || !parts.Long(message) {
 		return whole()
 	}
 	pieces, err := parts.Of(message)
@@ -149,9 +150,9 @@ func (u *uplink) receiveSignals() error {
 		if err != nil {
 			return err
 		}
-		u.heard.Store(int64(time.Since(u.started)))
+		u.lastReceivedNanos.Store(int64(time.Since(u.startedAt)))
 		if signal.GetDrainingNoted() != nil {
-			u.relay.drainingNoted()
+			u.relay.onDrainAcked()
 		}
 	}
 }
@@ -164,19 +165,19 @@ func (u *uplink) receiveCalls() error {
 		if err != nil {
 			return err
 		}
-		u.handle(call)
+		u.handleCall(call)
 	}
 }
 
-// watch ends the attachment when another replica leads, or the leader is silent:
-// a connection that hangs tells nothing.
-func (u *uplink) watch() error {
+// watchLeader ends the attachment when another replica leads, or the leader is silent, since a hung
+// connection returns no error.
+func (u *uplink) watchLeader() error {
 	for {
 		changed := u.relay.peers.LeaderChanged()
 		if _, leader, err := u.relay.peers.LeaderConn(false); err == nil && leader != u.leaderID {
 			return errLeaderChanged
 		}
-		rest := relaySilence - (time.Since(u.started) - time.Duration(u.heard.Load()))
+		rest := leaderSilenceTimeout - (time.Since(u.startedAt) - time.Duration(u.lastReceivedNanos.Load()))
 		if rest <= 0 {
 			return errLeaderSilent
 		}
@@ -189,15 +190,15 @@ func (u *uplink) watch() error {
 	}
 }
 
-// handle does what the leader wants done. Calls of one session keep their order;
-// none of them blocks. The fence is the service's (protocol C14).
-func (u *uplink) handle(message *slimcppb.RelayCall) {
+// handleCall passes a call from the leader to the Service. Calls of one session keep their order, and
+// none blocks. The Service checks the leader's term (protocol C14).
+func (u *uplink) handleCall(message *slimcppb.RelayCall) {
 	s, id := u.relay.service, message.GetCallId()
-	done := func(answer southbound.Answer) { u.answer(answerToProto(answer, id)) }
-	late := func() { u.answer(&slimcppb.RelayAnswer{CallId: id, Late: true}) }
+	done := func(answer southbound.Answer) { u.queueAnswer(answerToProto(answer, id)) }
+	late := func() { u.queueAnswer(&slimcppb.RelayAnswer{CallId: id, Late: true}) }
 	var silent func()
 	if message.GetTellSilence() {
-		silent = func() { u.answer(&slimcppb.RelayAnswer{CallId: id, Silent: true}) }
+		silent = func() { u.queueAnswer(&slimcppb.RelayAnswer{CallId: id, Silent: true}) }
 	}
 	call := callFromProto(message)
 	switch message.GetKind() {
@@ -217,9 +218,10 @@ func (u *uplink) handle(message *slimcppb.RelayCall) {
 	}
 }
 
-// answer queues an answer. If there is no room for a list its caller learns so, and
-// likewise if the leader would not decode it: that would end the calls of all nodes.
-func (u *uplink) answer(message *slimcppb.RelayAnswer) {
+// queueAnswer queues an answer for the leader. It sends an "answer too large" error instead if the
+// queue is full, or if the leader would refuse to decode the answer. Such a refusal would end the
+// stream that carries the calls of all this replica's nodes.
+func (u *uplink) queueAnswer(message *slimcppb.RelayAnswer) {
 	if encoded, err := proto.Marshal(message); err == nil && budget.Check(message, encoded) == nil && u.answers.put(message) {
 		return
 	}
@@ -232,44 +234,44 @@ func (u *uplink) answer(message *slimcppb.RelayAnswer) {
 	}
 }
 
-func (u *uplink) put(key eventKey, event *slimcppb.RelayEvent) {
+func (u *uplink) queueEvent(key eventKey, event *slimcppb.RelayEvent) {
 	if err := u.events.put(key, event); err != nil {
 		u.cancel(err)
 	}
 }
 
-func (u *uplink) ready(session southbound.Session) {
-	u.put(eventKey{counter: session.Name.Counter, kind: eventReady}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ready{
+func (u *uplink) queueReady(session southbound.Session) {
+	u.queueEvent(eventKey{sessionCounter: session.Name.Counter, kind: eventReady}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ready{
 		Ready: &slimcppb.SessionReady{
 			NodeId: session.NodeID, Counter: session.Name.Counter, First: firstToProto(session.First), Burst: session.Burst,
 		},
 	}})
 }
 
-func (u *uplink) ended(nodeID string, session fsm.SessionName) {
-	u.put(eventKey{counter: session.Counter, kind: eventEnded}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ended{
+func (u *uplink) queueEnded(nodeID string, session fsm.SessionName) {
+	u.queueEvent(eventKey{sessionCounter: session.Counter, kind: eventEnded}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Ended{
 		Ended: &slimcppb.SessionEnded{NodeId: nodeID, Counter: session.Counter},
 	}})
 }
 
-func (u *uplink) missedBeat(nodeID string, session fsm.SessionName) {
-	u.put(eventKey{counter: session.Counter, kind: eventMissedBeat}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_MissedBeat{
+func (u *uplink) queueMissedHeartbeat(nodeID string, session fsm.SessionName) {
+	u.queueEvent(eventKey{sessionCounter: session.Counter, kind: eventMissedBeat}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_MissedBeat{
 		MissedBeat: &slimcppb.MissedBeat{NodeId: nodeID, Counter: session.Counter},
 	}})
 }
 
-func (u *uplink) routeQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
-	u.put(eventKey{counter: session.Counter, kind: eventRouteQueries}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_RouteQueries{
+func (u *uplink) queueRouteQueries(nodeID string, session fsm.SessionName, queries []*slimcppb.RouteQuery) {
+	u.queueEvent(eventKey{sessionCounter: session.Counter, kind: eventRouteQueries}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_RouteQueries{
 		RouteQueries: &slimcppb.SessionQueries{NodeId: nodeID, Counter: session.Counter, Queries: queries},
 	}})
 }
 
-func (u *uplink) burst(nodeID string, session fsm.SessionName) {
-	u.put(eventKey{counter: session.Counter, kind: eventBurst}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Burst{
+func (u *uplink) queueBurst(nodeID string, session fsm.SessionName) {
+	u.queueEvent(eventKey{sessionCounter: session.Counter, kind: eventBurst}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Burst{
 		Burst: &slimcppb.SessionBurst{NodeId: nodeID, Counter: session.Counter},
 	}})
 }
 
-func (u *uplink) drain() {
-	u.put(eventKey{kind: eventDraining}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Draining{Draining: &slimcppb.Draining{}}})
+func (u *uplink) queueDraining() {
+	u.queueEvent(eventKey{kind: eventDraining}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Draining{Draining: &slimcppb.Draining{}}})
 }

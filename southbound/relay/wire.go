@@ -13,8 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// callErrors is the one table between the errors of calls and the wire. The first
-// match counts.
+// callErrors maps between the errors of calls and their wire codes. The first match counts.
 var callErrors = []struct {
 	err  error
 	code slimcppb.CallError
@@ -30,8 +29,8 @@ var callErrors = []struct {
 	{southbound.ErrUnreachable, slimcppb.CallError_CALL_ERROR_UNREACHABLE},
 }
 
-// callErrorToProto returns the code of an error. One that is not in the table
-// stands for a stream whose state is not known.
+// callErrorToProto returns the wire code of a call's error. An error that is not in callErrors gets the
+// code of ErrStreamEnded, since the state of the node's stream is unknown.
 func callErrorToProto(err error) slimcppb.CallError {
 	if err == nil {
 		return slimcppb.CallError_CALL_ERROR_NONE
@@ -56,8 +55,8 @@ func callErrorFromProto(code slimcppb.CallError) error {
 	return fmt.Errorf("%w: unknown error %d of another replica", southbound.ErrStreamEnded, code)
 }
 
-// kindOf returns the form of a call on the wire.
-func kindOf(call southbound.Call) slimcppb.CallKind {
+// callKindOf returns the wire CallKind of a call.
+func callKindOf(call southbound.Call) slimcppb.CallKind {
 	switch {
 	case call.ListConnections:
 		return slimcppb.CallKind_CALL_KIND_LIST_CONNECTIONS
@@ -72,13 +71,13 @@ func callToProto(call southbound.Call) (message *slimcppb.RelayCall, err error) 
 		call.Encoded, err = proto.Marshal(call.Command)
 	}
 	return &slimcppb.RelayCall{
-		Kind: kindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
+		Kind: callKindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
 		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Encoded, TellSilence: call.Silent != nil,
 		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed, Recall: call.Recall, RouteAcks: call.RouteAcks,
 	}, err
 }
 
-// callFromProto returns what a leader wants sent to a node.
+// callFromProto decodes a call that the leader has relayed.
 func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	call := southbound.Call{
 		NodeID: message.GetNodeId(), Session: sessionFromProto(message.GetSession()), Term: message.GetTerm(),
@@ -127,8 +126,8 @@ func firstToProto(first *southbound.First) *slimcppb.FirstPush {
 	return push
 }
 
-// firstFromProto returns what the driver needs of another replica's first push:
-// not the command itself.
+// firstFromProto decodes what the driver needs of another replica's first command. The command's
+// content is not transmitted.
 func firstFromProto(push *slimcppb.FirstPush, nodeID string) *southbound.First {
 	if push == nil {
 		return nil

@@ -31,7 +31,7 @@ func TestBriefCallsAndAnswersPassUnchanged(t *testing.T) {
 // would end the attachment, and with it the calls to all nodes of this replica.
 func TestAnAnswerThatTheLeaderWouldRefuseFailsAlone(t *testing.T) {
 	u := newUplink(t.Context(), nil, "leader")
-	u.answer(answerToProto(southbound.Answer{Connections: slices.Repeat([]*controllerpb.ConnectionEntry{{}}, 1000)}, 7))
+	u.queueAnswer(answerToProto(southbound.Answer{Connections: slices.Repeat([]*controllerpb.ConnectionEntry{{}}, 1000)}, 7))
 	if sent, _ := u.answers.take(); sent.GetCallId() != 7 || !errors.Is(answerFromProto(sent).Err, southbound.ErrAnswerTooLarge) {
 		t.Errorf("sent are %d connections and %v", len(sent.GetConnections()), sent.GetError())
 	}

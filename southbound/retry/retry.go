@@ -1,4 +1,4 @@
-// Package retry waits between the tries of what has to succeed in the end.
+// Package retry waits between the attempts of an operation that must eventually succeed.
 package retry
 
 import (
@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	first   = 50 * time.Millisecond
-	longest = 2 * time.Second
+	minDelay = 50 * time.Millisecond
+	maxDelay = 2 * time.Second
 )
 
 // Backoff waits longer each time, with jitter, so that streams that lost their
@@ -19,13 +19,12 @@ const (
 // wait.
 type Backoff struct{ tries int }
 
-// Wait returns false if the context ended first.
+// Wait sleeps for the next back-off delay. It returns false if the context ends first.
 func (b *Backoff) Wait(ctx context.Context) bool { return b.WaitOr(ctx, nil) }
 
-// WaitOr is Wait, and ends early when the channel is closed. The next wait is then the
-// shortest again.
+// WaitOr is like Wait, but ends early when the channel is closed. That also resets the back-off.
 func (b *Backoff) WaitOr(ctx context.Context, changed <-chan struct{}) bool {
-	delay := min(first<<min(b.tries, 10), longest)
+	delay := min(minDelay<<min(b.tries, 10), maxDelay)
 	b.tries++
 	select {
 	case <-time.After(delay/2 + rand.N(delay/2)):
@@ -37,5 +36,5 @@ func (b *Backoff) WaitOr(ctx context.Context, changed <-chan struct{}) bool {
 	return true
 }
 
-// Pause waits for a time; false if the context ended first.
+// Pause sleeps for d. It returns false if the context ends first.
 func Pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) }

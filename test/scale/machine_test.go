@@ -49,8 +49,8 @@ func newMachine(tb testing.TB, network *dataplane.Network, group, replica string
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return m.listener.Load().DialContext(ctx) },
 	}
 	if hub {
-		m.links.Node = answeringPort(tb)
-		options.Endpoint, options.ExternalEndpoint, options.TLSRequired = m.links.Node, dataplane.FleetEndpoint(group, "node"), true
+		m.links.NodeListener = answeringPort(tb)
+		options.Endpoint, options.ExternalEndpoint, options.TLSRequired = m.links.NodeListener, dataplane.FleetEndpoint(group, "node"), true
 	}
 	var err error
 	if m.node, err = network.NewNode(options); err != nil {
@@ -75,8 +75,8 @@ func answeringPort(tb testing.TB) string {
 func (m *machine) boot() {
 	power, cut := context.WithCancel(m.tb.Context())
 	secret, logger, plain := secretOf(m.node.Group()), hclog.NewNullLogger(), insecure.NewCredentials()
-	var waits *routewait.Stage
-	if m.links.Node != "" {
+	var waits *routewait.Delayer
+	if m.links.NodeListener != "" {
 		waits = routewait.New()
 		m.links.Listen = process.Loopback(process.FreePort(m.tb))
 	}
@@ -96,7 +96,7 @@ func (m *machine) boot() {
 		return &uplink{Conn: conn, off: power.Done(), sent: &m.sent}, nil
 	}
 	started := sidecar.New(sidecar.Options{
-		Logger: logger, Links: keys, RouteWait: waits, Reach: m.node.Reach, Version: "0.6.0",
+		Logger: logger, LinkTrust: keys, RouteWait: waits, ProbeEndpoint: m.node.Reach, Version: "0.6.0",
 		Token: func(_ context.Context, group, node string) (string, error) {
 			return auth.SignToken([]byte(secret), group, node, time.Now())
 		},

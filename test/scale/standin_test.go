@@ -167,7 +167,7 @@ func (s *standInStream) decode(encoded []byte, message *controllerpb.ControlMess
 		return nil, err
 	}
 	if request := message.GetRouteListRequest(); request != nil {
-		asked := note.OfList(request).GetSumRoutes()
+		asked := note.OfListMessage(request).GetSumRoutes()
 		return func() { s.answerList(id, asked, arrived) }, nil
 	}
 	if routes := len(message.GetConfigCommand().GetRoutesToSet()); routes > 0 {

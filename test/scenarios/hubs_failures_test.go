@@ -288,7 +288,7 @@ func TestStoppingHubWaitsWhileANeighbourMovesItsRoutes(t *testing.T) {
 			began := time.Now()
 			_, err := f.StepAside(f.a)
 			took := time.Since(began)
-			if finishes && (err != nil || took < 40*time.Second) || !finishes && (!errors.Is(err, sidecar.ErrGaveUp) || took != 80*time.Second) {
+			if finishes && (err != nil || took < 40*time.Second) || !finishes && (!errors.Is(err, sidecar.ErrStepAsideTimeout) || took != 80*time.Second) {
 				t.Errorf("with answers after %v, the wait ends after %v with %v", delay, took, err)
 			}
 			f.Taps.Set(nil)

@@ -393,7 +393,7 @@ func TestWaitOfAHubIsBounded(t *testing.T) {
 				defer f.Replica().Stall(false)
 				began := time.Now()
 				_, err := f.StepAside(f.a)
-				if took := time.Since(began); !errors.Is(err, sidecar.ErrGaveUp) || !strings.Contains(err.Error(), c.waitsFor) || took != c.limit {
+				if took := time.Since(began); !errors.Is(err, sidecar.ErrStepAsideTimeout) || !strings.Contains(err.Error(), c.waitsFor) || took != c.limit {
 					t.Errorf("after %v: %v", took, err)
 				}
 			})

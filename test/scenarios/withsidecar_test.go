@@ -474,7 +474,7 @@ func TestSidecarsLeaveAReplicaWithoutALeader(t *testing.T) {
 				defer cancel()
 				s.Resign()
 				s.Southbound().EndOrphaned(ctx, southbound.OrphanOptions{Leadership: cutOffReplica{s.Replica()}})
-				if status := s.SidecarStatus(a); (status.Failures > 0) != leave {
+				if status := s.SidecarStatus(a); (status.AttachFailures > 0) != leave {
 					t.Errorf("under schema %d the sidecar is %+v", schema, status)
 				}
 				s.Lead()

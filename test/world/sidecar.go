@@ -39,7 +39,7 @@ type sidecarMachine struct {
 // sidecarProcess is one life of a sidecar.
 type sidecarProcess struct {
 	*sidecar.Sidecar
-	waits    *routewait.Stage
+	waits    *routewait.Delayer
 	listener *bufconn.Listener
 	stop     context.CancelFunc
 	stopped  chan struct{}
@@ -101,8 +101,8 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 		p.waits = routewait.New()
 	}
 	p.Sidecar = sidecar.New(sidecar.Options{
-		Logger: w.logger.Named("sidecar"), Reach: node.Reach, RouteWait: p.waits,
-		IsWell: func(time.Duration) bool { return !m.hung.Load() },
+		Logger: w.logger.Named("sidecar"), ProbeEndpoint: node.Reach, RouteWait: p.waits,
+		IsHealthy: func(time.Duration) bool { return !m.hung.Load() },
 		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(dial))...)
 		},
@@ -245,7 +245,7 @@ func (w *World) ShutDown(node *dataplane.Node) {
 // ExpectEnd calls the hook of a node's pod, if its sidecar runs.
 func (w *World) ExpectEnd(node *dataplane.Node) {
 	if p := w.sidecarOf(node); p != nil {
-		p.ExpectEnd()
+		p.ExpectNodeEnd()
 	}
 }
 
@@ -303,4 +303,4 @@ func (w *World) Hang(node *dataplane.Node, on bool) {
 }
 
 // RouteWait returns the stage of a node's sidecar. It needs Options.RouteWaits.
-func (w *World) RouteWait(node *dataplane.Node) *routewait.Stage { return w.sidecarOf(node).waits }
+func (w *World) RouteWait(node *dataplane.Node) *routewait.Delayer { return w.sidecarOf(node).waits }

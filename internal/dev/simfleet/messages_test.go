@@ -20,20 +20,20 @@ func TestPingFollowsTheTablesOfTheNodes(t *testing.T) {
 				a, b := w.Join("a", "1"), w.Join("b", "1")
 				apps := map[*dataplane.Node]*ping.Apps{a: {Open: carrier.opener(a.ID())}, b: {Open: carrier.opener(b.ID())}}
 				for node, at := range apps {
-					at.Do(t.Context(), nil, &slimcppb.PingStep{Name: world.Name(node.Group())})
+					at.RunStep(t.Context(), nil, &slimcppb.PingStep{Name: world.Name(node.Group())})
 				}
 				w.Converge()
 				if node := w.Network.Node(forgetful); node != nil {
 					node.Stall(true)
 					node.Forget()
 				}
-				result := apps[a].Do(t.Context(), nil, &slimcppb.PingStep{Name: world.Name("a"), To: world.Name("b"), Count: 3})
+				result := apps[a].RunStep(t.Context(), nil, &slimcppb.PingStep{Name: world.Name("a"), To: world.Name("b"), Count: 3})
 				if len(result.GetRoundTripsUs()) != want || result.GetProblem() != "" {
 					t.Errorf("got %v, want %d answers", result, want)
 				}
 				for node, at := range apps {
 					node.Stall(false)
-					at.Do(t.Context(), nil, &slimcppb.PingStep{Name: world.Name(node.Group()), End: true})
+					at.RunStep(t.Context(), nil, &slimcppb.PingStep{Name: world.Name(node.Group()), End: true})
 					if synctest.Wait(); len(node.Names()) > 0 {
 						t.Errorf("%s keeps the names %v", node.ID(), node.Names())
 					}

@@ -1,6 +1,7 @@
-// Package credential gets what a sidecar shows the cluster in its node's place: the token of a
-// registration, the login of a listener, and certificates from SPIRE.
+// Package credential obtains the credentials that a sidecar presents to the cluster on its node's
+// behalf: the token of a registration, the login for a southbound listener, and certificates from
+// SPIRE.
 //
-// The settings have the keys of a node's file. Each has a Check that reads files but asks nobody,
-// so that a sidecar can start while its issuer or SPIRE agent is away.
+// The settings use the same keys as a node's configuration file. Each has a Check method that reads
+// files but contacts no service, so that a sidecar can start while its issuer or SPIRE agent is down.
 package credential

@@ -46,17 +46,17 @@ func (s *issuer) RoundTrip(r *http.Request) (*http.Response, error) {
 	return w.Result(), nil
 }
 
-func (s *issuer) client(log io.Writer) (*Issued, Login) {
-	issued := NewIssued(hclog.New(&hclog.LoggerOptions{Output: log}))
-	issued.web, s.usedAt = &http.Client{Transport: s}, time.Now()
+func (s *issuer) client(log io.Writer) (*TokenCache, Login) {
+	issued := NewTokenCache(hclog.New(&hclog.LoggerOptions{Output: log}))
+	issued.httpClient, s.usedAt = &http.Client{Transport: s}, time.Now()
 	return issued, Login{Type: "oidc", OIDC: OIDC{IssuerURL: "https://issuer.test", ClientID: "site", RefreshToken: "0"}}
 }
 
-func keepFreshFor(t *testing.T, length time.Duration, issued *Issued, login Login) {
+func keepFreshFor(t *testing.T, length time.Duration, issued *TokenCache, login Login) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), length)
 	defer cancel()
-	issued.KeepFresh(ctx, func(context.Context) (Login, error) { return login, nil })
+	issued.KeepRefreshTokenAlive(ctx, func(context.Context) (Login, error) { return login, nil })
 }
 
 func TestRefreshTokenDoesNotLapse(t *testing.T) {
@@ -74,7 +74,7 @@ func TestRefreshTokenDoesNotLapse(t *testing.T) {
 			time.AfterFunc(10*time.Second, func() { s.away.Store(false) })
 			keepFreshFor(t, time.Hour, issued, login)
 			login.ClientSecret = "renewed" // That needs a new access token, by the newest refresh token.
-			if _, err := login.Header(t.Context(), issued); err != nil || s.serial > 200 {
+			if _, err := login.AuthorizationHeader(t.Context(), issued); err != nil || s.serial > 200 {
 				t.Errorf("%s: %v after %d tokens", lives, err, s.serial)
 			}
 			if strings.Count(log.String(), "cannot refresh") != 1 || strings.Count(log.String(), "cannot save") != 1 {
@@ -96,11 +96,11 @@ func TestTokensOutlastARestartAndAnOutageOfTheIssuer(t *testing.T) {
 		restarted, _ := s.client(io.Discard)
 		keepFreshFor(t, 2*time.Minute, restarted, login)
 		s.away.Store(true)
-		if header, err := login.Header(t.Context(), restarted); header != "Bearer a" {
+		if header, err := login.AuthorizationHeader(t.Context(), restarted); header != "Bearer a" {
 			t.Errorf("%q, %v", header, err)
 		}
 		keepFreshFor(t, time.Hour, restarted, login)
-		if _, err := login.Header(t.Context(), restarted); err == nil {
+		if _, err := login.AuthorizationHeader(t.Context(), restarted); err == nil {
 			t.Error("an expired token is used")
 		}
 	})
@@ -116,16 +116,16 @@ func TestRefreshTokenThatCannotBeSavedIsReportedAndSavedLater(t *testing.T) {
 			if err := errors.Join(os.WriteFile(path, []byte("0"), 0o600), os.Mkdir(path+".tmp", 0o700)); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := login.Header(t.Context(), issued); err != nil {
+			if _, err := login.AuthorizationHeader(t.Context(), issued); err != nil {
 				t.Fatal(err)
 			}
-			if got := issued.Flush(t.Context()); got != path+": is a directory" {
+			if got := issued.RetrySave(t.Context()); got != path+": is a directory" {
 				t.Errorf("the failure is %q", got)
 			}
 			if err := errors.Join(os.WriteFile(path, []byte(operators), 0o600), os.Remove(path+".tmp")); err != nil {
 				t.Fatal(err)
 			}
-			failure := issued.Flush(t.Context())
+			failure := issued.RetrySave(t.Context())
 			if saved, _ := os.ReadFile(path); failure != "" || string(saved) != want {
 				t.Errorf("the failure is %q, and the file has %q instead of %q", failure, saved, want)
 			}

@@ -17,18 +17,18 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// Login says how the sidecar passes the authentication of a southbound listener.
+// Login configures how the sidecar authenticates to a southbound listener.
 type Login struct {
-	Type     string `yaml:"type"`
-	Username string `yaml:"username"`
-	Password string `yaml:"password"`
-	File     string `yaml:"file"`
-	Signer   `yaml:",inline"`
-	OIDC     `yaml:",inline"`
-	SPIRE    `yaml:",inline"`
+	Type      string `yaml:"type"`
+	Username  string `yaml:"username"`
+	Password  string `yaml:"password"`
+	TokenFile string `yaml:"file"`
+	Signer    `yaml:",inline"`
+	OIDC      `yaml:",inline"`
+	SPIRE     `yaml:",inline"`
 }
 
-// Check returns what is wrong with the settings.
+// Check returns an error if the login settings are invalid.
 func (l Login) Check(ctx context.Context) error {
 	switch l.Type {
 	case "spire":
@@ -36,24 +36,24 @@ func (l Login) Check(ctx context.Context) error {
 	case "oidc":
 		return l.check(ctx)
 	}
-	_, err := l.Header(ctx, nil)
+	_, err := l.AuthorizationHeader(ctx, nil)
 	return err
 }
 
-// Header returns the value of the header "authorization", which is empty if there is no login.
-func (l Login) Header(ctx context.Context, issued *Issued) (string, error) {
+// AuthorizationHeader returns the value of the header "authorization", which is empty if there is no login.
+func (l Login) AuthorizationHeader(ctx context.Context, issued *TokenCache) (string, error) {
 	var token string
 	var err error
 	switch l.Type {
 	case "none", "":
-		if l.Type == "" && l.Username+l.File+l.IssuerURL+l.SocketPath+l.Key.Algorithm != "" {
+		if l.Type == "" && l.Username+l.TokenFile+l.IssuerURL+l.SocketPath+l.Key.Algorithm != "" {
 			return "", errors.New("type is missing")
 		}
 		return "", nil
 	case "basic":
 		return dial.Basic(l.Username, l.Password), nil
 	case "static_jwt":
-		token, err = readToken(ctx, l.File)
+		token, err = readToken(ctx, l.TokenFile)
 	case "jwt":
 		token, err = l.sign(ctx)
 	case "oidc":
@@ -75,7 +75,7 @@ func readToken(ctx context.Context, path string) (string, error) {
 	return token, err
 }
 
-// Signer makes tokens with a key of its own.
+// Signer signs JWTs with a configured key.
 type Signer struct {
 	Claims struct {
 		Issuer   string         `yaml:"issuer"`
@@ -130,7 +130,7 @@ func (s Signer) privateKey(ctx context.Context) (key any, err error) {
 	case strings.HasPrefix(s.Key.Algorithm, "HS"):
 		return []byte(input.Bare(string(content))), nil
 	}
-	blocks, _ := input.PEM(content) // The error below says what is wanted.
+	blocks, _ := input.PEM(content) // The error is ignored: without a usable block, the function returns an error that names the accepted formats.
 	for _, block := range blocks {
 		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
 			return key, nil

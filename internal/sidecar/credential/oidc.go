@@ -17,10 +17,10 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 )
 
-// maxDiscovery bounds the document in which an issuer names its endpoints, in bytes.
-const maxDiscovery = 1 << 20
+// maxDiscoveryBytes bounds an issuer's OIDC discovery document.
+const maxDiscoveryBytes = 1 << 20
 
-// OIDC says how tokens are got from an issuer: by a refresh token, or else by the client's secret.
+// OIDC configures how tokens are obtained from an issuer: by a refresh token, or else by the client secret.
 type OIDC struct {
 	IssuerURL        string `yaml:"issuer_url"`
 	ClientID         string `yaml:"client_id"`
@@ -38,10 +38,10 @@ func (o OIDC) check(ctx context.Context) (err error) {
 	case o.RefreshTokenFile != "":
 		_, err = readToken(ctx, o.RefreshTokenFile)
 	}
-	return errors.Join(err, checkSafe("issuer_url", o.IssuerURL))
+	return errors.Join(err, checkSecureURL("issuer_url", o.IssuerURL))
 }
 
-func checkSafe(what, address string) error {
+func checkSecureURL(what, address string) error {
 	if parsed, err := url.Parse(address); err != nil || !config.SafeForKeys(parsed) {
 		return fmt.Errorf("%s %.200q: accepted is an https URL, or http on a loopback address", what, address)
 	}
@@ -78,8 +78,8 @@ func (o OIDC) tokenEndpoint(ctx context.Context, web *http.Client) (string, erro
 	var document struct {
 		TokenEndpoint string `json:"token_endpoint"`
 	}
-	if err := json.NewDecoder(io.LimitReader(answer.Body, maxDiscovery)).Decode(&document); err != nil {
+	if err := json.NewDecoder(io.LimitReader(answer.Body, maxDiscoveryBytes)).Decode(&document); err != nil {
 		return "", fmt.Errorf("discovery answered %s: %w", answer.Status, err)
 	}
-	return document.TokenEndpoint, checkSafe("token_endpoint", document.TokenEndpoint)
+	return document.TokenEndpoint, checkSecureURL("token_endpoint", document.TokenEndpoint)
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/slim-cp/slim-cp/auth"
 )
 
-// Registration says how a node proves its group.
+// Registration configures the credentials by which a node proves that it belongs to its group.
 type Registration struct {
 	Type   string `yaml:"type"`
 	Secret string `yaml:"secret"`
 	SPIRE  `yaml:",inline"`
 }
 
-// Check returns what is wrong with the settings.
+// Check returns an error if the settings of the registration token are invalid.
 func (r Registration) Check(ctx context.Context) error {
 	if r.Type == "spire" {
 		return r.SPIRE.Check()
@@ -24,7 +24,7 @@ func (r Registration) Check(ctx context.Context) error {
 	return err
 }
 
-// Token makes the credentials of one registration.
+// Token returns the token with which the node registers once, or "" if none is configured.
 func (r Registration) Token(ctx context.Context, group, node string) (string, error) {
 	switch {
 	case r.Type == "shared_secret":

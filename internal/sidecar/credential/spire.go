@@ -13,7 +13,7 @@ import (
 	"github.com/spiffe/go-spiffe/v2/workloadapi"
 )
 
-// SPIRE says which agent is asked, and for what.
+// SPIRE selects a SPIRE agent, and the SVID to request from it.
 type SPIRE struct {
 	SocketPath   string   `yaml:"socket_path"`
 	ID           string   `yaml:"target_spiffe_id"`
@@ -29,7 +29,7 @@ func (s SPIRE) address() string {
 	return address
 }
 
-// Check returns what is wrong with the settings.
+// Check returns an error if the agent's address or the SPIFFE ID is invalid.
 func (s SPIRE) Check() error {
 	if err := workloadapi.ValidateAddress(s.address()); err != nil {
 		return fmt.Errorf("socket_path %q, or %s: %w", s.address(), workloadapi.SocketEnv, err)
@@ -46,7 +46,7 @@ func (s SPIRE) token(ctx context.Context) (string, error) {
 	if len(s.Audiences) > 0 {
 		wanted.Audience, wanted.ExtraAudiences = s.Audiences[0], s.Audiences[1:]
 	}
-	wanted.Subject, _ = spiffeid.FromString(s.ID) // Without one the agent chooses.
+	wanted.Subject, _ = spiffeid.FromString(s.ID) // If the ID is empty, Subject stays zero and the agent chooses the SVID.
 	svid, err := workloadapi.FetchJWTSVID(ctx, wanted, workloadapi.WithAddr(s.address()))
 	if err != nil {
 		return "", fmt.Errorf("SPIRE agent %s: %w", s.address(), err)
@@ -54,8 +54,8 @@ func (s SPIRE) token(ctx context.Context) (string, error) {
 	return svid.Marshal(), nil
 }
 
-// PEM returns the X.509-SVID with its key, and the authorities of the own and the named trust domains.
-func (s SPIRE) PEM(ctx context.Context) (certificate, key, authorities string, err error) {
+// FetchX509PEM returns the X.509-SVID with its key, and the CAs of the SVID's trust domain and of TrustDomains.
+func (s SPIRE) FetchX509PEM(ctx context.Context) (certificate, key, authorities string, err error) {
 	answer, err := workloadapi.FetchX509Context(ctx, workloadapi.WithAddr(s.address()))
 	if err != nil {
 		return "", "", "", fmt.Errorf("SPIRE agent %s: %w", s.address(), err)
@@ -66,7 +66,7 @@ func (s SPIRE) PEM(ctx context.Context) (certificate, key, authorities string, e
 		}
 		for _, bundle := range answer.Bundles.Bundles() {
 			if domain := bundle.TrustDomain(); domain == svid.ID.TrustDomain() || slices.Contains(s.TrustDomains, domain.Name()) {
-				text, _ := bundle.Marshal() // It fails for no certificate that was parsed.
+				text, _ := bundle.Marshal() // Marshal cannot fail for parsed certificates.
 				authorities += string(text)
 			}
 		}

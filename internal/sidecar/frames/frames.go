@@ -5,20 +5,21 @@ import "encoding/binary"
 const (
 	// ClientPreface comes before the first frame of a client.
 	ClientPreface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-	// PrefaceBytes is its length.
+	// PrefaceBytes is the length of ClientPreface.
 	PrefaceBytes = 24
-	// HeaderBytes begin each frame.
+	// HeaderBytes is the length of a frame header.
 	HeaderBytes = 9
-	// InitialWindow is the credit with which a connection and each stream begin.
+	// InitialWindow is the initial flow-control window of a connection and of each stream, in bytes.
 	InitialWindow = 65535
-	// MaxWindow is the largest window. It is also the mask of an increment, and of a stream's id.
+	// MaxWindow is the largest flow-control window. It is also the bit mask of a window increment, and
+	// of a stream id.
 	MaxWindow = 1<<31 - 1
 )
 
 // Type is the type of a frame.
 type Type byte
 
-// These are the types that the sidecar looks at.
+// These are the frame types that the sidecar inspects.
 const (
 	Data         Type = 0x0
 	Headers      Type = 0x1
@@ -29,14 +30,14 @@ const (
 	Continuation Type = 0x9
 )
 
-// These are the flags that the sidecar looks at.
+// These are the frame flags that the sidecar inspects.
 const (
 	FlagEndStream  = 0x1
 	flagEndHeaders = 0x4
 	FlagPadded     = 0x8
 )
 
-// Header is what the first nine bytes of a frame say.
+// Header is the decoded nine-byte header of a frame.
 type Header struct {
 	Length int
 	Type   Type
@@ -49,22 +50,24 @@ func (h Header) EndsStream() bool {
 	return (h.Type == Data || h.Type == Headers) && h.Flags&FlagEndStream != 0
 }
 
-// OpensHeaderBlock reports whether only a CONTINUATION may follow the frame.
-func (h Header) OpensHeaderBlock() bool {
+// NeedsContinuation reports whether the frame leaves a header block unfinished, so that only a
+// CONTINUATION may follow it.
+func (h Header) NeedsContinuation() bool {
 	hasHeaders := h.Type == Headers || h.Type == PushPromise || h.Type == Continuation
 	return hasHeaders && h.Flags&flagEndHeaders == 0
 }
 
-// AppendTo adds the header as it is on the wire.
+// AppendTo appends the header's wire encoding to out.
 func (h Header) AppendTo(out []byte) []byte {
 	out = binary.BigEndian.AppendUint32(out, uint32(h.Length)<<8|uint32(h.Type))
 	return binary.BigEndian.AppendUint32(append(out, h.Flags), h.Stream)
 }
 
-// Part says what some bytes are of.
+// Part identifies which part of an HTTP/2 byte stream a Piece belongs to.
 type Part byte
 
-// These are the parts of a connection. Padding is that of a DATA frame, with the byte that gives its length.
+// These are the parts of an HTTP/2 byte stream. Head is a frame header. Padding is a DATA frame's
+// padding, including its length byte.
 const (
 	Preface Part = iota
 	Head
@@ -72,61 +75,65 @@ const (
 	Padding
 )
 
-// Piece is some bytes that follow each other, and are of one part.
+// Piece is a run of consecutive bytes that belong to the same Part.
 type Piece struct {
 	Part  Part
 	Bytes []byte
-	// Header is that of the frame. It is known from the piece on that has Begins set.
+	// Header is the header of the frame that the piece belongs to. It is zero until the header is
+	// complete, which BeginsFrame marks.
 	Header
-	// Begins marks the piece that completes a frame's header, and Ends the last piece of the frame.
-	Begins, Ends bool
+	// BeginsFrame is true for the piece that completes a frame's header, and EndsFrame for the last
+	// piece of the frame.
+	BeginsFrame, EndsFrame bool
 }
 
-// Scanner follows what one end of a connection writes. Its zero value is for a server's bytes.
+// Scanner splits the bytes that one end of a connection writes into pieces. The zero value scans a
+// server's bytes.
 type Scanner struct {
-	// preface counts the bytes that are left of a client's preface.
-	preface int
-	// head has so many bytes of the next frame's header.
-	head   [HeaderBytes]byte
-	filled int
-	header Header
-	// left counts the bytes that remain of the present frame. So many at its end are padding.
-	left, padding int
+	// prefaceLeft counts the remaining bytes of a client's preface.
+	prefaceLeft int
+	// headerBuf collects the next frame's header; its first headerFilled bytes have arrived.
+	headerBuf    [HeaderBytes]byte
+	headerFilled int
+	header       Header
+	// frameLeft counts the remaining bytes of the current frame. padding is the number of padding bytes
+	// at the frame's end.
+	frameLeft, padding int
 }
 
-// OfClient returns a scanner for a client's bytes.
-func OfClient() Scanner { return Scanner{preface: PrefaceBytes} }
+// NewClientScanner returns a scanner for a client's bytes.
+func NewClientScanner() Scanner { return Scanner{prefaceLeft: PrefaceBytes} }
 
-// Next returns the first piece of some bytes, which must not be empty, and the bytes behind it.
+// Next returns the first piece of in, which must not be empty, and the remaining bytes.
 func (s *Scanner) Next(in []byte) (_ Piece, rest []byte) {
 	switch {
-	case s.preface > 0:
-		n := min(s.preface, len(in))
-		s.preface -= n
-		return Piece{Part: Preface, Bytes: in[:n], Ends: s.preface == 0}, in[n:]
-	case s.left == 0:
-		return s.nextOfHead(in)
+	case s.prefaceLeft > 0:
+		n := min(s.prefaceLeft, len(in))
+		s.prefaceLeft -= n
+		return Piece{Part: Preface, Bytes: in[:n], EndsFrame: s.prefaceLeft == 0}, in[n:]
+	case s.frameLeft == 0:
+		return s.nextHeaderPiece(in)
 	}
-	part, n := Payload, min(s.left-s.padding, len(in))
+	part, n := Payload, min(s.frameLeft-s.padding, len(in))
 	switch isPadded := s.header.Type == Data && s.header.Flags&FlagPadded != 0; {
-	case isPadded && s.left == s.header.Length:
-		part, n, s.padding = Padding, 1, min(int(in[0]), s.left-1)
-	case s.left <= s.padding:
-		part, n = Padding, min(s.left, len(in))
+	case isPadded && s.frameLeft == s.header.Length:
+		part, n, s.padding = Padding, 1, min(int(in[0]), s.frameLeft-1)
+	case s.frameLeft <= s.padding:
+		part, n = Padding, min(s.frameLeft, len(in))
 	}
-	s.left -= n
-	return Piece{Part: part, Bytes: in[:n], Header: s.header, Ends: s.left == 0}, in[n:]
+	s.frameLeft -= n
+	return Piece{Part: part, Bytes: in[:n], Header: s.header, EndsFrame: s.frameLeft == 0}, in[n:]
 }
 
-func (s *Scanner) nextOfHead(in []byte) (_ Piece, rest []byte) {
-	n := copy(s.head[s.filled:], in)
-	if s.filled += n; s.filled < HeaderBytes {
+func (s *Scanner) nextHeaderPiece(in []byte) (_ Piece, rest []byte) {
+	n := copy(s.headerBuf[s.headerFilled:], in)
+	if s.headerFilled += n; s.headerFilled < HeaderBytes {
 		return Piece{Part: Head, Bytes: in[:n]}, nil
 	}
 	s.header = Header{
-		Length: int(binary.BigEndian.Uint32(s.head[:]) >> 8), Type: Type(s.head[3]), Flags: s.head[4],
-		Stream: binary.BigEndian.Uint32(s.head[5:]) & MaxWindow,
+		Length: int(binary.BigEndian.Uint32(s.headerBuf[:]) >> 8), Type: Type(s.headerBuf[3]), Flags: s.headerBuf[4],
+		Stream: binary.BigEndian.Uint32(s.headerBuf[5:]) & MaxWindow,
 	}
-	s.filled, s.left, s.padding = 0, s.header.Length, 0
-	return Piece{Part: Head, Bytes: in[:n], Header: s.header, Begins: true, Ends: s.left == 0}, in[n:]
+	s.headerFilled, s.frameLeft, s.padding = 0, s.header.Length, 0
+	return Piece{Part: Head, Bytes: in[:n], Header: s.header, BeginsFrame: true, EndsFrame: s.frameLeft == 0}, in[n:]
 }

@@ -46,13 +46,13 @@ func scan(t *testing.T, scanner frames.Scanner, wire []byte, size int) (found []
 				t.Fatal("a piece is empty")
 			}
 			passed = append(passed, piece.Bytes...)
-			if piece.Begins {
+			if piece.BeginsFrame {
 				present = frame{Header: piece.Header}
 			}
 			if piece.Part == frames.Payload && piece.Type == frames.Data {
 				present.data += string(piece.Bytes)
 			}
-			if piece.Ends && piece.Part != frames.Preface {
+			if piece.EndsFrame && piece.Part != frames.Preface {
 				found = append(found, present)
 			}
 		}
@@ -91,7 +91,7 @@ func TestFramesAreFoundHoweverTheyAreCut(t *testing.T) {
 		if got := scan(t, frames.Scanner{}, wire, size); !reflect.DeepEqual(got, want) {
 			t.Errorf("a server's reads of %d: got %+v, want %+v", size, got, want)
 		}
-		if got := scan(t, frames.OfClient(), append([]byte(http2.ClientPreface), wire...), size); !reflect.DeepEqual(got, want) {
+		if got := scan(t, frames.NewClientScanner(), append([]byte(http2.ClientPreface), wire...), size); !reflect.DeepEqual(got, want) {
 			t.Errorf("a client's reads of %d: got %+v, want %+v", size, got, want)
 		}
 	}

@@ -1,37 +1,40 @@
 package guard
 
-// An operator who is about to enforce needs every service that this would cut, and not only the busiest. So the
-// log names each refused service of a tenant once. A tenant chooses its names, so both the lines and the memory
-// are bounded. Libraries name each channel anew, as in acme/app/UUID, so one namespace gets only a share.
-const maxListed, maxListedInNamespace = 256, 64
+// These limits bound how many refused services are logged for one tenant, in all and per namespace.
+// Each service is logged once, since an operator who is about to enforce the rules needs all that would
+// be refused, not only the busiest. The limits keep a tenant, who chooses its names, from filling the
+// log and the memory. Libraries give each channel a new name, as in acme/app/UUID, so one namespace
+// must not use up the whole limit.
+const maxLoggedServices, maxLoggedPerNamespace = 256, 64
 
-// listing has what the log has said of one tenant under the present rules.
-type listing struct {
-	services   map[refusedService]bool
-	namespaces map[[2]uint64]int
+// loggedRefusals records which refused services of one tenant have been logged under the current rules.
+type loggedRefusals struct {
+	services         map[refusedService]bool
+	countByNamespace map[[2]uint64]int
 }
 
 type refusedService struct {
 	reason reason
-	name   Hashes
+	name   NameHashes
 }
 
-func newListing() *listing {
-	return &listing{services: map[refusedService]bool{}, namespaces: map[[2]uint64]int{}}
+func newLoggedRefusals() *loggedRefusals {
+	return &loggedRefusals{services: map[refusedService]bool{}, countByNamespace: map[[2]uint64]int{}}
 }
 
-// add reports whether a service gets its line. If it is the last one that fits, full says what has no room left.
-func (l *listing) add(service refusedService) (isNew bool, full string) {
+// add records a refused service, and reports whether to log it. If it is the last one that fits, full
+// names the limit that it has reached: "tenant" or "namespace".
+func (l *loggedRefusals) add(service refusedService) (isNew bool, full string) {
 	namespace := [2]uint64(service.name[:2])
-	if l.services[service] || len(l.services) == maxListed || l.namespaces[namespace] == maxListedInNamespace {
+	if l.services[service] || len(l.services) == maxLoggedServices || l.countByNamespace[namespace] == maxLoggedPerNamespace {
 		return false, ""
 	}
 	l.services[service] = true
-	l.namespaces[namespace]++
+	l.countByNamespace[namespace]++
 	switch {
-	case len(l.services) == maxListed:
+	case len(l.services) == maxLoggedServices:
 		return true, "tenant"
-	case l.namespaces[namespace] == maxListedInNamespace:
+	case l.countByNamespace[namespace] == maxLoggedPerNamespace:
 		return true, "namespace"
 	}
 	return true, ""

@@ -12,7 +12,7 @@ import (
 
 func audited() (*visit, *strings.Builder) {
 	v, log := linked(platform("report")), &strings.Builder{}
-	v.tally.log = hclog.New(&hclog.LoggerOptions{Output: log})
+	v.refusals.log = hclog.New(&hclog.LoggerOptions{Output: log})
 	return v, log
 }
 
@@ -27,7 +27,7 @@ func wantCounts(t *testing.T, log *strings.Builder, want map[string]int) {
 
 func TestAuditNamesEachRefusedServiceOnce(t *testing.T) {
 	v, log := audited()
-	for i := range 2 * maxListed {
+	for i := range 2 * maxLoggedServices {
 		v.send(publication(fmt.Sprint("acme/app/", i), db), publication(own, fmt.Sprint("default/channels/", i)))
 	}
 	for range 2 {
@@ -35,18 +35,18 @@ func TestAuditNamesEachRefusedServiceOnce(t *testing.T) {
 	}
 	wantCounts(t, log, map[string]int{
 		db: 1, "hub/internal/billing": 1, "old/name/one": 1, "old/name/two": 1, "hub/rooms/all": 1,
-		"default/channels/": maxListedInNamespace, "list_full=namespace": 1, "list_full=tenant": 0,
+		"default/channels/": maxLoggedPerNamespace, "list_full=namespace": 1, "list_full=tenant": 0,
 	})
 }
 
 func TestAuditIsBoundedForEachTenant(t *testing.T) {
 	v, log := audited()
-	for i := range 2 * maxListed {
+	for i := range 2 * maxLoggedServices {
 		v.send(publication(own, fmt.Sprintf("x/%d/z", i)))
 	}
 	v.conn = v.Protect(&v.node, "globex", &v.line)
 	v.open(negotiation("of-globex"), publication(theirs, "x/0/z"))
-	wantCounts(t, log, map[string]int{"tenant=acme": maxListed, "list_full=tenant": 1, "tenant=globex": 1})
+	wantCounts(t, log, map[string]int{"tenant=acme": maxLoggedServices, "list_full=tenant": 1, "tenant=globex": 1})
 }
 
 func TestAuditBeginsAnewWithOtherRulesOrAfterAQuietDay(t *testing.T) {
@@ -54,7 +54,7 @@ func TestAuditBeginsAnewWithOtherRulesOrAfterAQuietDay(t *testing.T) {
 		v, log := audited()
 		for _, next := range []func(){
 			func() { v.SetTerms(platform("enforce")) },
-			func() { <-time.After(keptFor + time.Second); v.Refusals() },
+			func() { <-time.After(counterLifetime + time.Second); v.Refusals() },
 			func() { v.Refusals() },
 			func() {},
 		} {

@@ -8,51 +8,55 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// maxSubscriptions bounds the names that are remembered for a connection. Only an application in a node's
-// process subscribes over a link, to its channels.
+// maxSubscriptions bounds the subscriptions that the guard records for one connection. Subscriptions
+// over a link come only from an application inside a node's process, for its channels.
 const maxSubscriptions = 512
 
 var errNegotiation = errors.New("a link that does not begin with its one negotiation")
 
-// conduct judges the messages of one connection, and remembers those that have a lasting effect (protocol G3).
+// authorizer authorizes the messages of one connection, and records those that have a lasting effect
+// (protocol G3).
 //
-// A publication is over when it has passed. But the node keeps a subscription, and the type and id of
-// a connection, until that ends. So when new rules forbid one of these, only the connection's end undoes it.
-type conduct struct {
-	group  string
-	tally  *tally
-	policy *Policy
-	// judged and enforced are what the policy says of the group.
-	judged, enforced bool
-	last             lastPair
+// A publication leaves no state in the node. But the node keeps a connection's subscriptions, type and
+// id until the connection ends. So when new rules forbid one of these, the connection must be closed.
+type authorizer struct {
+	group    string
+	refusals *refusalCounter
+	policy   *Policy
+	// isTenant is true if the policy checks the group's messages, and enforced if it also blocks the
+	// refused ones.
+	isTenant, enforced bool
+	lastAllowedNames   namePair
 
-	negotiated bool
-	linkID     string
-	// subscriptions has an example for each name, and tooMany says that it lacks some.
-	subscriptions map[Hashes]string
-	tooMany       bool
-	// flaw is the first thing that has reached the node, and that no rules would allow.
-	flaw offence
+	linkNegotiated bool
+	linkID         string
+	// logTextBySubscription maps each subscribed name to a description for the log.
+	logTextBySubscription map[NameHashes]string
+	// subscriptionsOverflowed is true if a subscription was not recorded because of maxSubscriptions.
+	subscriptionsOverflowed bool
+	// firstViolation is the first message that was passed to the node although it is invalid under any
+	// rules, such as one with a forged name.
+	firstViolation violation
 }
 
-type offence struct {
+type violation struct {
 	reason  reason
-	name    Hashes
+	name    NameHashes
 	example string
 }
 
-func (c *conduct) adopt(policy *Policy) {
-	c.policy, c.judged, c.enforced = policy, policy.judges(c.group), policy.enforces(c.group)
-	c.last = lastPair{}
+func (c *authorizer) setPolicy(policy *Policy) {
+	c.policy, c.isTenant, c.enforced = policy, policy.isTenant(c.group), policy.enforces(c.group)
+	c.lastAllowedNames = namePair{}
 }
 
-// judge reports whether the node gets a message. After an error it should get no more.
-func (c *conduct) judge(kind protowire.Number, encoded []byte, size int64) (passes bool, _ error) {
-	if c.negotiated == (kind == link) {
+// authorize reports whether a message may pass to the node. After an error no further message should pass.
+func (c *authorizer) authorize(kind protowire.Number, encoded []byte, size int64) (passes bool, _ error) {
+	if c.linkNegotiated == (kind == link) {
 		return false, errNegotiation
 	}
-	c.negotiated = true
-	if kind == publish && (!c.judged || size <= maxMessageBytes && c.last.matches(encoded)) {
+	c.linkNegotiated = true
+	if kind == publish && (!c.isTenant || size <= maxMessageBytes && c.lastAllowedNames.matches(encoded)) {
 		return true, nil
 	}
 	var h header
@@ -60,80 +64,81 @@ func (c *conduct) judge(kind protowire.Number, encoded []byte, size int64) (pass
 		return false, err
 	}
 	why := allowed
-	if c.judged {
+	if c.isTenant {
 		if why = c.policy.verdict(c.group, &h); why == allowed && h.isTooLarge(size) {
 			why = tooLarge
 		}
-		c.count(why, h.nameAtFault(why), h.example)
+		c.countRefusal(why, h.nameAtFault(why), h.describe)
 	}
 	switch {
 	case why == allowed && kind == publish:
-		c.last.keep(encoded)
+		c.lastAllowedNames.store(encoded)
 		return true, nil
 	case why == allowed || !c.enforced:
-		c.remember(&h, size)
+		c.recordConnectionState(&h, size)
 		return true, nil
-	case kind == link, kind == acknowledgement: // These cannot be blanked.
+	case kind == link, kind == acknowledgement: // These kinds cannot be overwritten so that the node discards them, so end the connection.
 		return false, errRefused
 	}
 	return false, nil
 }
 
-func (c *conduct) remember(h *header, size int64) {
+func (c *authorizer) recordConnectionState(h *header, size int64) {
 	switch {
 	case h.kind == link:
 		c.linkID = h.linkID
 	case h.kind != subscribe:
 		return
-	case c.subscriptions[h.destination.hashes] != "":
-	case len(c.subscriptions) < maxSubscriptions:
-		c.subscriptions[h.destination.hashes] = h.example()
+	case c.logTextBySubscription[h.destination.hashes] != "":
+	case len(c.logTextBySubscription) < maxSubscriptions:
+		c.logTextBySubscription[h.destination.hashes] = h.describe()
 	default:
-		c.tooMany = true
+		c.subscriptionsOverflowed = true
 	}
-	why := h.flaw()
+	why := h.ruleIndependentViolation()
 	if why == allowed && h.isTooLarge(size) {
 		why = tooLarge
 	}
-	if why != allowed && c.flaw.reason == allowed {
-		c.flaw = offence{why, h.destination.hashes, h.example()}
+	if why != allowed && c.firstViolation.reason == allowed {
+		c.firstViolation = violation{why, h.destination.hashes, h.describe()}
 	}
 }
 
-// fail notes that the connection cannot be read any further.
-func (c *conduct) fail(err error) {
-	if !errors.Is(err, errRefused) && !errors.Is(err, messages.ErrPassedOn) {
-		c.flaw = offence{reason: unreadable, example: err.Error()}
-		c.count(unreadable, Hashes{}, err.Error)
+// recordUnreadable records and counts a violation when the connection cannot be parsed any further.
+func (c *authorizer) recordUnreadable(err error) {
+	if !errors.Is(err, errRefused) && !errors.Is(err, messages.ErrAlreadyForwarded) {
+		c.firstViolation = violation{reason: unreadable, example: err.Error()}
+		c.countRefusal(unreadable, NameHashes{}, err.Error)
 	}
 }
 
-// review judges the past by new rules, and reports whether the connection must end.
-func (c *conduct) review() (ends bool) {
-	past := c.pastOffences()
+// recheckRecordedState checks the connection's recorded state against new rules, and reports whether the
+// connection must be closed.
+func (c *authorizer) recheckRecordedState() (ends bool) {
+	past := c.recordedViolations()
 	for _, o := range past {
-		c.count(o.reason, o.name, func() string { return o.example })
+		c.countRefusal(o.reason, o.name, func() string { return o.example })
 	}
-	return c.enforced && (len(past) > 0 || c.tooMany)
+	return c.enforced && (len(past) > 0 || c.subscriptionsOverflowed)
 }
 
-func (c *conduct) pastOffences() (past []offence) {
-	if c.policy.isForeignLink(c.group, c.linkID) {
-		past = append(past, offence{reason: foreignLink, example: (&header{kind: link, linkID: c.linkID}).example()})
+func (c *authorizer) recordedViolations() (past []violation) {
+	if c.policy.isOtherGroupsLink(c.group, c.linkID) {
+		past = append(past, violation{reason: foreignLink, example: (&header{kind: link, linkID: c.linkID}).describe()})
 	}
-	for name, example := range c.subscriptions {
+	for name, example := range c.logTextBySubscription {
 		if !c.policy.mayAnnounce(c.group, name) {
-			past = append(past, offence{foreignName, name, example})
+			past = append(past, violation{foreignName, name, example})
 		}
 	}
-	if c.flaw.reason != allowed {
-		past = append(past, c.flaw)
+	if c.firstViolation.reason != allowed {
+		past = append(past, c.firstViolation)
 	}
 	return past
 }
 
-func (c *conduct) count(why reason, name Hashes, example func() string) {
-	if why != allowed && c.judged {
-		c.tally.add(counterKey{c.group, why, c.enforced}, name, example)
+func (c *authorizer) countRefusal(why reason, name NameHashes, example func() string) {
+	if why != allowed && c.isTenant {
+		c.refusals.add(counterKey{c.group, why, c.enforced}, name, example)
 	}
 }

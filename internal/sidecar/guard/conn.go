@@ -9,44 +9,45 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// errRefused ends a connection whose refusal has been counted.
+// errRefused ends a connection that the guard refuses. The refusal has already been counted.
 var errRefused = errors.New("the guard has refused the connection")
 
-// conn is a connection to the node, to which the bytes of one neighbour are written by one goroutine at a time.
+// conn is a connection to the node that inspects the bytes which one neighbour sends. Only one
+// goroutine at a time may write to it.
 type conn struct {
 	net.Conn
-	// line is the neighbour's side of the connection.
-	line io.Closer
-	// leave is called by Close.
-	leave func()
+	// remote is the connection to the neighbour.
+	remote io.Closer
+	// onClose removes the connection from its Guard.
+	onClose func()
 
-	// mu is not held while a write waits for the node.
-	mu      sync.Mutex
-	conduct conduct
-	reader  *messages.Reader
-	// lost says that some bytes could not be parsed, so that no further message is judged.
-	lost bool
+	// mu guards the fields below. It is not held while a write to the node blocks.
+	mu         sync.Mutex
+	authorizer authorizer
+	reader     *messages.Reader
+	// stoppedParsing is true after a parse error or a refusal of the connection. No further message is inspected.
+	stoppedParsing bool
 }
 
 func (c *conn) Write(p []byte) (int, error) { return messages.Forward(c.Conn, p, c.inspect) }
 
 func (c *conn) Close() error {
-	c.leave()
+	c.onClose()
 	return c.Conn.Close()
 }
 
-// inspect returns what the node gets for some bytes.
+// inspect parses the neighbour's next bytes, and returns the bytes to write to the node.
 func (c *conn) inspect(p []byte, out *messages.Output) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	mayChange := c.conduct.enforced || c.reader.Filters()
-	if !c.lost {
-		passed, err := c.reader.Read(p, c.conduct.enforced, out)
+	mayChange := c.authorizer.enforced || c.reader.IsFiltering()
+	if !c.stoppedParsing {
+		passed, err := c.reader.Read(p, c.authorizer.enforced, out)
 		if err == nil {
 			return passed, nil
 		}
-		c.lost = true
-		c.conduct.fail(err)
+		c.stoppedParsing = true
+		c.authorizer.recordUnreadable(err)
 	}
 	if mayChange {
 		return nil, errRefused
@@ -54,26 +55,27 @@ func (c *conn) inspect(p []byte, out *messages.Output) ([]byte, error) {
 	return p, nil
 }
 
-func (c *conn) judge(head messages.Head) (messages.Verdict, error) {
-	passes, err := c.conduct.judge(head.Kind, head.Header, head.Size)
+func (c *conn) authorize(head messages.MessageHead) (messages.Verdict, error) {
+	passes, err := c.authorizer.authorize(head.Kind, head.Header, head.Size)
 	if !passes {
 		return messages.Blanked, err
 	}
 	return messages.Passed, nil
 }
 
-// adopt takes another policy, and reports whether that has ended the connection.
-func (c *conn) adopt(policy *Policy, newRules bool) (ended bool) {
+// setPolicy switches to another policy, and reports whether it has closed the connection as a result.
+func (c *conn) setPolicy(policy *Policy, newRules bool) (ended bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	// A tenant that has lost its last segment is told to hang up, but need not obey.
-	isShutOut := policy.enforces(c.conduct.group) && c.conduct.policy.hasSegment(c.conduct.group) && !policy.hasSegment(c.conduct.group)
-	c.conduct.adopt(policy)
-	if offends := newRules && c.conduct.review(); !offends && !isShutOut {
+	// A tenant that has lost its last segment is commanded to close its links, but may not obey. So the
+	// guard closes the connection itself.
+	isShutOut := policy.enforces(c.authorizer.group) && c.authorizer.policy.hasSegment(c.authorizer.group) && !policy.hasSegment(c.authorizer.group)
+	c.authorizer.setPolicy(policy)
+	if offends := newRules && c.authorizer.recheckRecordedState(); !offends && !isShutOut {
 		return false
 	}
-	c.lost = true
-	// Either side may be what the connection's goroutines wait for.
-	_, _ = c.Conn.Close(), c.line.Close()
+	c.stoppedParsing = true
+	// Close both sides, since the connection's goroutines may be blocked on either.
+	_, _ = c.Conn.Close(), c.remote.Close()
 	return true
 }

@@ -85,7 +85,7 @@ func (d decoded) header() (h header) {
 	switch h.kind {
 	case 1, 2, 3:
 		first := d.at(h.kind).at(1)
-		h.source, h.destination, h.steers = first.at(1).name(), first.at(2).name(), first.has(7) || first.has(8)
+		h.source, h.destination, h.bypassesRoutes = first.at(1).name(), first.at(2).name(), first.has(7) || first.has(8)
 	case 5:
 		h.linkID, h.connectionType = d.at(5).at(1).get(1).String(), d.at(5).at(1).get(5).Uint()
 	}

@@ -292,20 +292,20 @@ func TestAFloodOfRefusalsIsFewLinesAndOneCounter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		v := linked(platform("enforce"))
-		v.tally.log = hclog.New(&hclog.LoggerOptions{Output: &log})
+		v.refusals.log = hclog.New(&hclog.LoggerOptions{Output: &log})
 		for i := range 500 {
 			<-time.After(time.Second)
 			v.send(publication(own, fmt.Sprint("x/\x1b\n/", i)))
 		}
 		const example = `from "acme/app/client" to "x/\x1b\n/499"`
-		if got := v.Refusals(); len(got) != 1 || got[0].GetCount() != 500 || got[0].GetExample() != example || strings.Count(log.String(), "\n") != maxListedInNamespace {
+		if got := v.Refusals(); len(got) != 1 || got[0].GetCount() != 500 || got[0].GetExample() != example || strings.Count(log.String(), "\n") != maxLoggedPerNamespace {
 			t.Fatalf("the refusals are %v, and the log is\n%s", got, &log)
 		}
 		<-time.After(11 * time.Minute)
 		if got := v.Refusals(); len(got) != 1 || got[0].GetCount() != 500 || got[0].GetExample() != "" {
 			t.Errorf("later the refusals are %v", got)
 		}
-		<-time.After(keptFor)
+		<-time.After(counterLifetime)
 		if got := v.Refusals(); len(got) > 0 {
 			t.Errorf("a day later the refusals are %v", got)
 		}

@@ -11,7 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// These are the kinds of a message.
+// These are the kinds of a SLIM data-plane message.
 const (
 	subscribe       = messages.Subscribe
 	unsubscribe     = messages.Unsubscribe
@@ -20,7 +20,7 @@ const (
 	acknowledgement = messages.Acknowledgement
 )
 
-// These are the fields that a verdict needs, of SLIMHeader, of Name and of LinkNegotiationPayload.
+// These are the protobuf field numbers that the guard reads, in SLIMHeader, Name and LinkNegotiationPayload.
 const (
 	fieldSource, fieldDestination, fieldRecvFrom, fieldForwardTo = 1, 2, 7, 8
 	fieldHashes, fieldTexts                                      = 1, 2
@@ -29,26 +29,27 @@ const (
 
 var errHeader = errors.New("a header that is malformed, or has a field twice")
 
-// header is what a node decides by. It points into the bytes from which it was read.
+// header has the fields of a message by which a node routes it. It aliases the bytes from which it was read.
 type header struct {
 	kind protowire.Number
 
 	source, destination name
-	// steers says that the message names a connection of the node, which then ignores its routes.
-	steers bool
+	// bypassesRoutes is true if the message sets recv_from or forward_to. These fields select one of
+	// the node's connections directly, so the node ignores its routes.
+	bypassesRoutes bool
 
-	// These are of a Link. The type of a link between groups is 0.
+	// linkID and connectionType are set for a Link message. The type of a link between groups is 0.
 	linkID         string
 	connectionType uint64
 }
 
 type name struct {
-	hashes   Hashes
+	hashes   NameHashes
 	texts    [3][]byte
 	hasTexts bool
 }
 
-// read takes the first field of a message's body.
+// read decodes the header from the first field of a message's body.
 func (h *header) read(kind protowire.Number, encoded []byte) error {
 	*h = header{kind: kind}
 	f := messages.FieldsOf(encoded)
@@ -60,15 +61,15 @@ func (h *header) read(kind protowire.Number, encoded []byte) error {
 			h.connectionType = f.Varint()
 		case kind == link:
 		case f.Number == fieldSource:
-			f.Require(h.source.read(f.Bytes()))
+			f.FailUnless(h.source.read(f.Bytes()))
 		case f.Number == fieldDestination:
-			f.Require(h.destination.read(f.Bytes()))
+			f.FailUnless(h.destination.read(f.Bytes()))
 		case f.Number == fieldRecvFrom, f.Number == fieldForwardTo:
-			_, h.steers = f.Varint(), true
+			_, h.bypassesRoutes = f.Varint(), true
 		}
 	}
 	needsNames := kind != link && kind != acknowledgement
-	hasNames := f.Has(fieldSource) && f.Has(fieldDestination)
+	hasNames := f.WasRead(fieldSource) && f.WasRead(fieldDestination)
 	if f.Failed() || needsNames && !hasNames {
 		return errHeader
 	}
@@ -84,21 +85,22 @@ func (n *name) read(encoded []byte) (ok bool) {
 		parts := messages.FieldsOf(f.Bytes())
 		for parts.Next() {
 			switch i := int(parts.Number) - 1; {
-			case i >= len(n.hashes): // No rule looks at the instance id.
+			case i >= len(n.hashes): // No rule depends on the instance id.
 			case f.Number == fieldHashes:
 				n.hashes[i] = parts.Varint()
 			default:
 				n.texts[i] = parts.Bytes()
 			}
 		}
-		f.Require(!parts.Failed())
+		f.FailUnless(!parts.Failed())
 	}
-	n.hasTexts = f.Has(fieldTexts)
-	return !f.Failed() && f.Has(fieldHashes)
+	n.hasTexts = f.WasRead(fieldTexts)
+	return !f.Failed() && f.WasRead(fieldHashes)
 }
 
-// isTrue reports whether the texts, which applications and the control plane go by, are those of the hashes.
-func (n *name) isTrue() bool {
+// textsMatchHashes reports whether the name's texts, which applications and the control plane use,
+// match its hashes.
+func (n *name) textsMatchHashes() bool {
 	for i, text := range n.texts {
 		if fsm.HashComponent(string(text)) != n.hashes[i] {
 			return false
@@ -107,33 +109,35 @@ func (n *name) isTrue() bool {
 	return true
 }
 
-// flaw says what no rules would allow.
-func (h *header) flaw() reason {
-	// A node that withdraws a name from its table may know only the hashes.
-	isFalse := func(n *name) bool { return (n.hasTexts || h.kind != unsubscribe) && !n.isTrue() }
+// ruleIndependentViolation returns why the message is invalid under any rules, such as a forged name,
+// or the constant allowed if it is not.
+func (h *header) ruleIndependentViolation() reason {
+	// An unsubscription may lack the texts, since the sending node may have only the name's hashes.
+	isForged := func(n *name) bool { return (n.hasTexts || h.kind != unsubscribe) && !n.textsMatchHashes() }
 	switch {
 	case h.kind == link && h.connectionType != 0:
 		return noLink
 	case h.kind == link, h.kind == acknowledgement:
 		return allowed
-	case h.steers:
+	case h.bypassesRoutes:
 		return steering
-	case isFalse(&h.source), isFalse(&h.destination):
+	case isForged(&h.source), isForged(&h.destination):
 		return falseName
 	}
 	return allowed
 }
 
-// nameAtFault returns the service that a rule would have to allow.
-func (h *header) nameAtFault(why reason) Hashes {
+// nameAtFault returns the name, source or destination, that has caused a refusal.
+func (h *header) nameAtFault(why reason) NameHashes {
 	if why == foreignSource {
 		return h.source.hashes
 	}
 	return h.destination.hashes
 }
 
-// example describes the message for an operator. The tenant has chosen the texts, so they are cut and quoted.
-func (h *header) example() string {
+// describe describes the message for an operator. The tenant has chosen the texts, so they are truncated
+// and quoted.
+func (h *header) describe() string {
 	quoted := func(n name) string { return fmt.Sprintf("%.100q", bytes.Join(n.texts[:], []byte("/"))) }
 	switch {
 	case h.kind == link && h.connectionType != 0:

@@ -6,15 +6,17 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// lastPair has the encoded names of the last publication that was allowed. Messages come in runs between the same
-// two names, and a verdict depends only on these and on the policy. The zero value matches nothing.
-type lastPair struct{ source, destination []byte }
+// namePair caches the encoded source and destination of the last allowed publication. Messages come in
+// runs between the same two names, and a verdict depends only on these and on the policy. The zero
+// value matches nothing.
+type namePair struct{ source, destination []byte }
 
-// maxPairBytes bounds what a connection keeps.
+// maxPairBytes bounds the two encoded names that a connection caches.
 const maxPairBytes = 1 << 10
 
-// pairOf returns the encoded names of a header. It is false if anything else in it could change the verdict.
-func pairOf(encoded []byte) (pair lastPair, ok bool) {
+// readNamePair returns the source and destination from an encoded message header, without decoding
+// them. ok is false if the header has anything else that could affect whether the message is allowed.
+func readNamePair(encoded []byte) (pair namePair, ok bool) {
 	f := messages.FieldsOf(encoded)
 	for f.Next() {
 		switch f.Number {
@@ -29,13 +31,13 @@ func pairOf(encoded []byte) (pair lastPair, ok bool) {
 	return pair, !f.Failed() && len(pair.source) > 0
 }
 
-func (l *lastPair) matches(encoded []byte) bool {
-	pair, ok := pairOf(encoded)
+func (l *namePair) matches(encoded []byte) bool {
+	pair, ok := readNamePair(encoded)
 	return ok && bytes.Equal(pair.source, l.source) && bytes.Equal(pair.destination, l.destination)
 }
 
-func (l *lastPair) keep(encoded []byte) {
-	if pair, ok := pairOf(encoded); ok && len(pair.source)+len(pair.destination) <= maxPairBytes {
+func (l *namePair) store(encoded []byte) {
+	if pair, ok := readNamePair(encoded); ok && len(pair.source)+len(pair.destination) <= maxPairBytes {
 		l.source, l.destination = append(l.source[:0], pair.source...), append(l.destination[:0], pair.destination...)
 	}
 }

@@ -1,22 +1,24 @@
 package guard
 
-// A node ends a connection that brings it more than 4 MiB in one message. It also encodes each message anew, so one
-// that the hub has taken could end the link to the next node, which all tenants share.
+// A node closes a connection on which it receives a message of more than 4 MiB. It also re-encodes each
+// message, which can enlarge it. So a message that the hub has accepted could end the link to the next
+// node, which all tenants share.
 
-// maxMessageBytes leaves room for what nodes add: some numbers, a MAC and the context of a trace. The scanner has a
-// lower bound for commands.
+// maxMessageBytes bounds a tenant's message. It leaves 1 KiB for what nodes add: some numbers, a MAC
+// and a trace context. Package messages has a lower limit for session commands.
 const maxMessageBytes = 4<<20 - 1<<10
 
-// maxKeptBytes bounds the negotiation of a link, and the name of a subscription. The node repeats the ids of each
-// connection and the name for each route in its lists, and too long a list would end the hub's control stream.
-const maxKeptBytes = 4 << 10
+// maxStoredBytes bounds what a tenant can make the node store: a link negotiation, and the name of a
+// subscription. The node repeats these in its lists of connections and routes, and too long a list
+// would end the hub's control stream.
+const maxStoredBytes = 4 << 10
 
-// isTooLarge takes the size of the whole message.
+// isTooLarge reports whether a message exceeds a size limit. size is the length of the whole message, in bytes.
 func (h *header) isTooLarge(size int64) bool {
 	switch texts := h.destination.texts; {
 	case h.kind == link:
-		return size > maxKeptBytes
-	case h.kind == subscribe && len(texts[0])+len(texts[1])+len(texts[2]) > maxKeptBytes:
+		return size > maxStoredBytes
+	case h.kind == subscribe && len(texts[0])+len(texts[1])+len(texts[2]) > maxStoredBytes:
 		return true
 	}
 	return size > maxMessageBytes

@@ -12,25 +12,28 @@ import (
 )
 
 const (
-	// A refusal is shown for shownFor.
-	shownFor = 10 * time.Minute
-	// examplePeriod keeps a flood from costing more than messages that pass.
+	// exampleLifetime is how long reports include the description of a sample refused message.
+	exampleLifetime = 10 * time.Minute
+	// examplePeriod is how often at most a counter's description of a sample refused message is
+	// replaced, so that a flood of refused messages costs no more than allowed ones.
 	examplePeriod = time.Second
-	// keptFor is how long a counter outlasts its last refusal, so that those of former tenants go.
-	keptFor = 24 * time.Hour
+	// counterLifetime is how long a counter is kept after its last refusal, so that the counters of
+	// former tenants are dropped.
+	counterLifetime = 24 * time.Hour
 )
 
-// tally counts refusals. Nothing that a tenant chooses is part of a counter's key.
-type tally struct {
+// refusalCounter counts refusals by tenant, reason and mode. Nothing that a tenant chooses is part of a
+// counter's key.
+type refusalCounter struct {
 	log hclog.Logger
 
-	mu       sync.Mutex
-	counters map[counterKey]*counter
-	listings map[string]*listing // by tenant
+	mu             sync.Mutex
+	counters       map[counterKey]*counter
+	loggedByTenant map[string]*loggedRefusals
 }
 
-func newTally(log hclog.Logger) *tally {
-	return &tally{log: log, counters: map[counterKey]*counter{}, listings: map[string]*listing{}}
+func newRefusalCounter(log hclog.Logger) *refusalCounter {
+	return &refusalCounter{log: log, counters: map[counterKey]*counter{}, loggedByTenant: map[string]*loggedRefusals{}}
 }
 
 type counterKey struct {
@@ -45,7 +48,7 @@ type counter struct {
 	exampleAt time.Time
 }
 
-func (t *tally) add(key counterKey, name Hashes, example func() string) {
+func (t *refusalCounter) add(key counterKey, name NameHashes, example func() string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	c := t.counters[key]
@@ -57,10 +60,10 @@ func (t *tally) add(key counterKey, name Hashes, example func() string) {
 	if c.example == "" || time.Since(c.exampleAt) >= examplePeriod {
 		c.example, c.exampleAt = example(), time.Now()
 	}
-	if t.listings[key.tenant] == nil {
-		t.listings[key.tenant] = newListing()
+	if t.loggedByTenant[key.tenant] == nil {
+		t.loggedByTenant[key.tenant] = newLoggedRefusals()
 	}
-	if isNew, full := t.listings[key.tenant].add(refusedService{key.reason, name}); isNew {
+	if isNew, full := t.loggedByTenant[key.tenant].add(refusedService{key.reason, name}); isNew {
 		fields := []any{"tenant", key.tenant, "reason", key.reason, "refused", key.enforced, "count", c.count, "example", example()}
 		if full != "" {
 			fields = append(fields, "list_full", full)
@@ -69,27 +72,27 @@ func (t *tally) add(key counterKey, name Hashes, example func() string) {
 	}
 }
 
-// forgetExamples shows no refusal of the past any more, and has each service logged anew. The counts stay, as
-// those of metrics must.
-func (t *tally) forgetExamples() {
+// forgetExamples drops the descriptions of sample refused messages, and lets each service be logged
+// again. The counts stay, since metrics counters must not decrease.
+func (t *refusalCounter) forgetExamples() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	clear(t.listings)
+	clear(t.loggedByTenant)
 	for _, c := range t.counters {
 		c.example = ""
 	}
 }
 
-func (t *tally) report() (all []*slimcppb.GuardRefusals) {
+func (t *refusalCounter) report() (all []*slimcppb.GuardRefusals) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for key, c := range t.counters {
 		switch age := time.Since(c.exampleAt); {
-		case age > keptFor:
+		case age > counterLifetime:
 			delete(t.counters, key)
-			delete(t.listings, key.tenant)
+			delete(t.loggedByTenant, key.tenant)
 			continue
-		case age > shownFor:
+		case age > exampleLifetime:
 			c.example = ""
 		}
 		all = append(all, &slimcppb.GuardRefusals{Tenant: key.tenant, Reason: key.reason, Enforced: key.enforced, Count: c.count, Example: c.example})

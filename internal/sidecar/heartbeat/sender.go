@@ -8,72 +8,78 @@ import (
 )
 
 const (
-	// Period is the time between two beats. At half of it, an idle site would send nearly 1 GB a month.
+	// Period is the time between two heartbeats. With half this period, an idle site would send nearly
+	// 1 GB a month.
 	Period = time.Second
-	// afterAnnouncement is how long beats follow an announcement. It covers the election that the
-	// announcement may have to wait for. Both ends count on this value, so it is part of note.BeatsVersion.
-	afterAnnouncement = 3 * time.Second
-	// maxRoundTrip bounds what is believed of a round trip. gRPC gives a slower line up anyway.
+	// announcementWindow is how long heartbeats are sent after a node announces a name. It covers an
+	// election that the announcement may have to wait for. Both ends rely on this value, so changing it
+	// needs a new note.BeatsVersion.
+	announcementWindow = 3 * time.Second
+	// maxRoundTrip caps the measured round-trip time. gRPC closes a slower connection anyway.
 	maxRoundTrip = 5 * time.Second
 )
 
-// Sender decides when a replica beats on one stream, and measures the round trip. Its zero value is ready.
+// Sender decides when a replica sends heartbeats on one stream, and measures the round-trip time. The
+// zero value is ready to use.
 type Sender struct {
 	mu sync.Mutex
-	// until is when the beats for the latest announcement end.
-	until time.Time
-	// promised says that the latest beat was not marked as the last.
-	promised  bool
-	roundTrip time.Duration
-	// epoch is when the first beat was made. The stamps count from it.
-	epoch time.Time
-	// owedSince is when the first beat was made since one has come back. It is zero if there is none.
-	owedSince time.Time
+	// activeUntil is when the heartbeats end that the node's latest announcement of a name has triggered.
+	activeUntil time.Time
+	// sidecarExpectsNext is true if the sidecar expects another heartbeat: the latest one was not flagged as
+	// the last, or an announcement has followed it.
+	sidecarExpectsNext bool
+	roundTrip          time.Duration
+	// firstSentAt is when the first heartbeat was created. Stamps are milliseconds since then.
+	firstSentAt time.Time
+	// unechoedSince is when the oldest heartbeat since the sidecar's latest echo was sent. It is zero
+	// if none has been sent since.
+	unechoedSince time.Time
 }
 
-// Announced says that the sidecar has passed an announcement on, and now waits for beats.
-func (s *Sender) Announced() {
+// OnAnnouncement records that the sidecar has forwarded an announcement, and so expects heartbeats.
+func (s *Sender) OnAnnouncement() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.until, s.promised = time.Now().Add(afterAnnouncement), true
+	s.activeUntil, s.sidecarExpectsNext = time.Now().Add(announcementWindow), true
 }
 
-// Next returns the beat for this period, or nil if none is owed. Needed says that the stream must have
-// beats, whether or not its node has announced anything.
+// Next returns the heartbeat for this period, or nil if none is due. If needed is true, the stream gets
+// heartbeats whether or not its node has announced anything.
 func (s *Sender) Next(needed bool) *slimcppb.Beat {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	more := needed || now.Before(s.until)
-	if !more && !s.promised {
+	more := needed || now.Before(s.activeUntil)
+	if !more && !s.sidecarExpectsNext {
 		return nil
 	}
-	if s.epoch.IsZero() {
-		s.epoch = now
+	if s.firstSentAt.IsZero() {
+		s.firstSentAt = now
 	}
-	if s.owedSince.IsZero() {
-		s.owedSince = now
+	if s.unechoedSince.IsZero() {
+		s.unechoedSince = now
 	}
-	s.promised = more
+	s.sidecarExpectsNext = more
 	return &slimcppb.Beat{Stamp: s.stamp(now), RoundTripMs: uint32(s.roundTrip.Milliseconds()), Last: !more}
 }
 
-// Returned takes a beat that the sidecar has sent back. A long round trip counts at once and is
-// forgotten slowly, since a line that was saturated a moment ago probably still is.
-func (s *Sender) Returned(beat *slimcppb.Beat) {
+// OnEcho updates the round-trip time from a heartbeat that the sidecar has echoed. The estimate rises
+// at once and decays slowly, since a network that was saturated a moment ago probably still is.
+func (s *Sender) OnEcho(beat *slimcppb.Beat) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	took := time.Duration(s.stamp(time.Now())-beat.GetStamp()) * time.Millisecond
 	s.roundTrip = max(min(took, maxRoundTrip), s.roundTrip*3/4)
-	s.owedSince = time.Time{}
+	s.unechoedSince = time.Time{}
 }
 
-// Missed reports whether the sidecar is late with the return of a beat (protocol B4).
-func (s *Sender) Missed() bool {
+// IsEchoLate reports whether the sidecar's echo of a heartbeat is overdue (protocol B4).
+func (s *Sender) IsEchoLate() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.owedSince.IsZero() && time.Since(s.owedSince) > slack+2*s.roundTrip
+	return !s.unechoedSince.IsZero() && time.Since(s.unechoedSince) > slack+2*s.roundTrip
 }
 
-// stamp wraps around after 49 days. The difference of two stamps is right all the same.
-func (s *Sender) stamp(at time.Time) uint32 { return uint32(at.Sub(s.epoch).Milliseconds()) }
+// stamp returns the milliseconds since the first heartbeat. It wraps around after 49 days, but the
+// difference of two stamps stays correct.
+func (s *Sender) stamp(at time.Time) uint32 { return uint32(at.Sub(s.firstSentAt).Milliseconds()) }

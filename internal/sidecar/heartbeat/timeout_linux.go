@@ -7,9 +7,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// liftUserTimeout gives a TCP connection the system's patience with unacknowledged bytes. A connection
-// of another kind has no such timeout, and one that cannot be changed is about to end.
-func liftUserTimeout(conn net.Conn) {
+// resetTCPUserTimeout resets a connection's TCP_USER_TIMEOUT to the system default. Errors are ignored:
+// other kinds of connection have no such timeout, and a socket that cannot be changed is about to
+// close.
+func resetTCPUserTimeout(conn net.Conn) {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {
 		return

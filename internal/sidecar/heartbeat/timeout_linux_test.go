@@ -38,6 +38,6 @@ func TestKernelBearsAStalledLineOnceBeatsAreAgreed(t *testing.T) {
 		})
 	}
 	expectAfterRead(3000)
-	watch.Agree(Period)
+	watch.SetPeriod(Period)
 	expectAfterRead(0)
 }

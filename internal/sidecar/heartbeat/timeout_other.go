@@ -4,5 +4,5 @@ package heartbeat
 
 import "net"
 
-// liftUserTimeout has nothing to do, since gRPC sets that timeout only on Linux.
-func liftUserTimeout(net.Conn) {}
+// resetTCPUserTimeout does nothing, since gRPC sets TCP_USER_TIMEOUT only on Linux.
+func resetTCPUserTimeout(net.Conn) {}

@@ -10,14 +10,14 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
 )
 
-// On a slow line a beat may wait for many seconds behind a long message. So the watch is told of each
-// byte, and not only of whole messages.
+// On a slow network a heartbeat may wait for many seconds behind a long message. So the Watch counts
+// every received byte as a sign of life, not only whole messages.
 //
-// But a proxy that terminates HTTP/2 sends frames of its own, such as window updates, also when the
-// replica behind it is dead. So a byte counts while it is still encrypted, and afterwards only if it
-// belongs to a DATA frame.
+// But a proxy that terminates HTTP/2 sends frames of its own, such as window updates, even when the
+// replica behind it is dead. So the bytes of an incomplete TLS record count only until it is decrypted,
+// and decrypted bytes count only if they belong to a DATA frame.
 
-// Wrap returns credentials whose connections tell the watch what arrives.
+// Wrap returns transport credentials whose connections report received bytes to the Watch.
 func (w *Watch) Wrap(inner credentials.TransportCredentials) credentials.TransportCredentials {
 	return watchedCredentials{inner, w}
 }
@@ -50,7 +50,7 @@ type encryptedConn struct {
 func (c encryptedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.watch.setArriving(time.Now())
+		c.watch.setEncryptedReceivedAt(time.Now())
 	}
 	return n, err
 }
@@ -58,7 +58,7 @@ func (c encryptedConn) Read(p []byte) (int, error) {
 // decryptedConn is the connection above TLS. One goroutine reads it.
 type decryptedConn struct {
 	net.Conn
-	// socket is nil once its timeout is lifted.
+	// socket is the connection below TLS. It is set to nil once its TCP_USER_TIMEOUT is reset.
 	socket net.Conn
 	watch  *Watch
 	frames frames.Scanner
@@ -66,21 +66,21 @@ type decryptedConn struct {
 
 func (c *decryptedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	if hasData(&c.frames, p[:n]) {
-		c.watch.Heard()
+	if hasDataPayload(&c.frames, p[:n]) {
+		c.watch.OnData()
 	}
-	c.watch.setArriving(time.Time{})
-	if c.socket != nil && c.watch.agreed() {
-		// gRPC has the kernel end a connection whose bytes stay unacknowledged for as long as a ping
-		// may take. With a beat always under way, that would cut each line that stalls for 3 s.
-		liftUserTimeout(c.socket)
+	c.watch.setEncryptedReceivedAt(time.Time{})
+	if c.socket != nil && c.watch.isEnabled() {
+		// gRPC sets TCP_USER_TIMEOUT to the ping timeout. With a heartbeat always in flight, that would
+		// close every connection that stalls for 3 s.
+		resetTCPUserTimeout(c.socket)
 		c.socket = nil
 	}
 	return n, err
 }
 
-// hasData takes the next bytes of a connection, and reports whether any is payload of a DATA frame.
-func hasData(scanner *frames.Scanner, p []byte) (found bool) {
+// hasDataPayload scans the next bytes of a connection, and reports whether any of them is payload of a DATA frame.
+func hasDataPayload(scanner *frames.Scanner, p []byte) (found bool) {
 	for len(p) > 0 {
 		var piece frames.Piece
 		piece, p = scanner.Next(p)

@@ -32,7 +32,7 @@ func TestOnlyThePayloadOfDataFramesIsFound(t *testing.T) {
 		var f frames.Scanner
 		at := 0
 		for chunk := range slices.Chunk(wire.Bytes(), size) {
-			if got, want := hasData(&f, chunk), at < to && at+len(chunk) > from; got != want {
+			if got, want := hasDataPayload(&f, chunk), at < to && at+len(chunk) > from; got != want {
 				t.Fatalf("%d bytes at %d: %t, want %t", size, at, got, want)
 			}
 			at += len(chunk)
@@ -70,7 +70,7 @@ func TestRecordThatIsStillArrivingCountsAsLife(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		watch.Agree(Period)
+		watch.SetPeriod(Period)
 		reading, done := context.WithCancel(t.Context())
 		go func() { _, _ = io.ReadFull(conn, make([]byte, frames.HeaderBytes+payload)); done() }()
 		began := time.Now()

@@ -9,95 +9,99 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// slack is how late a beat may be on a line without any delay.
+// slack is how late a heartbeat may be, in addition to two round trips.
 const slack = 500 * time.Millisecond
 
-// Watch listens for life on one stream of a sidecar. It suspects nothing until beats are agreed.
+// Watch detects that the replica on one of a sidecar's streams has fallen silent. It is inactive until
+// SetPeriod enables heartbeats.
 type Watch struct {
-	// due gets a token when a beat has become due that was not.
-	due chan struct{}
+	// heartbeatExpected is signalled when the Watch begins to expect a heartbeat.
+	heartbeatExpected chan struct{}
 
 	mu        sync.Mutex
-	period    time.Duration // It is 0 until beats are agreed.
+	period    time.Duration // 0 until heartbeats are enabled
 	roundTrip time.Duration
-	// heardAt is when the latest byte of the stream has arrived.
-	heardAt time.Time
-	// arrivingAt is when the latest byte has arrived of something that cannot be decrypted yet.
-	arrivingAt time.Time
-	// promised says that the latest beat was not marked as the last.
-	promised bool
-	// The latest announcement makes the replica owe beats until owedUntil. It has owed them since owedSince.
-	owedSince, owedUntil time.Time
+	// receivedAt is when the stream's latest byte arrived.
+	receivedAt time.Time
+	// encryptedReceivedAt is when bytes last arrived for a TLS record that is still incomplete.
+	encryptedReceivedAt time.Time
+	// nextHeartbeatPromised is true if the latest heartbeat was not flagged as the last.
+	nextHeartbeatPromised bool
+	// expectedSince is when the Watch began to expect heartbeats. expectedUntil is the time until which
+	// the replica must send them, since the node has announced a name.
+	expectedSince, expectedUntil time.Time
 }
 
 // NewWatch returns a watch for a stream that is about to be opened.
-func NewWatch() *Watch { return &Watch{due: make(chan struct{}, 1)} }
+func NewWatch() *Watch { return &Watch{heartbeatExpected: make(chan struct{}, 1)} }
 
-// Agree takes the period from the replica's terms. It is 0 if that replica does not beat.
-func (w *Watch) Agree(period time.Duration) {
-	w.change(func() {
-		w.promised = w.promised || w.period == 0 // Beats always follow the first terms.
+// SetPeriod sets the heartbeat period from the replica's HoldTerms. It is 0 if the replica sends no heartbeats.
+func (w *Watch) SetPeriod(period time.Duration) {
+	w.updateExpectation(func() {
+		w.nextHeartbeatPromised = w.nextHeartbeatPromised || w.period == 0 // A replica always sends a heartbeat after it has first set a period.
 		w.period = period
 	})
 }
 
-// Announced says that an announcement of the node is being sent.
-func (w *Watch) Announced() {
-	w.change(func() { w.owedUntil = time.Now().Add(afterAnnouncement) })
+// OnAnnouncement records that an announcement of the node is being sent, after which the replica must
+// send heartbeats.
+func (w *Watch) OnAnnouncement() {
+	w.updateExpectation(func() { w.expectedUntil = time.Now().Add(announcementWindow) })
 }
 
-// Beat takes a beat of the replica.
-func (w *Watch) Beat(beat *slimcppb.Beat) {
-	w.change(func() {
-		w.promised = !beat.GetLast()
+// OnHeartbeat records a heartbeat from the replica.
+func (w *Watch) OnHeartbeat(beat *slimcppb.Beat) {
+	w.updateExpectation(func() {
+		w.nextHeartbeatPromised = !beat.GetLast()
 		w.roundTrip = min(time.Duration(beat.GetRoundTripMs())*time.Millisecond, maxRoundTrip)
 	})
 }
 
-// Heard says that some of the stream has arrived.
-func (w *Watch) Heard() { w.change(func() { w.heardAt = time.Now() }) }
+// OnData records that bytes of the stream have arrived.
+func (w *Watch) OnData() { w.updateExpectation(func() { w.receivedAt = time.Now() }) }
 
-// change starts the clock of silence if the replica owes a beat only after the change.
-func (w *Watch) change(how func()) {
+// updateExpectation runs change under the lock. If a heartbeat becomes expected as a result, it starts measuring silence.
+func (w *Watch) updateExpectation(change func()) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	owed := w.owed()
-	if how(); !owed && w.owed() {
-		w.owedSince = time.Now()
-		sleep.Wake(w.due)
+	expected := w.expectsHeartbeat()
+	if change(); !expected && w.expectsHeartbeat() {
+		w.expectedSince = time.Now()
+		sleep.Wake(w.heartbeatExpected)
 	}
 }
 
-// owed reports whether a living replica would send another beat. A beat that is marked as the last
-// may have crossed an announcement, so only one that arrives after owedUntil settles the debt.
-func (w *Watch) owed() bool {
-	return w.period > 0 && (w.promised || w.heardAt.Before(w.owedUntil))
+// expectsHeartbeat reports whether a live replica would send another heartbeat. The replica may have
+// flagged a heartbeat as the last while an announcement was still on its way there. So that flag counts
+// only if the heartbeat arrives after expectedUntil.
+func (w *Watch) expectsHeartbeat() bool {
+	return w.period > 0 && (w.nextHeartbeatPromised || w.receivedAt.Before(w.expectedUntil))
 }
 
-// RoundTrip is as the replica has measured it, or 0.
+// RoundTrip returns the round-trip time that the replica has measured, or 0.
 func (w *Watch) RoundTrip() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.roundTrip
 }
 
-// Silent reports whether the replica has owed a beat, and sent nothing, for longer than the limit.
+// Silent reports whether a heartbeat is expected, and the replica has sent nothing for longer than the timeout.
 func (w *Watch) Silent() bool {
-	left, owed := w.patience()
-	return owed && left <= 0
+	left, expected := w.timeUntilSilent()
+	return expected && left <= 0
 }
 
 // AwaitSilence blocks until the replica is Silent. It returns false if the context ends first.
 func (w *Watch) AwaitSilence(ctx context.Context) bool {
 	for ctx.Err() == nil {
-		switch left, owed := w.patience(); {
-		case !owed:
+		switch left, expected := w.timeUntilSilent(); {
+		case !expected:
 			select {
-			case <-w.due:
+			case <-w.heartbeatExpected:
 			case <-ctx.Done():
 			}
 		case left > 0:
-			sleep.For(ctx, min(left, w.longestSleep()))
+			sleep.For(ctx, min(left, w.minSilenceTimeout()))
 		default:
 			return true
 		}
@@ -105,30 +109,32 @@ func (w *Watch) AwaitSilence(ctx context.Context) bool {
 	return false
 }
 
-// longestSleep is the lowest limit that any beat can set. A beat with a shorter round trip brings the
-// end of patience forward, and a longer sleep would miss that.
-func (w *Watch) longestSleep() time.Duration {
+// minSilenceTimeout returns the silence timeout for a round-trip time of 0. AwaitSilence sleeps no
+// longer than this, since a heartbeat may lower the round-trip time, and so the timeout, during the
+// sleep.
+func (w *Watch) minSilenceTimeout() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.period + slack
 }
 
-// patience returns how much longer the replica may send nothing.
-func (w *Watch) patience() (left time.Duration, owed bool) {
+// timeUntilSilent returns how much longer the replica may send nothing, and whether a heartbeat is
+// expected at all.
+func (w *Watch) timeUntilSilent() (left time.Duration, expected bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	quiet := min(time.Since(w.heardAt), time.Since(w.arrivingAt), time.Since(w.owedSince))
-	return w.period + slack + 2*w.roundTrip - quiet, w.owed()
+	quiet := min(time.Since(w.receivedAt), time.Since(w.encryptedReceivedAt), time.Since(w.expectedSince))
+	return w.period + slack + 2*w.roundTrip - quiet, w.expectsHeartbeat()
 }
 
-func (w *Watch) agreed() bool {
+func (w *Watch) isEnabled() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.period > 0
 }
 
-func (w *Watch) setArriving(at time.Time) {
+func (w *Watch) setEncryptedReceivedAt(at time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.arrivingAt = at
+	w.encryptedReceivedAt = at
 }

@@ -36,12 +36,12 @@ func batchedPair(t *testing.T, readLimit int) (site *tls.Conn, hub net.Conn, wir
 		dialled <- conn
 	}()
 	wire = &countedConn{Conn: must(port.Accept()), readLimit: readLimit}
-	under := &socket{Conn: wire}
+	under := &bufferedSocket{Conn: wire}
 	secured := tls.Server(under, siteOf("hub").security())
 	if err := secured.Handshake(); err != nil {
 		t.Fatal(err)
 	}
-	return <-dialled, batch(secured, under), wire
+	return <-dialled, newBatchedConn(secured, under), wire
 }
 
 func TestBatchesPassEveryByteAndThenTheEnd(t *testing.T) {

@@ -1,9 +1,11 @@
-// Package inbound accepts links in the place of a sidecar's node (protocol H6).
+// Package inbound accepts links on behalf of a sidecar's node (protocol H6).
 //
-// A node never reloads what its listener trusts. So the Gate terminates TLS, admits the keys that it is
-// given, and passes each connection to a listener of the node on loopback. It joins the stages of that path:
+// A node never reloads the certificates that its listener trusts. So the Gate terminates TLS, admits
+// the neighbours' public keys that it is given, and forwards each connection to a listener of the node
+// on loopback. On the way the bytes pass through these packages:
 //
-//	line ── TLS ── traffic ── routewait ── pacing ── guard ── routewait ── node
+//	remote ── TLS ── traffic ── routewait ── pacing ── guard ── routewait ── node
 //
-// Each of the two places of routewait sees what is written to its end. A panic in any stage ends one connection.
+// routewait wraps both ends, and sees the bytes that are written to each. A panic in any stage ends
+// only one connection.
 package inbound

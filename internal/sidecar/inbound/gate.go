@@ -23,61 +23,66 @@ import (
 
 const (
 	handshakeTimeout = 10 * time.Second
-	// A refused connection is read for a moment. To close it with unread bytes would reset it, and then
-	// the leader's test dial, which has no certificate, could take the port for dead (protocol C7).
+	// lingerTimeout and lingerBytes bound how long a refused connection is drained. Closing it with
+	// unread bytes would reset it, and the leader's test dial, which has no certificate, could then
+	// consider the port dead (protocol C7).
 	lingerTimeout, lingerBytes = time.Second, 64 << 10
-	// maxGroupConnections keeps a neighbour from using up the sidecar's files. A link needs one.
+	// maxGroupConnections bounds one neighbour's connections, so that it cannot use up the sidecar's
+	// file descriptors. A link needs one.
 	maxGroupConnections = 64
-	acceptPause         = 100 * time.Millisecond
+	acceptRetryDelay    = 100 * time.Millisecond
 )
 
 var (
-	errUnknownKey = errors.New("the key is not that of a neighbour")
-	errNodeHangs  = errors.New("the node does not answer")
-	errTooMany    = errors.New("the group has too many connections")
+	errUnknownKey         = errors.New("the key is not that of a neighbour")
+	errNodeHangs          = errors.New("the node does not answer")
+	errTooManyConnections = errors.New("the group has too many connections")
 )
 
-// Options are what a Gate needs.
+// Options configures a Gate.
 type Options struct {
 	// Listen opens the port for links, and DialNode connects to the node's listener behind it.
 	Listen   func() (net.Listener, error)
 	DialNode func() (net.Conn, error)
-	// RouteWait delays first messages. It may be nil.
-	RouteWait *routewait.Stage
+	// RouteWait delays the first messages of a session until their routes are set. It may be nil.
+	RouteWait *routewait.Delayer
 	Logger    hclog.Logger
 }
 
-// Gate accepts links in the node's place. Its connections outlast its listener. Create it with New.
+// Gate accepts links on the node's behalf, and terminates their TLS. Its connections outlast its
+// listener. Create it with New.
 type Gate struct {
 	options    Options
-	handshakes handshakes
-	pulse      pulse
+	handshakes handshakeLimiter
+	nodeProber nodeProber
 	meter      *traffic.Meter
 	guard      *guard.Guard
-	// panics keeps a neighbour whose bytes meet a bug from filling the log.
-	panics rate.Sometimes
+	// panicLogLimit rate-limits the logging of panics, so that a neighbour who triggers a bug cannot
+	// fill the log.
+	panicLogLimit rate.Sometimes
 
 	unknownKeys, failedHandshakes atomic.Uint64
 
 	mu          sync.Mutex
-	listener    net.Listener // It is nil while the gate is shut.
+	listener    net.Listener // nil while the port is closed
 	certificate tls.Certificate
 	groupOfKey  map[string]string
-	connections map[net.Conn]Peer
+	connections map[net.Conn]Neighbour
 }
 
-// Peer is who has opened a connection.
-type Peer struct{ Group, Key string }
+// Neighbour identifies the neighbour that has opened a connection, by its group and public key.
+type Neighbour struct{ Group, Key string }
 
-// New returns a gate that is shut.
+// New returns a gate that does not listen until Open is called.
 func New(options Options) *Gate {
 	return &Gate{
-		options: options, meter: traffic.NewMeter(options.Logger), panics: rate.Sometimes{Interval: time.Minute},
-		pulse: pulse{dial: options.DialNode}, guard: guard.New(options.Logger), connections: map[net.Conn]Peer{},
+		options: options, meter: traffic.NewMeter(options.Logger), panicLogLimit: rate.Sometimes{Interval: time.Minute},
+		nodeProber: nodeProber{dial: options.DialNode}, guard: guard.New(options.Logger), connections: map[net.Conn]Neighbour{},
 	}
 }
 
-// Open admits these keys from now on. A connection whose key is no longer among them stays.
+// Open starts listening, if necessary, and from then on admits the clients whose public keys are in
+// groupOfKey. Existing connections stay, even if their key is missing.
 func (g *Gate) Open(certificate tls.Certificate, groupOfKey map[string]string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -95,26 +100,28 @@ func (g *Gate) Open(certificate tls.Certificate, groupOfKey map[string]string) e
 	return nil
 }
 
-// SetGuard takes the terms by which tenants are judged, or nil. They outlast Shut, as connections do.
+// SetGuard sets the configuration by which the guard authorizes tenants' messages, or nil for no guard.
+// It stays in force after CloseListener, as the connections do.
 func (g *Gate) SetGuard(terms *slimcppb.GuardTerms) { g.guard.SetTerms(terms) }
 
-// Shut closes the port, so that test dials and load balancers do not take it for healthy.
-func (g *Gate) Shut() {
+// CloseListener closes the port, so that test dials and load balancers do not consider it healthy.
+// Established connections stay.
+func (g *Gate) CloseListener() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.listener != nil {
 		_ = g.listener.Close() // Nothing is lost if this fails.
 	}
 	g.listener, g.groupOfKey = nil, nil
-	g.handshakes.endAll()
+	g.handshakes.closeAll()
 }
 
-// Disconnect closes the connections of some peers.
-func (g *Gate) Disconnect(reason string, concerns func(Peer) bool) {
+// Disconnect closes the connections of the neighbours for which matches returns true.
+func (g *Gate) Disconnect(reason string, matches func(Neighbour) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for conn, from := range g.connections {
-		if concerns(from) {
+		if matches(from) {
 			g.options.Logger.Info("closing the connection of a group", "group", from.Group, "reason", reason)
 			_ = conn.Close()
 			delete(g.connections, conn)
@@ -128,21 +135,21 @@ func (g *Gate) accept(listener net.Listener) {
 		switch {
 		case err == nil:
 			g.handshakes.begin(conn)
-			go g.contain(func() { g.serve(conn) })
+			go g.runRecovering(func() { g.serve(conn) })
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
-			time.Sleep(acceptPause) // The process may be out of files for a moment.
+			time.Sleep(acceptRetryDelay) // The process may be out of file descriptors for a moment.
 		}
 	}
 }
 
-// contain runs a goroutine of one connection. A panic would otherwise end all links of the hub. The
-// goroutine's deferred calls end its connection.
-func (g *Gate) contain(run func()) {
+// runRecovering calls run, a goroutine of one connection, and logs a panic instead of letting it end
+// all links of the hub. The deferred calls in run close its connection.
+func (g *Gate) runRecovering(run func()) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			g.panics.Do(func() {
+			g.panicLogLimit.Do(func() {
 				g.options.Logger.Error("a connection has ended by a panic: report this as a bug of slim-cp", "panic", cause, "stack", string(debug.Stack()))
 			})
 		}
@@ -156,7 +163,7 @@ func (g *Gate) serve(conn net.Conn) {
 	if err != nil {
 		return
 	}
-	defer g.forget(conn)
+	defer g.removeConn(conn)
 	node, err := g.options.DialNode()
 	if err != nil {
 		g.options.Logger.Warn("cannot pass a link on to the node", "group", group, "error", err)
@@ -165,32 +172,33 @@ func (g *Gate) serve(conn net.Conn) {
 	defer node.Close()
 	g.options.Logger.Debug("accepted a connection", "group", group, "remote", conn.RemoteAddr())
 	pacing.LimitUnsent(conn)
-	line, end := g.meter.Follow(secured, conn, group)
+	remote, end := g.meter.Track(secured, conn, group)
 	defer end()
 	if stage := g.options.RouteWait; stage != nil {
-		line, node = stage.Wrap(line, node, g.contain)
+		remote, node = stage.Wrap(remote, node, g.runRecovering)
 	}
 	guarded := g.guard.Protect(node, group, conn)
 	defer guarded.Close()
-	pacing.Join(line, guarded, g.contain) // Either side's end is the link's end, and the nodes report it.
+	pacing.Relay(remote, guarded, g.runRecovering) // The link ends when either side does, and the nodes report that.
 }
 
-// handshake admits a neighbour. Anybody else only raises a counter, since strangers must not fill the log.
+// handshake completes TLS and admits a neighbour. A failure only increments a counter, so that
+// unauthenticated clients cannot fill the log.
 func (g *Gate) handshake(conn net.Conn) (_ net.Conn, group string, err error) {
 	defer g.handshakes.end(conn)
-	if g.pulse.isLost() { // Witnesses and test dials would take the handshake for the node's.
+	if g.nodeProber.isHung() { // Refuse the handshake, or probes and test dials would conclude that the hung node is alive.
 		return nil, "", errNodeHangs
 	}
-	under := &socket{Conn: withoutProxyHeader(conn)}
-	secured := tls.Server(under, g.security())
-	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // It fails only if the handshake will.
+	under := &bufferedSocket{Conn: withoutProxyHeader(conn)}
+	secured := tls.Server(under, g.tlsConfig())
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // If SetDeadline fails, the handshake fails too.
 	if err = secured.Handshake(); err == nil {
 		group, err = g.admit(conn, secured.ConnectionState())
 	}
 	switch {
 	case err == nil:
 		_ = conn.SetDeadline(time.Time{})
-		return batch(secured, under), group, nil
+		return newBatchedConn(secured, under), group, nil
 	case errors.Is(err, errUnknownKey):
 		g.unknownKeys.Add(1)
 	default:
@@ -201,25 +209,26 @@ func (g *Gate) handshake(conn net.Conn) (_ net.Conn, group string, err error) {
 	return nil, "", err
 }
 
-func (g *Gate) security() *tls.Config {
+func (g *Gate) tlsConfig() *tls.Config {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
 		Certificates: []tls.Certificate{g.certificate}, ClientAuth: tls.RequireAnyClientCert,
 		SessionTicketsDisabled: true, // Each connection must prove its key.
-		// This check gives a stranger its alert. It runs before the client has proved that the key is its own.
+		// This check sends a TLS alert to a client with an unknown key. It runs before the client has
+		// proved that it owns the key.
 		VerifyConnection: func(state tls.ConnectionState) error {
 			g.mu.Lock()
 			defer g.mu.Unlock()
-			_, err := g.groupOf(state)
+			_, err := g.groupOfClient(state)
 			return err
 		},
 	}
 }
 
-// groupOf needs g.mu.
-func (g *Gate) groupOf(state tls.ConnectionState) (string, error) {
+// groupOfClient returns the group that the client's key belongs to. The caller holds g.mu.
+func (g *Gate) groupOfClient(state tls.ConnectionState) (string, error) {
 	if len(state.PeerCertificates) > 0 {
 		key := linkkey.PublicOf(state.PeerCertificates[0])
 		if group, ok := g.groupOfKey[string(key)]; ok && key != nil {
@@ -229,11 +238,12 @@ func (g *Gate) groupOf(state tls.ConnectionState) (string, error) {
 	return "", errUnknownKey
 }
 
-// admit looks the key up again, or a group that was evicted during its handshake would stay connected.
+// admit registers a connection after its handshake, and returns its group. It checks the client's key a
+// second time, so that a group that was evicted during the handshake is refused.
 func (g *Gate) admit(conn net.Conn, state tls.ConnectionState) (string, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	group, err := g.groupOf(state)
+	group, err := g.groupOfClient(state)
 	if err != nil {
 		return "", err
 	}
@@ -244,28 +254,28 @@ func (g *Gate) admit(conn net.Conn, state tls.ConnectionState) (string, error) {
 		}
 	}
 	if open >= maxGroupConnections {
-		return "", errTooMany
+		return "", errTooManyConnections
 	}
-	g.connections[conn] = Peer{group, string(linkkey.PublicOf(state.PeerCertificates[0]))}
+	g.connections[conn] = Neighbour{group, string(linkkey.PublicOf(state.PeerCertificates[0]))}
 	return group, nil
 }
 
-func (g *Gate) forget(conn net.Conn) {
+func (g *Gate) removeConn(conn net.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.connections, conn)
 }
 
-// Status is where the port for links stands.
+// Status is a snapshot of the state and counters of the port for links.
 type Status struct {
 	Listening   bool
 	Connections int
-	// These count refused connections since the start. FailedHandshakes has all but those with an
-	// unknown key: scans, health checks, and the leader's test dials.
+	// UnknownKeys and FailedHandshakes count refused connections since the start. FailedHandshakes
+	// counts every cause but an unknown key, such as scans, health checks, and the leader's test dials.
 	UnknownKeys, FailedHandshakes uint64
 }
 
-// Status waits for no connection.
+// Status returns the gate's current status. It does not block on any connection.
 func (g *Gate) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -275,12 +285,12 @@ func (g *Gate) Status() Status {
 	}
 }
 
-// Traffic returns what passes the connections, and what the guard refuses.
+// Traffic returns the traffic on the accepted connections, and the guard's refusals.
 func (g *Gate) Traffic() *slimcppb.TrafficReport {
 	report := g.meter.Report()
 	report.Refusals = g.guard.Refusals()
 	return report
 }
 
-// Transit returns what passes the connections between other groups.
+// Transit returns, by neighbour, the traffic that passes through the node between other groups.
 func (g *Gate) Transit(own traffic.Services) map[string]traffic.Transit { return g.meter.Transit(own) }

@@ -85,8 +85,8 @@ func withStar(t *testing.T, play func(t *testing.T, hub *hub, a, b site)) {
 			},
 		})
 		h.admitOnly(t, a, b)
-		defer h.Disconnect("the test ends", func(Peer) bool { return true })
-		defer h.Shut()
+		defer h.Disconnect("the test ends", func(Neighbour) bool { return true })
+		defer h.CloseListener()
 		play(t, h, a, b)
 	})
 }
@@ -125,7 +125,7 @@ func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
 func TestGroupEvictedDuringItsHandshakeIsNotAdmitted(t *testing.T) {
 	withStar(t, func(t *testing.T, hub *hub, a, _ site) {
 		state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{must(x509.ParseCertificate(a.security().Certificates[0].Certificate[0]))}}
-		expect(t, "the handshake accepts the key", hub.security().VerifyConnection(state) == nil)
+		expect(t, "the handshake accepts the key", hub.tlsConfig().VerifyConnection(state) == nil)
 		hub.admitOnly(t)
 		_, err := hub.admit(&remoteConn{}, state)
 		expect(t, "the connection is refused", err != nil && hub.Status().Connections == 0)
@@ -163,7 +163,7 @@ func (c *remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.from, Por
 func (c *remoteConn) Close() error         { c.closed = true; return nil }
 
 func TestFloodPushesOutOnlyItsOwnHandshakes(t *testing.T) {
-	var h handshakes
+	var h handshakeLimiter
 	honest := &remoteConn{from: net.ParseIP("192.0.2.1")}
 	h.begin(honest)
 	for i := range 2 * maxHandshakes {

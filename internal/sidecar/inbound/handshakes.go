@@ -9,17 +9,18 @@ import (
 
 const (
 	maxHandshakes = 256
-	// sourceBits of an IPv6 address tell its owner, who has all addresses of a /64.
+	// sourceBits is the prefix length by which IPv6 clients count as one source, since one owner has a whole /64.
 	sourceBits = 64
 )
 
-// handshakes bounds the connections that have not proved a key.
+// handshakeLimiter bounds the connections that have not finished their TLS handshake.
 //
-// To refuse newcomers at the limit would let one stranger with 256 idle connections lock every site out.
-// So a newcomer always gets a place: that of the oldest connection of the source that has the most.
-type handshakes struct {
+// Refusing new connections at the limit would let one client with 256 idle connections lock every site
+// out. So a new connection is always accepted, and replaces the oldest connection of the source that
+// has the most.
+type handshakeLimiter struct {
 	mu      sync.Mutex
-	pending []pendingHandshake // The oldest is first.
+	pending []pendingHandshake // oldest first
 }
 
 type pendingHandshake struct {
@@ -27,10 +28,10 @@ type pendingHandshake struct {
 	source netip.Prefix
 }
 
-func (h *handshakes) begin(conn net.Conn) {
+func (h *handshakeLimiter) begin(conn net.Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.pending = append(h.pending, pendingHandshake{conn, sourceOf(conn)})
+	h.pending = append(h.pending, pendingHandshake{conn, sourcePrefixOf(conn)})
 	if len(h.pending) <= maxHandshakes {
 		return
 	}
@@ -44,13 +45,13 @@ func (h *handshakes) begin(conn net.Conn) {
 	h.pending = slices.Delete(h.pending, oldest, oldest+1)
 }
 
-func (h *handshakes) end(conn net.Conn) {
+func (h *handshakeLimiter) end(conn net.Conn) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.pending = slices.DeleteFunc(h.pending, func(p pendingHandshake) bool { return p.conn == conn })
 }
 
-func (h *handshakes) endAll() {
+func (h *handshakeLimiter) closeAll() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, p := range h.pending {
@@ -59,8 +60,8 @@ func (h *handshakes) endAll() {
 	h.pending = nil
 }
 
-func sourceOf(conn net.Conn) netip.Prefix {
-	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String()) // All other addresses count as one source.
+func sourcePrefixOf(conn net.Conn) netip.Prefix {
+	remote, _ := netip.ParseAddrPort(conn.RemoteAddr().String()) // All addresses that are not IP count as one source.
 	address := remote.Addr().Unmap()
 	source, _ := address.Prefix(min(address.BitLen(), sourceBits))
 	return source

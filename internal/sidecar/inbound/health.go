@@ -10,44 +10,46 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
 )
 
-// answerTimeout bounds the wait for a node that hangs.
+// answerTimeout bounds the wait for the node's answer to a health probe.
 const answerTimeout = 3 * time.Second
 
-// IsWell reports whether the node answers, and at least half of the neighbours have been heard within a
-// time, unless that is 0 (protocol B4). A stall changes neither, since pings and new connections pass it.
-func (g *Gate) IsWell(silentAfter time.Duration) bool {
-	return g.pulse.answers() && (silentAfter == 0 || !g.meter.IsMostlySilent(silentAfter))
+// IsHealthy reports whether the node answers a probe, and at least half of the neighbours have shown a
+// sign of life within silentAfter (protocol B4). If silentAfter is 0, only the node is checked. A stall
+// affects neither check, since pings and new connections bypass it.
+func (g *Gate) IsHealthy(silentAfter time.Duration) bool {
+	return g.nodeProber.isResponsive() && (silentAfter == 0 || !g.meter.IsMostlySilent(silentAfter))
 }
 
-// pulse finds out whether the node runs. Its kernel would accept a connection for a node that hangs.
-type pulse struct {
-	dial   func() (net.Conn, error)
-	asking singleflight.Group
-	// owed says that the node has not answered the last question.
-	owed atomic.Bool
+// nodeProber checks that the node responds to HTTP/2. A TCP connect is not enough, since the kernel
+// accepts connections for a hung node.
+type nodeProber struct {
+	dial     func() (net.Conn, error)
+	inFlight singleflight.Group
+	// lastProbeUnanswered is true while the latest probe is pending or has failed.
+	lastProbeUnanswered atomic.Bool
 }
 
-// answers begins HTTP/2, and waits for the node's settings. Callers share a question that is under way.
-func (p *pulse) answers() bool {
-	_, err, _ := p.asking.Do("", func() (any, error) {
-		p.owed.Store(true)
-		err := p.ask()
-		p.owed.Store(err != nil)
+// isResponsive sends an HTTP/2 preface, and reports whether the node replies. Concurrent callers share one probe.
+func (p *nodeProber) isResponsive() bool {
+	_, err, _ := p.inFlight.Do("", func() (any, error) {
+		p.lastProbeUnanswered.Store(true)
+		err := p.probe()
+		p.lastProbeUnanswered.Store(err != nil)
 		return nil, err
 	})
 	return err == nil
 }
 
-// isLost reports whether the node owes an answer, and does not give it now.
-func (p *pulse) isLost() bool { return p.owed.Load() && !p.answers() }
+// isHung reports whether the latest probe is unanswered, and a probe now fails too.
+func (p *nodeProber) isHung() bool { return p.lastProbeUnanswered.Load() && !p.isResponsive() }
 
-func (p *pulse) ask() error {
+func (p *nodeProber) probe() error {
 	node, err := p.dial()
 	if err != nil {
 		return err
 	}
 	defer node.Close()
-	_ = node.SetDeadline(time.Now().Add(answerTimeout)) // It fails only if the write will.
+	_ = node.SetDeadline(time.Now().Add(answerTimeout)) // If SetDeadline fails, the write fails too.
 	if _, err := node.Write(frames.Header{Type: frames.Settings}.AppendTo([]byte(frames.ClientPreface))); err != nil {
 		return err
 	}

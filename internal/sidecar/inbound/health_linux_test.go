@@ -23,7 +23,7 @@ func TestGateHearsASiteThatOnlyListens(t *testing.T) {
 		DialNode: func() (net.Conn, error) { return conn, nil },
 	})}, siteOf("a")
 	h.admitOnly(t, a)
-	defer h.Shut()
+	defer h.CloseListener()
 	line := must((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
 	defer line.Close()
 	go func() { _, _ = io.Copy(node, node) }()

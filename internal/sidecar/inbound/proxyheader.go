@@ -9,14 +9,15 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// proxyHeaderBytes holds the longest header of version 1, which must be in the buffer whole.
+// proxyHeaderBytes is the size of the read buffer. The longest PROXY header of version 1 must fit into it whole.
 const proxyHeaderBytes = 256
 
-// withoutProxyHeader passes over the PROXY header with which a load balancer may begin a connection. The
-// address in it is not believed, so the balancer need not be named: only its key admits a site.
+// withoutProxyHeader wraps conn to skip the PROXY protocol header that a load balancer may send first.
+// The client address in it is ignored, since a neighbour is admitted only by its key. So the balancer's
+// address need not be configured as trusted.
 func withoutProxyHeader(conn net.Conn) net.Conn {
 	received := bufio.NewReaderSize(conn, proxyHeaderBytes)
-	return &afterHeader{Conn: conn, received: received, skip: sync.OnceValue(func() error {
+	return &proxyHeaderConn{Conn: conn, reader: received, skipHeader: sync.OnceValue(func() error {
 		if _, err := proxyproto.Read(received); !errors.Is(err, proxyproto.ErrNoProxyProtocol) {
 			return err
 		}
@@ -24,16 +25,16 @@ func withoutProxyHeader(conn net.Conn) net.Conn {
 	})}
 }
 
-// afterHeader skips the header in its first read, so that the deadline of the handshake applies.
-type afterHeader struct {
+// proxyHeaderConn skips a PROXY header in its first Read, so that the handshake's deadline applies to it.
+type proxyHeaderConn struct {
 	net.Conn
-	received *bufio.Reader
-	skip     func() error
+	reader     *bufio.Reader
+	skipHeader func() error
 }
 
-func (c *afterHeader) Read(p []byte) (int, error) {
-	if err := c.skip(); err != nil {
+func (c *proxyHeaderConn) Read(p []byte) (int, error) {
+	if err := c.skipHeader(); err != nil {
 		return 0, err
 	}
-	return c.received.Read(p)
+	return c.reader.Read(p)
 }

@@ -15,14 +15,14 @@ import (
 
 type nodeWithoutRoutes struct{}
 
-func (nodeWithoutRoutes) Lacks(fsm.Name) bool { return true }
-func (nodeWithoutRoutes) HasPeers() bool      { return false }
+func (nodeWithoutRoutes) LacksName(fsm.Name) bool { return true }
+func (nodeWithoutRoutes) HasPeers() bool          { return false }
 
 func TestFirstMessageOnAnAcceptedLinkWaitsForItsRoutes(t *testing.T) {
 	withStar(t, func(t *testing.T, hub *hub, a, _ site) {
 		stage := routewait.New()
 		stage.Reset(nodeWithoutRoutes{})
-		go stage.Serve(t.Context(), func(*slimcppb.RouteQueries) {})
+		go stage.SendQueries(t.Context(), func(*slimcppb.RouteQueries) {})
 		synctest.Wait()
 		conn, node := net.Pipe()
 		hub.options.RouteWait, hub.options.DialNode = stage, func() (net.Conn, error) { return conn, nil }

@@ -1,17 +1,21 @@
-// Package ledger remembers what has passed between a node and the cluster, so that neither a new leader
-// nor a new replica needs the node's route list before it goes on (protocol H10, H11).
+// Package ledger records the routes and names that have passed between a node and the cluster, so that
+// neither a new leader nor a new replica needs the node's route list before it goes on (protocol H10,
+// H11).
 //
-// That list has every name of the fleet, and a node takes no command while it makes one. The ledger has
-// two parts in its place:
+// That list has every name of the fleet, and a node handles no command while it builds one. The ledger
+// has two parts that replace it:
 //
 //	Part        Has                                             Is used when
 //	routes.go   the routes that the node has acknowledged       a leader begins to drive the node
 //	names.go    the node's own names, and the notices about     the sidecar registers at a replica
 //	            them that no replica has confirmed
 //
-// Each use compares a sum with what the cluster expects, and a difference has the node's list read. But
-// ledger and cluster have heard the same notices and acknowledgements, so equal sums do not show that
-// the node has told the truth. Whenever something happens whose effect only the list shows, the ledger
-// therefore says nothing until it has seen a list that began later. Only lacks.go and losses.go make do
-// with a guess.
+// A notice is a message in which the node announces or withdraws names. A recall is the ledger's
+// summary of the routes, which a new leader requests.
+//
+// Each use compares a checksum with what the cluster expects, and on a mismatch the node's route list
+// is read. But ledger and cluster are built from the same notices and acknowledgements, so both can be
+// wrong alike. After any event whose effect only the route list shows, the ledger is therefore stale,
+// and gives no answer until it has seen a list that began later. Only lacks.go and losses.go use stale
+// data, as an estimate.
 package ledger

@@ -5,21 +5,23 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// The wait for routes needs only a good guess (protocol H14): a wrong one costs a client a retry or a round trip to
-// the leader. So these answers outlast the doubts that silence the rest of the ledger. Each channel that ends at a
-// hub raises such a doubt.
+// The methods in this file answer even while the ledger is stale, as it is each time that a channel
+// ends at a hub. Their caller, package routewait, needs only a good estimate (protocol H14): a wrong
+// answer costs a client a retry, or a round trip to the leader.
 
-// Lacks reports whether the node neither has a route of a name nor announces it. It is false until a list has passed.
-func (l *Ledger) Lacks(name fsm.Name) bool {
-	encoded, _ := encode(name.Wire())
+// LacksName reports whether the node neither has a route for a name nor announces it. It is false until
+// the ledger has seen a route list.
+func (l *Ledger) LacksName(name fsm.Name) bool {
+	encoded, _ := encodeName(name.Wire())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hasGuess() && l.lastNames.names[encoded] == 0 && !l.lastRoutes.routesName(encoded)
+	return l.hasEstimate() && l.estimatedNames.appCountByName[encoded] == 0 && !l.estimatedRoutes.hasRouteFor(encoded)
 }
 
-// hasGuess reports whether a list has passed, and no bound has kept anything out of lastRoutes or lastNames.
-func (l *Ledger) hasGuess() bool {
-	return l.lastRoutes != nil && l.lastRoutes.count < maxRoutes && l.lastNames.bytes <= maxNameBytes
+// hasEstimate reports whether estimatedRoutes and estimatedNames are usable: the ledger has seen a
+// route list, and neither has reached its size limit.
+func (l *Ledger) hasEstimate() bool {
+	return l.estimatedRoutes != nil && l.estimatedRoutes.count < maxRoutes && l.estimatedNames.bytes <= maxNameBytes
 }
 
 // HasPeers reports whether the node has ever listed a connection to a sibling.

@@ -14,7 +14,7 @@ import (
 func (r *rig) wantLacks(want bool, names ...string) {
 	r.t.Helper()
 	for _, text := range names {
-		if name, _ := fsm.ParseName(wire(text)); r.Lacks(name) != want {
+		if name, _ := fsm.ParseName(wire(text)); r.LacksName(name) != want {
 			r.t.Errorf("the node lacks %s: %t", text, !want)
 		}
 	}
@@ -41,7 +41,7 @@ func TestLedgerKnowsOfPeers(t *testing.T) {
 	l := ledger.New()
 	for i, kind := range []controllerpb.ConnectionType{controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE, controllerpb.ConnectionType_CONNECTION_TYPE_PEER, 0} {
 		list := &controllerpb.ConnectionListResponse{Entries: []*controllerpb.ConnectionEntry{{ConnectionType: kind}}}
-		if l.Answered(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}}); l.HasPeers() != (i > 0) {
+		if l.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}}); l.HasPeers() != (i > 0) {
 			t.Errorf("after chunk %d the node has peers: %t", i, l.HasPeers())
 		}
 	}
@@ -56,7 +56,7 @@ func TestLedgerFollowsPins(t *testing.T) {
 		for _, route := range slices.Concat(sets, deletes) {
 			ack.RoutesStatus = append(ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: success})
 		}
-		r.Answered(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
+		r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 	}
 	obey(true, pinned, plain)
 	obey(false, nil, plain) // A new leader tries this text first.

@@ -15,70 +15,78 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// maxRequests bounds those that the node has yet to answer. A first command has 32 parts.
+// maxRequests bounds the tracked requests that the node has not answered yet. The first command after a
+// registration may be split into as many as 32 requests.
 const maxRequests = 128
 
-// Ledger is for one stream of a node. Its methods may be called by any goroutine, and never wait.
+// Ledger tracks a node's routes and names during one control stream of that node. Its methods are safe
+// for concurrent use, and never block.
 type Ledger struct {
-	// seed is random, so that nobody can choose names with equal hashes.
+	// seed seeds the hashes of names. It is random, so that nobody can choose names whose hashes collide.
 	seed uint64
 
 	mu sync.Mutex
-	// requests are those that the node has yet to answer, the oldest first.
-	requests []*request
-	// routes is nil while only the node's list can tell them, and so is names.
-	routes *routeTable
-	names  *nameSet
-	// lastNames is names, or what that was last together with all that has been announced since.
-	lastNames *nameSet
-	// lastRoutes is routes, or the last list together with all that has been acknowledged since. It is nil until a list.
-	lastRoutes *routeTable
-	// hasPeers says that some list of connections has had one.
-	hasPeers bool
-	refused  refusals
-	pins     pins
-	journal  journal
-	loss     loss
-	// resumed says that the present stream to a replica has begun without a repetition of the names.
-	resumed bool
+	// pending has the requests that the node has not answered yet, oldest first.
+	pending []*pendingRequest
+	// routes has the node's routes over links. ownNames has the names that the node announces. Each is
+	// nil while it is stale, until the next route list.
+	routes   *routeTable
+	ownNames *nameSet
+	// estimatedNames equals ownNames, but is kept when that becomes stale. It then has the last valid
+	// names, and all names announced since.
+	estimatedNames *nameSet
+	// estimatedRoutes equals routes, but is kept when that becomes stale. It then has the last route
+	// list, and all changes that the node has acknowledged since. It is nil before the first list.
+	estimatedRoutes *routeTable
+	// hasPeers is true once any of the node's connection lists has included a peer.
+	hasPeers         bool
+	refusedDeletions refusedDeletions
+	pins             pinnedRoutes
+	journal          noticeJournal
+	linkLoss         linkLoss
+	// resumedWithoutFullResend is true if the current stream to a replica began without announcing all names again.
+	resumedWithoutFullResend bool
 }
 
-// request is a message to the node. One field beside the id is set.
-type request struct {
-	id      string
-	command *command
-	list    *list
-	recall  *slimcppb.RecallRequest
+// pendingRequest is a message to the node that awaits an answer. Exactly one field besides id is set.
+type pendingRequest struct {
+	id        string
+	command   *commandSummary
+	routeList *pendingList
+	recall    *slimcppb.RecallRequest
 }
 
-// list gathers a route list. Its routes are in doubt, or its names nil, if something has happened that the list
-// may or may not show.
-type list struct {
-	routes  *routeTable
-	inDoubt bool
-	names   *nameSet
-	// noticed is what the node has said of its names since the request.
-	noticed []change
-	// unread counts the chunks that have come, less those that ReadChunk has understood.
-	unread int
+// pendingList accumulates a route list as its chunks arrive from the node. If routes or names change
+// meanwhile in a way that the list may have missed, that part is unusable: routesStale is then true, or
+// names is nil.
+type pendingList struct {
+	routes      *routeTable
+	routesStale bool
+	names       *nameSet
+	// nameChanges has the node's announcements and withdrawals since the list was requested.
+	nameChanges []nameChange
+	// unparsedChunks is the number of chunks received, minus those that ReadRouteListChunk has parsed.
+	unparsedChunks int
 }
 
-// New returns a ledger that knows nothing until a route list has passed.
+// New returns a ledger that is stale until it has seen a route list.
 func New() *Ledger {
 	seed := rand.Uint64()
-	return &Ledger{seed: seed, lastNames: newNameSet(), refused: refusals{routes: map[route]struct{}{}}, pins: pins{newRouteTable(seed)}}
+	return &Ledger{seed: seed, estimatedNames: newNameSet(), refusedDeletions: refusedDeletions{routes: map[route]struct{}{}}, pins: pinnedRoutes{newRouteTable(seed)}}
 }
 
-// Sending must see each message to the node, in their order. It takes a request for a recall out.
-func (l *Ledger) Sending(m *controllerpb.ControlMessage) {
-	r := &request{id: m.GetMessageId()}
+// ObserveRequest records a message to the node; call it for each, in order. If the message carries the
+// leader's request for the ledger's summary (a RecallRequest), that request is removed, since it is not
+// meant for the node.
+func (l *Ledger) ObserveRequest(m *controllerpb.ControlMessage) {
+	r := &pendingRequest{id: m.GetMessageId()}
 	switch payload := m.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommand:
-		r.command = commandOf(payload.ConfigCommand)
+		r.command = summarizeCommand(payload.ConfigCommand)
 	case *controllerpb.ControlMessage_RouteListRequest:
-		r.list = &list{routes: newRouteTable(l.seed), names: newNameSet()}
+		r.routeList = &pendingList{routes: newRouteTable(l.seed), names: newNameSet()}
 	case *controllerpb.ControlMessage_ConnectionListRequest:
-		if r.recall = note.OfList(payload.ConnectionListRequest).GetRecallRequest(); r.recall == nil {
+		if r.recall = note.OfListMessage(payload.ConnectionListRequest).GetRecallRequest(); r.recall == nil {
 			return
 		}
 		payload.ConnectionListRequest.Reset()
@@ -87,27 +95,28 @@ func (l *Ledger) Sending(m *controllerpb.ControlMessage) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.requests) == maxRequests {
-		l.requests = slices.Delete(l.requests, 0, 1)
-		l.doubtRoutes()
+	if len(l.pending) == maxRequests {
+		l.pending = slices.Delete(l.pending, 0, 1)
+		l.invalidateRoutes()
 	}
-	l.requests = append(l.requests, r)
-	l.expireLoss()
-	l.noteSets(r.command)
+	l.pending = append(l.pending, r)
+	l.expireLinkLoss()
+	l.recordRoutesSetDuringLoss(r.command)
 }
 
-// ReadChunk must see each chunk of a route list before anything is taken out of it.
-func (l *Ledger) ReadChunk(chunk brief.Chunk) {
+// ReadRouteListChunk records the routes and names in a chunk of a route list. Call it for each chunk, before the
+// chunk is trimmed.
+func (l *Ledger) ReadRouteListChunk(chunk brief.Chunk) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	at := l.find(chunk.RequestID)
-	if at < 0 || l.requests[at].list == nil {
+	at := l.indexOfRequest(chunk.RequestID)
+	if at < 0 || l.pending[at].routeList == nil {
 		return
 	}
-	list := l.requests[at].list
+	list := l.pending[at].routeList
 	overLink := func(name, linkID []byte, connection uint64) {
 		if !list.routes.addListed(name, linkID, connection) {
-			list.inDoubt = true
+			list.routesStale = true
 		}
 	}
 	served := func(encoded []byte) {
@@ -115,115 +124,120 @@ func (l *Ledger) ReadChunk(chunk brief.Chunk) {
 		if list.names == nil || proto.Unmarshal(encoded, wire) != nil {
 			return
 		}
-		if name, ok := encode(wire); ok && !list.names.add(name) {
+		if name, ok := encodeName(wire); ok && !list.names.add(name) {
 			list.names = nil
 		}
 	}
 	if chunk.WalkRoutes(overLink, served) {
-		list.unread--
+		list.unparsedChunks--
 	}
 }
 
-// Answered must see each message of the node. It adds the recall to a list of connections, if one was asked for.
-func (l *Ledger) Answered(m *controllerpb.ControlMessage) {
+// ObserveAnswer updates the ledger from a message of the node; call it for each. It attaches the
+// ledger's summary (Recall) to a connection list, if the leader has requested one.
+func (l *Ledger) ObserveAnswer(m *controllerpb.ControlMessage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch payload := m.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommandAck:
-		l.acknowledged(payload.ConfigCommandAck)
+		l.applyAck(payload.ConfigCommandAck)
 	case *controllerpb.ControlMessage_RouteListResponse:
-		l.listed(payload.RouteListResponse)
+		l.onRouteListChunk(payload.RouteListResponse)
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		chunk := payload.ConnectionListResponse
 		l.hasPeers = l.hasPeers || slices.ContainsFunc(chunk.GetEntries(), isPeer)
-		if l.routes != nil && !l.routes.hasConnections(chunk.GetEntries()) {
+		if l.routes != nil && !l.routes.syncConnections(chunk.GetEntries()) {
 			l.routes = nil
 		}
 		if chunk.GetDone() {
-			if r := l.take(chunk.GetOriginalMessageId()); r != nil && r.recall != nil {
-				recall := &slimcppb.Recall{Routes: l.routes.recall(r.recall, &l.refused), Resumed: l.resumed, Pins: l.pins.recall(r.recall)}
+			if r := l.completeRequest(chunk.GetOriginalMessageId()); r != nil && r.recall != nil {
+				recall := &slimcppb.Recall{Routes: l.routes.summaryForLeader(r.recall, &l.refusedDeletions), Resumed: l.resumedWithoutFullResend, Pins: l.pins.summaryForLeader(r.recall)}
 				note.Attach(chunk, &slimcppb.SidecarNote{Recall: recall})
 			}
 		}
 	}
 }
 
-func (l *Ledger) find(id string) int {
-	return slices.IndexFunc(l.requests, func(r *request) bool { return r.id == id })
+func (l *Ledger) indexOfRequest(id string) int {
+	return slices.IndexFunc(l.pending, func(r *pendingRequest) bool { return r.id == id })
 }
 
-// take returns the request that an answer ends, or nil. A node answers in order, so the requests before it
-// will never be answered, and what became of a command among them is not known.
-func (l *Ledger) take(id string) *request {
-	at := l.find(id)
+// completeRequest removes and returns the pending request with this id, or nil. A node answers in
+// order, so all earlier requests will never be answered, and are dropped. If a command is among them,
+// its effect is unknown, and the routes become stale.
+func (l *Ledger) completeRequest(id string) *pendingRequest {
+	at := l.indexOfRequest(id)
 	if at < 0 {
 		return nil
 	}
-	answered := l.requests[at]
-	if slices.ContainsFunc(l.requests[:at], func(r *request) bool { return r.command != nil }) {
-		l.routes = nil // A list that was asked for after that command shows its effect.
+	answered := l.pending[at]
+	if slices.ContainsFunc(l.pending[:at], func(r *pendingRequest) bool { return r.command != nil }) {
+		l.routes = nil // Pending route lists stay valid, since they were requested after the unanswered command.
 	}
-	l.requests = slices.Delete(l.requests, 0, at+1)
+	l.pending = slices.Delete(l.pending, 0, at+1)
 	return answered
 }
 
-func (l *Ledger) acknowledged(ack *controllerpb.ConfigurationCommandAck) {
-	r := l.take(ack.GetOriginalMessageId())
+func (l *Ledger) applyAck(ack *controllerpb.ConfigurationCommandAck) {
+	r := l.completeRequest(ack.GetOriginalMessageId())
 	if r == nil || r.command == nil {
-		l.doubtRoutes()
+		l.invalidateRoutes()
 		return
 	}
-	l.refused.apply(r.command, ack)
-	l.pins.apply(r.command.sets)
-	if l.lastRoutes != nil && !l.lastRoutes.apply(r.command, ack) {
-		l.routes = nil // The lists under way were asked for later, and will tell.
+	l.refusedDeletions.recordAck(r.command, ack)
+	l.pins.recordSetRoutes(r.command.routesToSet)
+	if l.estimatedRoutes != nil && !l.estimatedRoutes.applyAck(r.command, ack) {
+		l.routes = nil // Pending route lists stay valid, since they were requested after this command.
 	}
 }
 
-// listed counts a chunk. After the last one the list replaces what the ledger had.
-func (l *Ledger) listed(chunk *controllerpb.RouteListResponse) {
-	at := l.find(chunk.GetOriginalMessageId())
-	if at < 0 || l.requests[at].list == nil {
+// onRouteListChunk counts a chunk of a route list. After the last chunk, the list replaces the ledger's
+// routes and names.
+func (l *Ledger) onRouteListChunk(chunk *controllerpb.RouteListResponse) {
+	at := l.indexOfRequest(chunk.GetOriginalMessageId())
+	if at < 0 || l.pending[at].routeList == nil {
 		return
 	}
-	list := l.requests[at].list
-	if list.unread++; !chunk.GetDone() {
+	list := l.pending[at].routeList
+	if list.unparsedChunks++; !chunk.GetDone() {
 		return
 	}
-	l.take(chunk.GetOriginalMessageId())
-	if list.unread > 0 {
+	l.completeRequest(chunk.GetOriginalMessageId())
+	if list.unparsedChunks > 0 {
 		return
 	}
-	l.noteSurvivors(list.routes)
-	l.pins.keepListed(list.routes)
-	l.routes, l.lastRoutes = nil, list.routes
-	if !list.inDoubt {
-		l.refused.keepHeld(list.routes)
+	l.recordSurvivingRoutes(list.routes)
+	l.pins.retainListed(list.routes)
+	l.routes, l.estimatedRoutes = nil, list.routes
+	if !list.routesStale {
+		l.refusedDeletions.retainInstalled(list.routes)
 		l.routes = list.routes
 	}
-	if list.names != nil && list.names.catchUp(list.noticed) {
-		l.names, l.lastNames = list.names, list.names
+	if list.names != nil && list.names.applyChanges(list.nameChanges) {
+		l.ownNames, l.estimatedNames = list.names, list.names
 	}
 }
 
-// doubtRoutes is for an event that the lists under way may have missed too.
-func (l *Ledger) doubtRoutes() {
+// invalidateRoutes marks the ledger's routes as stale, and also those of every route list that is still
+// arriving. Call it after a change of routes that those lists may have missed too.
+func (l *Ledger) invalidateRoutes() {
 	l.routes = nil
-	for list := range l.lists {
-		list.inDoubt = true
+	for list := range l.pendingLists {
+		list.routesStale = true
 	}
 }
 
-func (l *Ledger) lists(yield func(*list) bool) {
-	for _, r := range l.requests {
-		if r.list != nil && !yield(r.list) {
+func (l *Ledger) pendingLists(yield func(*pendingList) bool) {
+	for _, r := range l.pending {
+		if r.routeList != nil && !yield(r.routeList) {
 			return
 		}
 	}
 }
 
-// encode returns the bytes by which the cluster knows a name. It is false for one that the cluster skips.
-func encode(wire *dataplanepb.Name) (string, bool) {
+// encodeName returns the canonical encoding by which the cluster identifies a name. It returns false
+// for an invalid name, which the cluster skips.
+func encodeName(wire *dataplanepb.Name) (string, bool) {
 	name, err := fsm.ParseName(wire)
 	if err != nil {
 		return "", false

@@ -7,8 +7,9 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// A node reports a lost link by withdrawing each name that it routed over the link, in a message of its own. The
-// first withdrawals make the leader read the node's lists. This file tells which of the others are news (protocol H16).
+// A node reports a lost link by withdrawing each name that it routed over the link, in a message of its
+// own. The first withdrawals make the leader read the node's lists. This file decides which of the
+// later ones are news to the leader (protocol H16).
 //
 // Say that a site loses its link with hub-a:
 //
@@ -20,101 +21,109 @@ import (
 //	a name that a command has set since the loss  yes    the same
 
 const (
-	// firstWithdrawals are news in any case. They are more than a replica takes for a burst, so that a new leader
-	// also reads the list of a node that may have dropped an announcement among them (protocol N8).
-	firstWithdrawals = 100
-	// lossPause is the time without a withdrawal after which the next one is taken to be about another loss.
-	lossPause = 5 * time.Second
+	// alwaysForwardedWithdrawals is how many withdrawals are forwarded unfiltered after a link is lost.
+	// That is enough for a replica to record a burst, after which even a new leader reads the node's
+	// route list. The list shows any announcement that the node has dropped under that load (protocol
+	// N8).
+	alwaysForwardedWithdrawals = 100
+	// lossIdleTimeout is the time without a withdrawal after which the next one counts as another lost link.
+	lossIdleTimeout = 5 * time.Second
 )
 
-// loss follows the withdrawals of names that are not the node's own. The zero value is no loss.
-type loss struct {
-	withdrawals int
-	lastAt      time.Time
-	// routedElsewhere has the hashes of the names that may have a route beside the lost one, although the ledger
-	// does not show two. It stops growing at maxRoutes.
-	routedElsewhere map[uint64]struct{}
+// linkLoss tracks the withdrawals that a node sends after losing a link. They are recognized by their
+// names, which are not the node's own. The zero value means that no loss is in progress.
+type linkLoss struct {
+	withdrawals      int
+	lastWithdrawalAt time.Time
+	// namesWithOtherRoute has the hashes of the names that may have a second route besides the lost one,
+	// although the ledger does not show two. It stops growing at maxRoutes.
+	namesWithOtherRoute map[uint64]struct{}
 }
 
-// OnlyRepeatsLoss must see each notice before Noticed does. It reports whether a notice says no more than earlier
-// ones have: that the node has lost a link.
-func (l *Ledger) OnlyRepeatsLoss(notice *controllerpb.ConfigurationCommand) bool {
+// IsRedundantWithdrawal reports whether a message of the node only withdraws names of a lost link,
+// which earlier withdrawals have already revealed. Call it for each announcement and withdrawal, before
+// RecordNotice.
+func (l *Ledger) IsRedundantWithdrawal(notice *controllerpb.ConfigurationCommand) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.expireLoss()
+	l.expireLinkLoss()
 	isNews := len(notice.GetRoutesToDelete()) == 0 || len(notice.GetRoutesToSet())+len(notice.GetConnectionsReceived()) > 0
 	for _, withdrawn := range notice.GetRoutesToDelete() {
-		name, ok := encode(withdrawn.GetName())
-		if !ok || l.lastNames.names[name] > 0 {
+		name, ok := encodeName(withdrawn.GetName())
+		if !ok || l.estimatedNames.appCountByName[name] > 0 {
 			isNews = true
 			continue
 		}
-		l.prolongLoss()
-		l.loss.withdrawals++
+		l.startOrExtendLinkLoss()
+		l.linkLoss.withdrawals++
 		isNews = isNews || !l.hadOnlyLostRoute(name)
 	}
-	// The siblings of a node take over each name as it is withdrawn (protocol C16).
-	return !isNews && !l.hasPeers && l.loss.withdrawals > firstWithdrawals
+	// A node with peers needs every withdrawal forwarded, since its siblings take over each name as it
+	// is withdrawn (protocol C16).
+	return !isNews && !l.hasPeers && l.linkLoss.withdrawals > alwaysForwardedWithdrawals
 }
 
-func (l *Ledger) expireLoss() {
-	if time.Since(l.loss.lastAt) >= lossPause {
-		l.loss = loss{}
+func (l *Ledger) expireLinkLoss() {
+	if time.Since(l.linkLoss.lastWithdrawalAt) >= lossIdleTimeout {
+		l.linkLoss = linkLoss{}
 	}
 }
 
-// prolongLoss restarts the pause that ends a loss. If there is no loss, it begins one with the unanswered commands.
-func (l *Ledger) prolongLoss() {
-	if l.loss.routedElsewhere == nil {
-		l.loss.routedElsewhere = map[uint64]struct{}{}
-		for _, r := range l.requests {
-			l.noteSets(r.command)
+// startOrExtendLinkLoss restarts the idle timeout of the current link loss. If none is in progress, it
+// starts one, and records the names whose routes are being set by unanswered commands.
+func (l *Ledger) startOrExtendLinkLoss() {
+	if l.linkLoss.namesWithOtherRoute == nil {
+		l.linkLoss.namesWithOtherRoute = map[uint64]struct{}{}
+		for _, r := range l.pending {
+			l.recordRoutesSetDuringLoss(r.command)
 		}
 	}
-	l.loss.lastAt = time.Now()
+	l.linkLoss.lastWithdrawalAt = time.Now()
 }
 
-// noteSets adds the names of a command to the present loss, if there is one. The command may be nil.
-func (l *Ledger) noteSets(c *command) {
-	if c == nil || l.loss.routedElsewhere == nil {
+// recordRoutesSetDuringLoss records that the names whose routes c sets may have another route than the
+// lost one. It does nothing if c is nil, or no link loss is in progress.
+func (l *Ledger) recordRoutesSetDuringLoss(c *commandSummary) {
+	if c == nil || l.linkLoss.namesWithOtherRoute == nil {
 		return
 	}
-	for _, set := range c.sets {
-		if name, ok := encode(set.GetName()); ok {
-			l.loss.add(brief.HashName(l.seed, []byte(name)))
+	for _, set := range c.routesToSet {
+		if name, ok := encodeName(set.GetName()); ok {
+			l.linkLoss.addNameWithOtherRoute(brief.HashName(l.seed, []byte(name)))
 		}
 	}
 }
 
-// noteSurvivors adds to the loss the names that have lost one route and kept another, according to a list that is about
-// to replace the ledger's routes. Afterwards the ledger would take the route that has survived for the lost one.
-func (l *Ledger) noteSurvivors(listed *routeTable) {
-	if l.lastRoutes == nil {
+// recordSurvivingRoutes records the names that have lost one route and kept another, according to a new
+// route list. Call it before that list replaces the ledger's routes: the ledger then shows only one
+// route for such a name, and would mistake it for the lost one.
+func (l *Ledger) recordSurvivingRoutes(listed *routeTable) {
+	if l.estimatedRoutes == nil {
 		return
 	}
-	l.expireLoss()
-	for linkID, hashes := range l.lastRoutes.links {
+	l.expireLinkLoss()
+	for linkID, hashes := range l.estimatedRoutes.hashesByLink {
 		for hash := range hashes {
-			if _, isKept := listed.links[linkID][hash]; !isKept && listed.linksOfHash(hash) > 0 {
-				l.prolongLoss()
-				l.loss.add(hash)
+			if _, isKept := listed.hashesByLink[linkID][hash]; !isKept && listed.countLinksByHash(hash) > 0 {
+				l.startOrExtendLinkLoss()
+				l.linkLoss.addNameWithOtherRoute(hash)
 			}
 		}
 	}
 }
 
-func (s *loss) add(hash uint64) {
-	if len(s.routedElsewhere) < maxRoutes {
-		s.routedElsewhere[hash] = struct{}{}
+func (s *linkLoss) addNameWithOtherRoute(hash uint64) {
+	if len(s.namesWithOtherRoute) < maxRoutes {
+		s.namesWithOtherRoute[hash] = struct{}{}
 	}
 }
 
-// hadOnlyLostRoute reports whether the node has no route of a withdrawn name but the one that has ended. The ledger
-// has that route until a list has passed, and none afterwards.
+// hadOnlyLostRoute reports whether a withdrawn name had no route but the one over the lost link. Such a
+// name has one route in the ledger until the next route list, and none afterwards.
 func (l *Ledger) hadOnlyLostRoute(name string) bool {
-	if !l.hasGuess() || len(l.loss.routedElsewhere) == maxRoutes {
+	if !l.hasEstimate() || len(l.linkLoss.namesWithOtherRoute) == maxRoutes {
 		return false
 	}
-	_, isRoutedElsewhere := l.loss.routedElsewhere[brief.HashName(l.seed, []byte(name))]
-	return !isRoutedElsewhere && l.lastRoutes.linksOf(name) <= 1
+	_, isRoutedElsewhere := l.linkLoss.namesWithOtherRoute[brief.HashName(l.seed, []byte(name))]
+	return !isRoutedElsewhere && l.estimatedRoutes.countLinks(name) <= 1
 }

@@ -14,8 +14,8 @@ const spareLink = "spare"
 // isNews gives the ledger a withdrawal, as the sidecar does.
 func (r *rig) isNews(names ...string) bool {
 	notice := &controllerpb.ConfigurationCommand{RoutesToDelete: routes(nil, names...)}
-	repeats := r.OnlyRepeatsLoss(notice)
-	r.Noticed(notice)
+	repeats := r.IsRedundantWithdrawal(notice)
+	r.RecordNotice(notice)
 	return !repeats
 }
 
@@ -36,12 +36,12 @@ func (r *rig) sendOverSpare(name string) (id string) {
 func (r *rig) setOverSpare(name string) {
 	status := &controllerpb.RouteAck{Route: routes(new(spareLink), name)[0], Success: true}
 	ack := &controllerpb.ConfigurationCommandAck{OriginalMessageId: r.sendOverSpare(name), RoutesStatus: []*controllerpb.RouteAck{status}}
-	r.Answered(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
+	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
 func (r *rig) listPeer() {
 	list := &controllerpb.ConnectionListResponse{Entries: []*controllerpb.ConnectionEntry{{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER}}}
-	r.Answered(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
+	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
 }
 
 func TestWhichWithdrawalsOfALostLinkAreNews(t *testing.T) {
@@ -89,7 +89,7 @@ func TestANoticeWithMoreThanLostRoutesIsNews(t *testing.T) {
 		"a malformed name": {RoutesToDelete: []*controllerpb.Route{{}}},
 		"nothing":          {},
 	} {
-		if r.OnlyRepeatsLoss(notice) {
+		if r.IsRedundantWithdrawal(notice) {
 			t.Errorf("a notice with %s is no news", what)
 		}
 	}

@@ -14,195 +14,210 @@ import (
 )
 
 const (
-	// maxNameBytes bounds the node's own names. That is room for about 200,000.
+	// maxNameBytes bounds the total size of the node's own names. It is enough for about 200,000.
 	maxNameBytes = 16 << 20
-	// maxNotices and maxNoticeBytes bound the unconfirmed notices. A replica would take more of them
-	// at once for a burst, and have the node's list read anyway (protocol N8).
+	// maxNotices and maxNoticeBytes bound the announcements and withdrawals that are kept for
+	// resending. If more were resent at once, a replica would treat them as a burst, after which the
+	// leader reads the node's route list anyway (protocol N8).
 	maxNotices     = 64
 	maxNoticeBytes = 256 << 10
-	// A node that has sent more than maxNotices within burstTime may have dropped some.
-	burstTime = 2 * time.Second
-	// maxNoticedNames bounds the names that change while one list is under way.
-	maxNoticedNames = 4096
+	// A node that has sent more than maxNotices announcements and withdrawals within burstWindow may
+	// have dropped some.
+	burstWindow = 2 * time.Second
+	// maxListNameChanges bounds the name changes that are recorded while one route list is pending.
+	maxListNameChanges = 4096
 )
 
 // nameSet counts the applications that may serve each encoded name.
 type nameSet struct {
-	names map[string]int
-	bytes int
+	appCountByName map[string]int
+	bytes          int
 }
 
-func newNameSet() *nameSet { return &nameSet{names: map[string]int{}} }
+func newNameSet() *nameSet { return &nameSet{appCountByName: map[string]int{}} }
 
-// add is false beyond the bound.
+// add counts one more application for a name. It returns false if the set exceeds maxNameBytes.
 func (s *nameSet) add(name string) bool {
-	if s.names[name]++; s.names[name] == 1 {
+	if s.appCountByName[name]++; s.appCountByName[name] == 1 {
 		s.bytes += len(name)
 	}
 	return s.bytes <= maxNameBytes
 }
 
-// remove is false unless exactly one application has served the name. A node also withdraws a name
-// that another of its applications still serves (protocol N7).
+// remove deletes a name if exactly one application has served it. Otherwise it returns false, since the
+// name may still be served: a node withdraws a name even if another of its applications has it
+// (protocol N7).
 func (s *nameSet) remove(name string) bool {
-	if s.names[name] != 1 {
+	if s.appCountByName[name] != 1 {
 		return false
 	}
-	delete(s.names, name)
+	delete(s.appCountByName, name)
 	s.bytes -= len(name)
 	return true
 }
 
-// change is an announcement or a withdrawal.
-type change struct {
+// nameChange is the announcement or withdrawal of one name.
+type nameChange struct {
 	name      string
 	announced bool
 }
 
-// catchUp applies the changes that a list may or may not show. It is false if the outcome is unclear.
-func (s *nameSet) catchUp(changes []change) bool {
+// applyChanges applies the announcements and withdrawals that happened while a route list was being
+// read, and that the list may already include. It returns false if the result is ambiguous or too
+// large.
+func (s *nameSet) applyChanges(changes []nameChange) bool {
 	for _, c := range changes {
 		if c.announced && !s.add(c.name) {
 			return false
 		}
-		if !c.announced && s.names[c.name] > 0 && !s.remove(c.name) {
+		if !c.announced && s.appCountByName[c.name] > 0 && !s.remove(c.name) {
 			return false
 		}
 	}
 	return true
 }
 
-// Notice is a message of the node about its names.
+// Notice is a numbered message in which the node announces or withdraws names.
 type Notice struct {
 	Number uint64
-	// Announced and Withdrawn must not be changed.
+	// Announced and Withdrawn are the message's names. The caller must not modify them.
 	Announced, Withdrawn []*controllerpb.Route
 
-	// added and removed are the names that it has changed in the ledger.
-	added, removed []string
-	bytes          int
+	// addedNames and removed are the encoded names that the notice has added to and removed from the ledger.
+	addedNames, removedNames []string
+	bytes                    int
 }
 
-// journal has the notices that no replica has confirmed.
-type journal struct {
+// noticeJournal keeps the node's announcements and withdrawals for resending, until a replica confirms
+// that they are in the Raft log.
+type noticeJournal struct {
 	notices []Notice
 	bytes   int
-	// last is the number of the newest notice, and confirmed that of the newest one in the cluster's log.
-	last, confirmed uint64
-	// gap is the number of the newest notice that cannot be sent again. Until that is confirmed, only a
-	// repetition of all names makes up for it.
-	gap uint64
-	// times has when the last notices came, each at its number modulo the length.
-	times [maxNotices]time.Time
+	// lastNumber is the sequence number of the newest notice. confirmedNumber is the highest one known
+	// to be in the cluster's log.
+	lastNumber, confirmedNumber uint64
+	// lastDroppedNumber is the sequence number of the newest announcement or withdrawal that cannot be
+	// resent. Until a replica confirms that number, a new replica must be sent all of the node's names.
+	lastDroppedNumber uint64
+	// arrivalTimes is a ring buffer of when the latest notices arrived, indexed by sequence number
+	// modulo its length.
+	arrivalTimes [maxNotices]time.Time
 }
 
-// skip gives up all notices up to the newest.
-func (j *journal) skip() { j.notices, j.bytes, j.gap = nil, 0, max(j.gap, j.last) }
+// dropAll discards all notices in the journal, so that they cannot be resent.
+func (j *noticeJournal) dropAll() {
+	j.notices, j.bytes, j.lastDroppedNumber = nil, 0, max(j.lastDroppedNumber, j.lastNumber)
+}
 
-// Noticed must see each notice of the node, whether or not a replica gets it. It returns its number.
-func (l *Ledger) Noticed(command *controllerpb.ConfigurationCommand) uint64 {
+// RecordNotice records an announcement or withdrawal of the node, and returns its sequence number. Call
+// it for each, whether or not a replica gets it.
+func (l *Ledger) RecordNotice(command *controllerpb.ConfigurationCommand) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j := &l.journal
-	j.last++
-	notice := Notice{Number: j.last, Announced: command.GetRoutesToSet(), Withdrawn: command.GetRoutesToDelete(), bytes: proto.Size(command)}
-	if earlier := &j.times[j.last%maxNotices]; !earlier.IsZero() && time.Since(*earlier) < burstTime {
-		l.doubtNames()
+	j.lastNumber++
+	notice := Notice{Number: j.lastNumber, Announced: command.GetRoutesToSet(), Withdrawn: command.GetRoutesToDelete(), bytes: proto.Size(command)}
+	if earlier := &j.arrivalTimes[j.lastNumber%maxNotices]; !earlier.IsZero() && time.Since(*earlier) < burstWindow {
+		l.invalidateNames()
 	}
-	j.times[j.last%maxNotices] = time.Now()
+	j.arrivalTimes[j.lastNumber%maxNotices] = time.Now()
 
 	for _, route := range notice.Announced {
-		if name, ok := encode(route.GetName()); ok && route.LinkId == nil && l.announce(name) {
-			notice.added = append(notice.added, name)
+		if name, ok := encodeName(route.GetName()); ok && route.LinkId == nil && l.recordAnnouncement(name) {
+			notice.addedNames = append(notice.addedNames, name)
 		}
 	}
 	for _, route := range notice.Withdrawn {
-		if name, ok := encode(route.GetName()); ok && l.withdraw(name) {
-			notice.removed = append(notice.removed, name)
+		if name, ok := encodeName(route.GetName()); ok && l.recordWithdrawal(name) {
+			notice.removedNames = append(notice.removedNames, name)
 		}
 	}
 	j.notices = append(j.notices, notice)
 	j.bytes += notice.bytes
-	if l.names == nil || len(j.notices) > maxNotices || j.bytes > maxNoticeBytes {
-		j.skip()
+	if l.ownNames == nil || len(j.notices) > maxNotices || j.bytes > maxNoticeBytes {
+		j.dropAll()
 	}
 	return notice.Number
 }
 
-// CountForeign counts the names that are not known to be the node's own. A node withdraws such names when it
-// loses a link.
-func (l *Ledger) CountForeign(routes []*controllerpb.Route) (count int) {
+// CountForeignNames counts the routes whose names are not known to be the node's own. A node withdraws
+// such names when it loses a link.
+func (l *Ledger) CountForeignNames(routes []*controllerpb.Route) (count int) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, route := range routes {
-		if name, ok := encode(route.GetName()); ok && l.lastNames.names[name] == 0 {
+		if name, ok := encodeName(route.GetName()); ok && l.estimatedNames.appCountByName[name] == 0 {
 			count++
 		}
 	}
 	return count
 }
 
-// announce reports whether the name is new to the ledger.
-func (l *Ledger) announce(name string) bool {
-	l.tellLists(change{name, true})
-	if l.lastNames.bytes > maxNameBytes || !l.lastNames.add(name) {
-		l.names = nil
+// recordAnnouncement records an announced name, and reports whether it is new to the ledger.
+func (l *Ledger) recordAnnouncement(name string) bool {
+	l.recordInPendingLists(nameChange{name, true})
+	if l.estimatedNames.bytes > maxNameBytes || !l.estimatedNames.add(name) {
+		l.ownNames = nil
 	}
-	return l.names != nil && l.names.names[name] == 1
+	return l.ownNames != nil && l.ownNames.appCountByName[name] == 1
 }
 
-// Services returns the hashes of the node's own names. It may have some that have ended since the last list.
-func (l *Ledger) Services() map[[3]uint64]bool {
+// OwnNameHashes returns the hashes of the names that the node announces. It may include names that have
+// ended since the last route list.
+func (l *Ledger) OwnNameHashes() map[[3]uint64]bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	services := map[[3]uint64]bool{}
-	for encoded := range l.lastNames.names {
+	for encoded := range l.estimatedNames.appCountByName {
 		var name dataplanepb.Name
-		_ = proto.Unmarshal([]byte(encoded), &name) // The ledger has encoded it.
+		_ = proto.Unmarshal([]byte(encoded), &name) // Unmarshal cannot fail, since the ledger has encoded the name itself.
 		hashes := name.GetName()
 		services[[3]uint64{hashes.GetComponent_0(), hashes.GetComponent_1(), hashes.GetComponent_2()}] = true
 	}
 	return services
 }
 
-// withdraw reports whether the name has surely ended. A node also withdraws each name that it routed
-// over a lost link, even its own (protocol N7). After such a withdrawal only a list can tell.
-func (l *Ledger) withdraw(name string) bool {
-	if l.names == nil || l.routes == nil || l.routes.routesName(name) || !l.names.remove(name) {
-		l.doubtNames()
-		l.doubtRoutes()
+// recordWithdrawal records a withdrawn name, and reports whether the node has certainly stopped serving
+// it. That is uncertain if the node also routes the name, since it withdraws each name of a lost link,
+// even its own (protocol N7). An uncertain withdrawal makes the ledger stale.
+func (l *Ledger) recordWithdrawal(name string) bool {
+	if l.ownNames == nil || l.routes == nil || l.routes.hasRouteFor(name) || !l.ownNames.remove(name) {
+		l.invalidateNames()
+		l.invalidateRoutes()
 		return false
 	}
-	l.tellLists(change{name, false})
+	l.recordInPendingLists(nameChange{name, false})
 	return true
 }
 
-func (l *Ledger) tellLists(c change) {
-	for list := range l.lists {
-		if len(list.noticed) == maxNoticedNames {
+func (l *Ledger) recordInPendingLists(c nameChange) {
+	for list := range l.pendingLists {
+		if len(list.nameChanges) == maxListNameChanges {
 			list.names = nil
 		} else {
-			list.noticed = append(list.noticed, c)
+			list.nameChanges = append(list.nameChanges, c)
 		}
 	}
 }
 
-// doubtNames is for an event that the lists under way may have missed too.
-func (l *Ledger) doubtNames() {
-	l.names = nil
-	for list := range l.lists {
+// invalidateNames marks the ledger's names as stale, and also those of every route list that is still
+// arriving. Call it after a change of names that those lists may have missed too.
+func (l *Ledger) invalidateNames() {
+	l.ownNames = nil
+	for list := range l.pendingLists {
 		list.names = nil
 	}
 }
 
-// Confirm forgets the notices up to a number, which a replica has found in the cluster's log.
-func (l *Ledger) Confirm(number uint64) {
+// ConfirmNoticesUpTo stops keeping the announcements and withdrawals up to a sequence number, once a
+// replica has confirmed that they are in the Raft log.
+func (l *Ledger) ConfirmNoticesUpTo(number uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j := &l.journal
-	j.confirmed = max(j.confirmed, min(number, j.last))
+	j.confirmedNumber = max(j.confirmedNumber, min(number, j.lastNumber))
 	j.notices = slices.DeleteFunc(j.notices, func(notice Notice) bool {
-		if notice.Number > j.confirmed {
+		if notice.Number > j.confirmedNumber {
 			return false
 		}
 		j.bytes -= notice.bytes
@@ -210,31 +225,33 @@ func (l *Ledger) Confirm(number uint64) {
 	})
 }
 
-// Resume begins a stream to a replica, which knows some names of the node; nil: it has not said which.
-// It returns the notices that the replica lacks. If it is false, the caller repeats all names, and then
-// calls Repeated.
+// Resume returns the announcements and withdrawals that the cluster lacks, when a stream to a new
+// replica begins. known is the replica's checksum of the node's names, or nil if it has sent none. If
+// ok is false, the caller announces all names again, and then calls EndFullResend.
 //
-// Say that the node has announced a, b and c, and that only a is confirmed. The state may have {a}, {a, b} or
-// {a, b, c}, since a confirmation can be lost. The sum tells which, so only the rest is sent again. Any other
-// sum means that the cluster has forgotten something, as after a departure or a restore.
+// Say that the node has announced a, b and c, and that only a is confirmed. The state may have {a}, {a,
+// b} or {a, b, c}, since a confirmation can be lost. The checksum shows which, so only the rest is sent
+// again. Any other checksum means that the cluster has forgotten something, as after a departure or a
+// restore.
 func (l *Ledger) Resume(known *slimcppb.KnownNames) (missed []Notice, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	j, from := &l.journal, -1
-	if known != nil && l.names != nil && j.confirmed >= j.gap {
-		from = l.firstMissed(known)
+	if known != nil && l.ownNames != nil && j.confirmedNumber >= j.lastDroppedNumber {
+		from = l.firstMissedNotice(known)
 	}
-	if l.resumed = from >= 0; !l.resumed {
-		j.skip()
-		j.gap = math.MaxUint64
+	if l.resumedWithoutFullResend = from >= 0; !l.resumedWithoutFullResend {
+		j.dropAll()
+		j.lastDroppedNumber = math.MaxUint64
 		return nil, false
 	}
 	return slices.Clone(j.notices[from:]), true
 }
 
-// firstMissed returns the earliest place in the journal at which the names had a sum, or -1. A notice
-// that changes no name may tell of a second application, so one that may be missed is sent again.
-func (l *Ledger) firstMissed(known *slimcppb.KnownNames) int {
+// firstMissedNotice returns the index in the journal from which to resend, or -1: the earliest index at
+// which the node's names had the replica's checksum. Several indexes match if an announcement adds no
+// new name. It must still be resent, since it may show that a second application serves the name.
+func (l *Ledger) firstMissedNotice(known *slimcppb.KnownNames) int {
 	sumOf := func(names ...string) (sum uint64) {
 		for _, name := range names {
 			sum += brief.HashName(known.GetSeed(), []byte(name))
@@ -242,7 +259,7 @@ func (l *Ledger) firstMissed(known *slimcppb.KnownNames) int {
 		return sum
 	}
 	var sum uint64
-	for name := range l.names.names {
+	for name := range l.ownNames.appCountByName {
 		sum += sumOf(name)
 	}
 	first := -1
@@ -250,19 +267,19 @@ func (l *Ledger) firstMissed(known *slimcppb.KnownNames) int {
 		first = len(l.journal.notices)
 	}
 	for at, notice := range slices.Backward(l.journal.notices) {
-		if sum += sumOf(notice.removed...) - sumOf(notice.added...); sum == known.GetSum() {
+		if sum += sumOf(notice.removedNames...) - sumOf(notice.addedNames...); sum == known.GetSum() {
 			first = at
 		}
 	}
 	return first
 }
 
-// Repeated returns the number of an empty notice, which the caller sends behind the repetition of all
-// names. Its confirmation shows that the log has those.
-func (l *Ledger) Repeated() uint64 {
+// EndFullResend returns the sequence number for an empty announcement, which the caller sends after
+// announcing all names again. When the replica confirms that number, the Raft log has all those names.
+func (l *Ledger) EndFullResend() uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.journal.last++
-	l.journal.gap = l.journal.last
-	return l.journal.last
+	l.journal.lastNumber++
+	l.journal.lastDroppedNumber = l.journal.lastNumber
+	return l.journal.lastNumber
 }

@@ -21,7 +21,7 @@ func TestTheSumOfTheStateSaysWhichNoticesAreMissed(t *testing.T) {
 		{nil, nil, false},
 	} {
 		r := listed(t, []string{"old"}, nil)
-		r.Confirm(r.announce("a"))
+		r.ConfirmNoticesUpTo(r.announce("a"))
 		r.announce("b")
 		r.withdraw("old")
 		if missed, ok := r.resume(c.state...); ok != c.ok || !slices.Equal(missed, c.missed) {
@@ -35,7 +35,7 @@ func TestOnlyTheNamesOfOthersAreForeign(t *testing.T) {
 	r.announce("announced")
 	r.announce("twice")
 	r.announce("twice")
-	if count := r.CountForeign(routes(nil, "listed", "far", "announced", "twice", "away")); count != 2 {
+	if count := r.CountForeignNames(routes(nil, "listed", "far", "announced", "twice", "away")); count != 2 {
 		t.Errorf("%d names are foreign, want 2", count)
 	}
 }
@@ -51,12 +51,12 @@ func TestANoticeThatChangesNoSumIsSentAgain(t *testing.T) {
 func TestARepetitionCountsOnlyOnceItIsConfirmed(t *testing.T) {
 	for _, confirmed := range []bool{true, false} {
 		r := listed(t, []string{"a"}, nil)
-		r.Confirm(1 << 40) // A confirmation covers no notice that comes later.
+		r.ConfirmNoticesUpTo(1 << 40) // A confirmation covers no notice that comes later.
 		if _, ok := r.Resume(nil); ok {
 			t.Error("it resumes at a replica that has not said what it knows")
 		}
-		if number := r.Repeated(); confirmed {
-			r.Confirm(number)
+		if number := r.EndFullResend(); confirmed {
+			r.ConfirmNoticesUpTo(number)
 		}
 		if _, ok := r.resume("a"); ok != confirmed {
 			t.Errorf("confirmed: %v, resumed: %v", confirmed, ok)
@@ -68,7 +68,7 @@ func TestANoticeDuringAListIsNotUndoneByIt(t *testing.T) {
 	r := listed(t, []string{"old"}, nil)
 	id := r.askForList()
 	r.announce("new")
-	r.Confirm(r.withdraw("old"))
+	r.ConfirmNoticesUpTo(r.withdraw("old"))
 	r.answerList(id, []string{"old"}, nil)
 	if _, ok := r.resume("new"); !ok {
 		t.Error("the ledger has other names than the node")
@@ -92,7 +92,7 @@ func TestOnlyAListTellsWhetherANameOfTwoApplicationsHasEnded(t *testing.T) {
 		for _, state := range [][]string{{"a"}, nil} {
 			r := listed(t, []string{"a"}, nil)
 			second(r)
-			r.Confirm(r.withdraw("a"))
+			r.ConfirmNoticesUpTo(r.withdraw("a"))
 			if _, ok := r.resume(state...); ok {
 				t.Errorf("the second one is %s, and a state with %v is believed", how, state)
 			}
@@ -111,7 +111,7 @@ func TestManyNoticesNeedARepetitionOnlyInABurstOrUnconfirmed(t *testing.T) {
 			for i := range 100 {
 				names = append(names, fmt.Sprint("agent ", i))
 				if number := r.announce(names[i]); c.confirmed {
-					r.Confirm(number)
+					r.ConfirmNoticesUpTo(number)
 				}
 				time.Sleep(c.pause)
 			}
@@ -130,7 +130,7 @@ func TestAListThatABurstHasOvertakenIsNotBelieved(t *testing.T) {
 		var names []string
 		for i := range 100 {
 			names = append(names, fmt.Sprint("agent ", i))
-			r.Confirm(r.announce(names[i]))
+			r.ConfirmNoticesUpTo(r.announce(names[i]))
 		}
 		r.answerList(id, nil, nil)
 		if _, ok := r.resume(names...); ok {
@@ -142,7 +142,7 @@ func TestAListThatABurstHasOvertakenIsNotBelieved(t *testing.T) {
 func TestAConfirmationLeavesTheLaterNotices(t *testing.T) {
 	r := listed(t, nil, nil)
 	first, second := r.announce("a"), r.announce("b")
-	r.Confirm(first)
+	r.ConfirmNoticesUpTo(first)
 	if missed, ok := r.resume("a"); !ok || !slices.Equal(missed, []uint64{second}) {
 		t.Errorf("missed are %v, resumed: %v", missed, ok)
 	}

@@ -9,23 +9,25 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
-// maxToldPins bounds the pins in one recall. Each takes 8 bytes.
-const maxToldPins = 1 << 14
+// maxRecalledPins bounds the pinned routes that the ledger reports to a new leader. Each takes 8 bytes.
+const maxRecalledPins = 1 << 14
 
-// pins are the routes that the node has last been given with the pinned text (protocol N14). No list shows a route's
-// text, and a full state with the wrong text interrupts the route. So a new leader asks the sidecar.
+// pinnedRoutes has the routes that were last set on the node as pinned, that is, with a suffix on the
+// name's text (protocol N14). The node's route list does not show that suffix, and a full state with
+// the wrong text interrupts the route. So a new leader requests the pinned routes from the sidecar.
 //
-// The leader looks up only routes that the node has. A deleted route can therefore stay here until the next list.
-type pins struct{ routes *routeTable }
+// A deleted route may stay here until the next route list. That is harmless, since the leader looks up
+// only routes that the node has.
+type pinnedRoutes struct{ routes *routeTable }
 
-// apply records the texts of the routes that an answered command has set.
-func (p pins) apply(sets []*controllerpb.Route) {
+// recordSetRoutes records, for each route that an acknowledged command has set, whether it is pinned.
+func (p pinnedRoutes) recordSetRoutes(sets []*controllerpb.Route) {
 	for _, set := range sets {
 		isPinned := pin.IsMarked(set.GetName())
-		if !isPinned && len(p.routes.links[set.GetLinkId()]) == 0 {
+		if !isPinned && len(p.routes.hashesByLink[set.GetLinkId()]) == 0 {
 			continue
 		}
-		if name, ok := encode(set.GetName()); ok && isPinned {
+		if name, ok := encodeName(set.GetName()); ok && isPinned {
 			p.routes.add([]byte(name), []byte(set.GetLinkId()))
 		} else if ok {
 			p.routes.remove(route{name, set.GetLinkId()})
@@ -33,12 +35,12 @@ func (p pins) apply(sets []*controllerpb.Route) {
 	}
 }
 
-// keepListed forgets the routes that the node's list lacks.
-func (p pins) keepListed(listed *routeTable) {
-	for linkID, hashes := range p.routes.links {
+// retainListed drops the routes that are not in the node's list.
+func (p pinnedRoutes) retainListed(listed *routeTable) {
+	for linkID, hashes := range p.routes.hashesByLink {
 		before := len(hashes)
 		maps.DeleteFunc(hashes, func(hash uint64, _ struct{}) bool {
-			_, isListed := listed.links[linkID][hash]
+			_, isListed := listed.hashesByLink[linkID][hash]
 			return !isListed
 		})
 		p.routes.count -= before - len(hashes)
@@ -48,13 +50,14 @@ func (p pins) keepListed(listed *routeTable) {
 	}
 }
 
-// recall returns nil if the pins are not asked for, or are too many.
-func (p pins) recall(asked *slimcppb.RecallRequest) *slimcppb.RecalledPins {
-	if !asked.GetPins() || p.routes.count > maxToldPins {
+// summaryForLeader returns the hashes of the pinned routes for a new leader. It returns nil if they are not
+// requested, or exceed maxRecalledPins.
+func (p pinnedRoutes) summaryForLeader(request *slimcppb.RecallRequest) *slimcppb.RecalledPins {
+	if !request.GetPins() || p.routes.count > maxRecalledPins {
 		return nil
 	}
 	answer := &slimcppb.RecalledPins{Seed: p.routes.seed}
-	for linkID, hashes := range p.routes.links {
+	for linkID, hashes := range p.routes.hashesByLink {
 		for hash := range hashes {
 			answer.Routes = append(answer.Routes, brief.HashRoute(hash, linkID))
 		}

@@ -2,42 +2,44 @@ package ledger
 
 import controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 
-// refusals are the routes that the node has refused to delete (protocol N6). Nearly every channel leaves
-// some behind. Neither the state nor the node's list says which, so a new leader would not expect them.
-type refusals struct {
+// refusedDeletions has the routes that the node has refused to delete (protocol N6). Nearly every
+// channel leaves some behind. The sidecar reports them to a new leader, which could identify them
+// neither from the replicated state nor from the node's route list.
+type refusedDeletions struct {
 	routes map[route]struct{}
 	bytes  int
 }
 
 func (r route) size() int { return len(r.name) + len(r.linkID) }
 
-// apply takes the acknowledgement of a command. A refusal is not kept beyond what an answer can tell. A new
-// leader's sum then differs, and it reads the node's list.
-func (f *refusals) apply(c *command, ack *controllerpb.ConfigurationCommandAck) {
+// recordAck records the deletions that a command's acknowledgement refuses, up to maxRecallBytes. If
+// some do not fit, a new leader finds that the checksum of the routes differs, and reads the node's
+// route list.
+func (f *refusedDeletions) recordAck(c *commandSummary, ack *controllerpb.ConfigurationCommandAck) {
 	for _, status := range ack.GetRoutesStatus() {
-		refused := !status.GetSuccess() && len(c.sets) == 0
+		refused := !status.GetSuccess() && len(c.routesToSet) == 0
 		if !refused && len(f.routes) == 0 {
 			continue
 		}
-		name, ok := encode(status.GetRoute().GetName())
+		name, ok := encodeName(status.GetRoute().GetName())
 		r := route{name, status.GetRoute().GetLinkId()}
-		if f.forget(r); ok && refused && f.bytes+r.size() <= maxToldBytes {
+		if f.forget(r); ok && refused && f.bytes+r.size() <= maxRecallBytes {
 			f.routes[r] = struct{}{}
 			f.bytes += r.size()
 		}
 	}
 }
 
-// keepHeld forgets the routes that have gone with their connection.
-func (f *refusals) keepHeld(table *routeTable) {
+// retainInstalled drops the routes that are not in table, since they have ended with their connection.
+func (f *refusedDeletions) retainInstalled(table *routeTable) {
 	for r := range f.routes {
-		if !table.holds(r) {
+		if !table.contains(r) {
 			f.forget(r)
 		}
 	}
 }
 
-func (f *refusals) forget(r route) {
+func (f *refusedDeletions) forget(r route) {
 	if _, ok := f.routes[r]; ok {
 		delete(f.routes, r)
 		f.bytes -= r.size()

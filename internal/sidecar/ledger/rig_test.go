@@ -57,7 +57,7 @@ func routes(linkID *string, names ...string) (all []*controllerpb.Route) {
 func (r *rig) send(m *message) (id string) {
 	r.requests++
 	m.MessageId = strconv.Itoa(r.requests)
-	r.Sending(m)
+	r.ObserveRequest(m)
 	return m.GetMessageId()
 }
 
@@ -80,8 +80,8 @@ func (r *rig) answerList(id string, own, routed []string) {
 	if err != nil || !ok {
 		r.t.Fatalf("the list cannot be read: %v", err)
 	}
-	r.ReadChunk(chunk)
-	r.Answered(m)
+	r.ReadRouteListChunk(chunk)
+	r.ObserveAnswer(m)
 }
 
 func (r *rig) command(command *controllerpb.ConfigurationCommand) string {
@@ -93,7 +93,7 @@ func (r *rig) acknowledge(id string, success bool, names ...string) {
 	for _, route := range routes(new(link), names...) {
 		ack.RoutesStatus = append(ack.RoutesStatus, &controllerpb.RouteAck{Route: route, Success: success})
 	}
-	r.Answered(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
+	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
 func (r *rig) set(success bool, names ...string) {
@@ -105,11 +105,11 @@ func (r *rig) delete(success bool, names ...string) {
 }
 
 func (r *rig) announce(names ...string) uint64 {
-	return r.Noticed(&controllerpb.ConfigurationCommand{RoutesToSet: routes(nil, names...)})
+	return r.RecordNotice(&controllerpb.ConfigurationCommand{RoutesToSet: routes(nil, names...)})
 }
 
 func (r *rig) withdraw(names ...string) uint64 {
-	return r.Noticed(&controllerpb.ConfigurationCommand{RoutesToDelete: routes(nil, names...)})
+	return r.RecordNotice(&controllerpb.ConfigurationCommand{RoutesToDelete: routes(nil, names...)})
 }
 
 func (r *rig) recall(asked *slimcppb.RecallRequest) *slimcppb.RecalledRoutes {
@@ -124,8 +124,8 @@ func (r *rig) wholeRecall(asked *slimcppb.RecallRequest) *slimcppb.Recall {
 		r.t.Error("the note has reached the node")
 	}
 	list := &controllerpb.ConnectionListResponse{OriginalMessageId: id, Done: true}
-	r.Answered(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
-	return note.OfList(list).GetRecall()
+	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
+	return note.OfListMessage(list).GetRecall()
 }
 
 func (r *rig) wantRoutes(names ...string) {

@@ -33,7 +33,7 @@ func TestOnlyAListTellsTheRoutesAfterAnUnclearEvent(t *testing.T) {
 	for name, event := range map[string]func(*rig){
 		"the link has a new connection": func(r *rig) {
 			list := &controllerpb.ConnectionListResponse{Entries: []*controllerpb.ConnectionEntry{{Id: 3, LinkId: new(link)}}}
-			r.Answered(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
+			r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
 		},
 		"a set fails":                         func(r *rig) { r.set(false, "x") },
 		"a route is set twice":                func(r *rig) { r.set(true, "a") },
@@ -84,7 +84,7 @@ func TestAListWithAnUnreadChunkIsNotBelieved(t *testing.T) {
 	r := &rig{Ledger: ledger.New(), t: t}
 	id := r.askForList()
 	unread := &controllerpb.RouteListResponse{OriginalMessageId: id}
-	r.Answered(&message{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: unread}})
+	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: unread}})
 	r.answerList(id, []string{"own"}, []string{"a"})
 	if _, resumed := r.resume("own"); resumed || r.recall(&slimcppb.RecallRequest{}) != nil {
 		t.Error("a part of the list is taken for all of it")

@@ -2,5 +2,5 @@
 //
 // A node reads its client certificate and its CAs at each dial, so for dialling it is enough to keep
 // three files current. A node never reloads what its listener trusts. So package inbound accepts links
-// in its place, and this package tells it the keys of the group's neighbours.
+// on its behalf, and this package supplies it with the keys of the group's neighbours.
 package links

@@ -20,7 +20,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// The node's outbound_clients names these files.
+// These are the TLS files that the node's outbound_clients setting refers to.
 const (
 	certificateFile = "link.pem"
 	keyFile         = "link.key"
@@ -28,36 +28,37 @@ const (
 )
 
 const (
-	// trialFile exists only during a rehearsal.
+	// trialFile is the temporary file with which checkWritable tests the directory.
 	trialFile = "link.trial"
-	// keyPairBytes is more than a key and its certificate take.
+	// keyPairBytes is an upper bound on the size of a key and its certificate.
 	keyPairBytes = 2 << 10
 )
 
-// files are those with which the node dials. Their contents are in PEM.
-type files struct {
+// tlsFiles manages the TLS files with which the node dials. All contents are in PEM.
+type tlsFiles struct {
 	dir    string
 	mode   fs.FileMode
 	caFile string
 
-	certificate, key []byte
-	anchors, cas     []byte
-	// failures say which files the last write has left out, and why.
-	failures []string
+	certificate, key             []byte
+	trustAnchorsPEM, extraCAsPEM []byte
+	// writeFailures describes each file that the last write could not replace, and why.
+	writeFailures []string
 }
 
-// loadAnchors takes over whom an earlier run has trusted. A replica without a leader sends no list, but
-// it does send a restarted node its links.
-func (f *files) loadAnchors() {
-	text, _ := f.read(neighboursFile) // Without the file nobody was trusted.
+// loadAnchors loads the neighbours' trust anchors that an earlier run has written. A restarted node
+// needs them if its replica has no leader: that replica commands it to dial its links, but sends no
+// list of neighbours.
+func (f *tlsFiles) loadAnchors() {
+	text, _ := f.read(neighboursFile) // A missing file means that no neighbour was trusted.
 	for block, rest := pem.Decode(text); block != nil; block, rest = pem.Decode(rest) {
 		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil && linkkey.IsAnchor(certificate) {
-			f.anchors = appendCertificate(f.anchors, block.Bytes)
+			f.trustAnchorsPEM = appendCertificate(f.trustAnchorsPEM, block.Bytes)
 		}
 	}
 }
 
-func (f *files) setCertificate(certificate tls.Certificate) error {
+func (f *tlsFiles) setCertificate(certificate tls.Certificate) error {
 	private, err := x509.MarshalPKCS8PrivateKey(certificate.PrivateKey)
 	if err != nil {
 		return fmt.Errorf("encode the link key: %w", err)
@@ -67,17 +68,18 @@ func (f *files) setCertificate(certificate tls.Certificate) error {
 	return nil
 }
 
-// setAnchors leaves out a key that it cannot read, and trusts the others.
-func (f *files) setAnchors(own *linkkey.Key, neighbours []*slimcppb.Neighbour) (problems error) {
-	f.anchors = nil
+// setAnchors builds a trust anchor for each public key of each neighbour that has host names to dial.
+// It skips invalid keys, and returns their errors.
+func (f *tlsFiles) setAnchors(own *linkkey.Key, neighbours []*slimcppb.Neighbour) (problems error) {
+	f.trustAnchorsPEM = nil
 	add := func(group string, public []byte, hosts []string) {
 		if anchor, err := own.Anchor(public, hosts); err != nil {
 			problems = errors.Join(problems, fmt.Errorf("group %q: %w", group, err))
 		} else {
-			f.anchors = appendCertificate(f.anchors, anchor)
+			f.trustAnchorsPEM = appendCertificate(f.trustAnchorsPEM, anchor)
 		}
 	}
-	add("", own.Public(), nil) // This one is valid for no host. It keeps the file from being empty.
+	add("", own.Public(), nil) // This anchor is valid for no host. It keeps the file from being empty.
 	for _, neighbour := range neighbours {
 		if len(neighbour.GetHosts()) > 0 {
 			for _, public := range neighbour.GetKeys() {
@@ -88,34 +90,34 @@ func (f *files) setAnchors(own *linkkey.Key, neighbours []*slimcppb.Neighbour) (
 	return problems
 }
 
-// write replaces the files that differ. If ca_file cannot be read, its last CAs stay.
-func (f *files) write(ctx context.Context) error {
+// write replaces the files whose content has changed. If ca_file cannot be read, the CAs last read from it stay.
+func (f *tlsFiles) write(ctx context.Context) error {
 	unread := f.readCAs(ctx)
-	f.failures = nil
+	f.writeFailures = nil
 	return errors.Join(unread, f.replace(keyFile, f.key), f.replace(certificateFile, f.certificate),
-		f.replace(neighboursFile, slices.Concat(f.anchors, f.cas)))
+		f.replace(neighboursFile, slices.Concat(f.trustAnchorsPEM, f.extraCAsPEM)))
 }
 
-func (f *files) readCAs(ctx context.Context) error {
+func (f *tlsFiles) readCAs(ctx context.Context) error {
 	if f.caFile == "" {
 		return nil
 	}
 	cas, err := input.ReadCertificates(ctx, f.caFile)
-	if err != nil && !input.Skipped(err) { // The start has warned of a block that cannot be read.
+	if err != nil && !input.Skipped(err) { // An unreadable PEM block was already logged at startup.
 		return fmt.Errorf("links.ca_file: %w", err)
 	}
-	f.cas = nil
+	f.extraCAsPEM = nil
 	for _, ca := range cas {
-		f.cas = appendCertificate(f.cas, ca.Raw)
+		f.extraCAsPEM = appendCertificate(f.extraCAsPEM, ca.Raw)
 	}
 	return nil
 }
 
-func (f *files) read(name string) ([]byte, error) {
+func (f *tlsFiles) read(name string) ([]byte, error) {
 	return input.ReadFound(context.Background(), filepath.Join(f.dir, name), input.Keys)
 }
 
-func (f *files) replace(name string, content []byte) error {
+func (f *tlsFiles) replace(name string, content []byte) error {
 	path := filepath.Join(f.dir, name)
 	if present, err := f.read(name); err == nil && bytes.Equal(present, content) {
 		return nil
@@ -125,17 +127,17 @@ func (f *files) replace(name string, content []byte) error {
 		return errors.Join(err, file.Chmod(f.mode))
 	})
 	if err != nil {
-		f.failures = append(f.failures, note.WriteFailure(path, err))
+		f.writeFailures = append(f.writeFailures, note.WriteFailure(path, err))
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
 }
 
-// rehearse finds out whether the files of a new key could be written, and changes none of them.
-func (f *files) rehearse() error {
+// checkWritable checks that the files of a new key could be written, without changing any of them.
+func (f *tlsFiles) checkWritable() error {
 	path := filepath.Join(f.dir, trialFile)
 	err := durable.Replace(path, func(file *os.File) error {
-		_, err := file.Write(make([]byte, len(f.anchors)+len(f.cas)+keyPairBytes))
+		_, err := file.Write(make([]byte, len(f.trustAnchorsPEM)+len(f.extraCAsPEM)+keyPairBytes))
 		return err
 	})
 	if err != nil {
@@ -144,10 +146,10 @@ func (f *files) rehearse() error {
 	return os.Remove(path)
 }
 
-// hasKey reports whether the node's file has a key already.
-func (f *files) hasKey(key *linkkey.Key) bool {
+// hasKey reports whether the node's key file already contains key.
+func (f *tlsFiles) hasKey(key *linkkey.Key) bool {
 	certificate, err := key.Certificate("")
-	var wanted files
+	var wanted tlsFiles
 	if err != nil || wanted.setCertificate(certificate) != nil {
 		return false
 	}

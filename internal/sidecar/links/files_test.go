@@ -9,7 +9,7 @@ import (
 
 func TestPipeInPlaceOfAFileIsReplaced(t *testing.T) {
 	t.Parallel()
-	f := files{dir: t.TempDir(), mode: 0o600}
+	f := tlsFiles{dir: t.TempDir(), mode: 0o600}
 	path := filepath.Join(f.dir, neighboursFile)
 	if err := syscall.Mkfifo(path, 0o600); err != nil {
 		t.Fatal(err)

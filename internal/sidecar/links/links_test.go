@@ -59,7 +59,7 @@ func newSite(t *testing.T, group, dir string) *site {
 		Secret: func(context.Context) (string, error) { return s.secret, nil },
 	}))
 	if group == "hub" {
-		s.options.Listen, s.options.Node = ":26359", nodeListener
+		s.options.Listen, s.options.NodeListener = ":26359", nodeListener
 	}
 	s.gate = inbound.New(inbound.Options{
 		Logger: s.options.Logger,
@@ -79,7 +79,7 @@ func newSite(t *testing.T, group, dir string) *site {
 }
 
 func (s *site) register() {
-	s.Registered(must(s.Identify(s.t.Context(), &controllerpb.RegisterNodeRequest{
+	s.UseIdentity(must(s.DeriveIdentity(s.t.Context(), &controllerpb.RegisterNodeRequest{
 		DomainName:        &s.group,
 		ConnectionDetails: []*controllerpb.ConnectionDetails{{Endpoint: nodeListener, ExternalEndpoint: new(hubHost + ":443"), TlsRequired: true}},
 	})))
@@ -173,7 +173,7 @@ func TestOnlyAnEvictionClosesAConnection(t *testing.T) {
 		expect(t, "a new one is refused", !reachesNode(a.dial(hub)))
 		hub.SetNeighbours(&slimcppb.NeighbourList{Evicted: []string{"a"}})
 		expect(t, "only the evicted group is cut off", !reachesNode(ofA) && reachesNode(ofB))
-		hub.Shut()
+		hub.StopAccepting()
 		hub.Refresh()
 		expect(t, "a connection outlasts the port", !hub.Status().Listening && reachesNode(ofB))
 		hub.Disconnect("the hub is evicted")
@@ -188,7 +188,7 @@ func TestEvictionThatHasEndedStillClosesTheOldKeysConnections(t *testing.T) {
 		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))
 		replaced, allowed := neighbour("a", "second"), neighbour("b", "first")
 		replaced.Evictions, allowed.Evictions = 1, 1
-		hub.Shut()
+		hub.StopAccepting()
 		hub.trust(replaced, allowed)
 		expect(t, "only the site that was allowed again stays", !reachesNode(ofA) && reachesNode(ofB))
 		allowed.Keys = neighbour("b", "second").GetKeys()
@@ -213,7 +213,7 @@ func TestNewSecretIsUsedOnceTheClusterKnowsIt(t *testing.T) {
 		hub.Refresh()
 		expect(t, "an unknown secret changes nothing", !hub.HasNewSecret(t.Context()) && reachesNode(up))
 		a.trust(both)
-		hub.SetNeighbours(&slimcppb.NeighbourList{Neighbours: hub.list.GetNeighbours(), OwnKeys: both.GetKeys()})
+		hub.SetNeighbours(&slimcppb.NeighbourList{Neighbours: hub.neighbours.GetNeighbours(), OwnKeys: both.GetKeys()})
 		expect(t, "the new secret is noticed", hub.HasNewSecret(t.Context()))
 		hub.register()
 		expect(t, "it is noticed once", !hub.HasNewSecret(t.Context()))
@@ -244,7 +244,7 @@ func TestFilesFollowTheCAFileAndOutlastARestart(t *testing.T) {
 
 func TestPortStaysShutWithoutTheNodesListener(t *testing.T) {
 	hub := newSite(t, "hub", t.TempDir())
-	hub.options.Node = "127.0.0.1:26357"
+	hub.options.NodeListener = "127.0.0.1:26357"
 	hub.register()
 	hub.trust()
 	expect(t, "the log says why the port is shut", !hub.Status().Listening && strings.Contains(hub.log.String(), "links.node"))
@@ -269,8 +269,8 @@ func TestSettings(t *testing.T) {
 }
 
 func TestASidecarThatAcceptsLinksWaitsUnlessItIsTurnedOff(t *testing.T) {
-	expect(t, "a hub waits", Settings{Listen: ":443"}.Waits() && Settings{Listen: ":443", WaitForRoutes: new(true)}.Waits())
-	expect(t, "the switch works", !Settings{Listen: ":443", WaitForRoutes: new(false)}.Waits())
+	expect(t, "a hub waits", Settings{Listen: ":443"}.WaitsForRoutes() && Settings{Listen: ":443", WaitForRoutes: new(true)}.WaitsForRoutes())
+	expect(t, "the switch works", !Settings{Listen: ":443", WaitForRoutes: new(false)}.WaitsForRoutes())
 	site := Settings{WaitForRoutes: new(true)}
-	expect(t, "a site may have the key, and does not wait", site.Check("") == nil && !site.Waits())
+	expect(t, "a site may have the key, and does not wait", site.Check("") == nil && !site.WaitsForRoutes())
 }

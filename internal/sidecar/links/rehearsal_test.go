@@ -30,7 +30,7 @@ func newStuckSite(t *testing.T) *stuckSite {
 		Secret: func(context.Context) (string, error) { return s.secret, nil },
 	})
 	s.check(err)
-	s.Registered(s.identify())
+	s.UseIdentity(s.identify())
 	s.list("old", "new")
 	s.wantFailures()
 	s.secret = "new"
@@ -46,7 +46,7 @@ func (s *stuckSite) check(err error) {
 }
 
 func (s *stuckSite) identify() *Identity {
-	identity, err := s.Identify(s.t.Context(), &controllerpb.RegisterNodeRequest{DomainName: new("a")})
+	identity, err := s.DeriveIdentity(s.t.Context(), &controllerpb.RegisterNodeRequest{DomainName: new("a")})
 	s.check(err)
 	return identity
 }
@@ -96,7 +96,7 @@ func TestFailureIsKnownBeforeARegistrationAndEndsWithItsCause(t *testing.T) {
 	s := newStuckSite(t)
 	identity := s.identify()
 	s.wantFailures("link.key")
-	s.Registered(identity)
+	s.UseIdentity(identity)
 	s.wantFailures("link.key", "link.pem", "neighbours.pem")
 	s.check(os.Rename(s.dir+".away", s.dir))
 	s.Refresh()

@@ -25,44 +25,47 @@ import (
 )
 
 const (
-	// repeatAfter is how often the log repeats that files or port cannot be kept current.
-	repeatAfter = time.Minute
-	readTimeout = 2 * time.Second
+	// logRepeatInterval is the least time between two log lines about a failure to update the TLS files
+	// or the port.
+	logRepeatInterval = time.Minute
+	readTimeout       = 2 * time.Second
 	// nodeDialTimeout bounds a connection to the node, which is on this machine.
 	nodeDialTimeout = 3 * time.Second
 )
 
-// Options are what a Trust needs.
+// Options configures a Trust.
 type Options struct {
 	Settings
-	// Dir gets the node's files, with the mode FileMode.
+	// Dir is the directory for the node's TLS files, which are written with FileMode.
 	Dir      string
 	FileMode fs.FileMode
-	// Secret returns the group's secret as the sidecar's settings have it now.
+	// Secret returns the group's secret from the sidecar's current settings.
 	Secret func(context.Context) (string, error)
-	// RouteWait delays first messages on the accepted links. It may be nil.
-	RouteWait *routewait.Stage
+	// RouteWait delays the first messages of a session on accepted links until their routes are set. It
+	// may be nil.
+	RouteWait *routewait.Delayer
 	Logger    hclog.Logger
 }
 
-// Trust keeps the node's files and the port for links in step with what the cluster says.
-// Create it with New.
+// Trust keeps the node's TLS files and the port for links in step with the cluster's list of
+// neighbours. Create it with New.
 type Trust struct {
 	options Options
 	gate    *inbound.Gate
 
-	mu       sync.Mutex
-	files    files
-	identity *Identity               // It is nil until the first registration has succeeded.
-	list     *slimcppb.NeighbourList // It is nil while the port must be shut.
-	// evictions has the last count of each neighbour's evictions. It outlasts the list, as connections do.
-	evictions map[string]uint64
-	loggedAt  time.Time
-	// noRoom says why the files of a key that is not in use yet could not be written.
-	noRoom error
+	mu         sync.Mutex
+	files      tlsFiles
+	identity   *Identity               // nil until the first registration has succeeded
+	neighbours *slimcppb.NeighbourList // nil while the port must stay closed
+	// evictionCountByGroup has how often each neighbour has been evicted, as last reported by the
+	// cluster. It is kept when the port closes, as the connections are.
+	evictionCountByGroup map[string]uint64
+	loggedAt             time.Time
+	// newKeyWriteErr is why the files of a key that is not in use yet could not be written, or nil.
+	newKeyWriteErr error
 }
 
-// Identity is how a node's site proves itself on links.
+// Identity is the key and certificate by which a node's site authenticates on links.
 type Identity struct {
 	group       string
 	key         *linkkey.Key
@@ -71,15 +74,16 @@ type Identity struct {
 	Listener *controllerpb.ConnectionDetails
 }
 
-// New fails if the port for links cannot be opened, although that opens for good only with a list.
+// New returns a Trust. It opens the port for links once, to fail early if it cannot. The port then
+// stays closed until the first list of neighbours arrives.
 func New(options Options) (*Trust, error) {
-	t := &Trust{options: options, files: files{dir: options.Dir, mode: options.FileMode, caFile: options.CAFile}}
+	t := &Trust{options: options, files: tlsFiles{dir: options.Dir, mode: options.FileMode, caFile: options.CAFile}}
 	listen := func() (net.Listener, error) { return net.Listen("tcp", options.Listen) }
 	t.gate = inbound.New(inbound.Options{
 		Listen: listen, RouteWait: options.RouteWait, Logger: options.Logger,
-		DialNode: func() (net.Conn, error) { return net.DialTimeout("tcp", options.Node, nodeDialTimeout) },
+		DialNode: func() (net.Conn, error) { return net.DialTimeout("tcp", options.NodeListener, nodeDialTimeout) },
 	})
-	t.evictions = map[string]uint64{}
+	t.evictionCountByGroup = map[string]uint64{}
 	t.files.loadAnchors()
 	if options.Listen == "" {
 		return t, nil
@@ -91,17 +95,17 @@ func New(options Options) (*Trust, error) {
 	return t, listener.Close()
 }
 
-// Identify returns the identity that follows from a node's registration and the present secret.
-func (t *Trust) Identify(ctx context.Context, node *controllerpb.RegisterNodeRequest) (*Identity, error) {
-	key, err := t.readKey(ctx, node.GetDomainName())
+// DeriveIdentity derives the link identity from a node's registration and the current secret.
+func (t *Trust) DeriveIdentity(ctx context.Context, node *controllerpb.RegisterNodeRequest) (*Identity, error) {
+	key, err := t.deriveKey(ctx, node.GetDomainName())
 	if err != nil {
 		return nil, err
 	}
-	t.rehearse(key) // The registration must say so if the node will not get the key that it stands for.
+	t.canWriteKey(key) // This records a failure to write the key file, for the report that goes with the registration.
 	identity, host := &Identity{group: node.GetDomainName(), key: key}, ""
 	for _, listener := range node.GetConnectionDetails() {
 		external, valid := linkkey.Host(listener.GetExternalEndpoint())
-		if valid && listener.GetTlsRequired() && t.options.passesTo(listener.GetEndpoint()) {
+		if valid && listener.GetTlsRequired() && t.options.forwardsTo(listener.GetEndpoint()) {
 			identity.Listener, host = listener, external
 		}
 	}
@@ -109,7 +113,7 @@ func (t *Trust) Identify(ctx context.Context, node *controllerpb.RegisterNodeReq
 	return identity, err
 }
 
-func (t *Trust) readKey(ctx context.Context, group string) (*linkkey.Key, error) {
+func (t *Trust) deriveKey(ctx context.Context, group string) (*linkkey.Key, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	secret, err := t.options.Secret(ctx)
@@ -119,33 +123,35 @@ func (t *Trust) readKey(ctx context.Context, group string) (*linkkey.Key, error)
 	return linkkey.Derive(group, []byte(secret))
 }
 
-// Registered takes the identity into use. The cluster has accepted its secret, so the neighbours know its key.
-func (t *Trust) Registered(identity *Identity) {
+// UseIdentity switches the node's files and the port to identity. Call it once the cluster has accepted
+// the identity's secret, so that the neighbours know its key.
+func (t *Trust) UseIdentity(identity *Identity) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.identity == identity {
 		return
 	}
-	t.identity, t.noRoom = identity, nil
+	t.identity, t.newKeyWriteErr = identity, nil
 	err := t.files.setCertificate(identity.certificate)
-	if t.files.anchors == nil {
+	if t.files.trustAnchorsPEM == nil {
 		err = errors.Join(err, t.files.setAnchors(identity.key, nil))
 	}
-	t.report(errors.Join(err, t.apply()))
+	t.logError(errors.Join(err, t.updatePortAndFiles()))
 }
 
-// SetNeighbours takes the cluster's list, and may change it. Registered must have been called.
+// SetNeighbours applies the cluster's list of neighbours, and may modify list. UseIdentity must have been called.
 func (t *Trust) SetNeighbours(list *slimcppb.NeighbourList) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	keepUnreadableKeys(list, t.list)
-	t.list = list
-	t.gate.SetGuard(list.GetGuard()) // The terms must be there before the keys that they are for.
-	t.report(errors.Join(t.files.setAnchors(t.identity.key, list.GetNeighbours()), t.apply()))
+	keepPreviousKeysIfIncomplete(list, t.neighbours)
+	t.neighbours = list
+	t.gate.SetGuard(list.GetGuard()) // Configure the guard before any neighbour is admitted.
+	t.logError(errors.Join(t.files.setAnchors(t.identity.key, list.GetNeighbours()), t.updatePortAndFiles()))
 }
 
-// keepUnreadableKeys keeps a replica that cannot decrypt a secret from locking that group out.
-func keepUnreadableKeys(list, before *slimcppb.NeighbourList) {
+// keepPreviousKeysIfIncomplete copies a group's keys from the previous list if the new list flags them as
+// incomplete. So a replica that cannot decrypt a secret does not lock that group out.
+func keepPreviousKeysIfIncomplete(list, before *slimcppb.NeighbourList) {
 	known := map[string][][]byte{}
 	for _, neighbour := range before.GetNeighbours() {
 		known[neighbour.GetGroup()] = neighbour.GetKeys()
@@ -163,32 +169,33 @@ func hasKey(keys [][]byte, wanted []byte) bool {
 	return slices.ContainsFunc(keys, func(key []byte) bool { return bytes.Equal(key, wanted) })
 }
 
-// Refresh follows a change of ca_file, and tries again what has failed.
+// Refresh rereads ca_file, and retries failed updates of the files and the port.
 func (t *Trust) Refresh() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.identity != nil {
-		t.report(t.apply())
+		t.logError(t.updatePortAndFiles())
 	}
 }
 
-// apply serves the port first, since an eviction is more urgent than the files.
-func (t *Trust) apply() error {
+// updatePortAndFiles applies the current identity and neighbours to the port for links, and then to the
+// node's TLS files. The port comes first, since disconnecting an evicted group is more urgent.
+func (t *Trust) updatePortAndFiles() error {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
-	return errors.Join(t.applyToGate(), t.files.write(ctx))
+	return errors.Join(t.updatePort(), t.files.write(ctx))
 }
 
-func (t *Trust) applyToGate() error {
-	if t.options.Listen == "" || t.list == nil {
+func (t *Trust) updatePort() error {
+	if t.options.Listen == "" || t.neighbours == nil {
 		return nil
 	}
 	if t.identity.Listener == nil {
 		return fmt.Errorf("links.node: the node has no listener %s with the metadata external_endpoint "+
-			"and client_config: {tls: {insecure: false}}", t.options.Node)
+			"and client_config: {tls: {insecure: false}}", t.options.NodeListener)
 	}
 	groupOfKey := map[string]string{}
-	for _, neighbour := range t.list.GetNeighbours() {
+	for _, neighbour := range t.neighbours.GetNeighbours() {
 		for _, key := range neighbour.GetKeys() {
 			groupOfKey[string(key)] = neighbour.GetGroup()
 		}
@@ -201,97 +208,103 @@ func (t *Trust) applyToGate() error {
 	return nil
 }
 
-// disconnectEvicted also finds an eviction that has begun and ended between two lists, as when a stolen
-// machine is replaced at once. A key that is valid again after that keeps its connections.
+// disconnectEvicted closes the connections of evicted groups. That includes a group that was evicted
+// and admitted again between two lists of neighbours, as when a stolen machine is replaced at once. Of
+// such a group, only the connections whose key is still valid stay open.
 func (t *Trust) disconnectEvicted(groupOfKey map[string]string) {
 	wasEvicted := map[string]bool{}
-	for _, neighbour := range t.list.GetNeighbours() {
+	for _, neighbour := range t.neighbours.GetNeighbours() {
 		if group := neighbour.GetGroup(); !neighbour.GetKeysIncomplete() {
-			wasEvicted[group] = neighbour.GetEvictions() > t.evictions[group]
-			t.evictions[group] = neighbour.GetEvictions()
+			wasEvicted[group] = neighbour.GetEvictions() > t.evictionCountByGroup[group]
+			t.evictionCountByGroup[group] = neighbour.GetEvictions()
 		}
 	}
-	t.gate.Disconnect("it is evicted", func(from inbound.Peer) bool {
+	t.gate.Disconnect("it is evicted", func(from inbound.Neighbour) bool {
 		_, valid := groupOfKey[from.Key]
-		return slices.Contains(t.list.GetEvicted(), from.Group) || wasEvicted[from.Group] && !valid
+		return slices.Contains(t.neighbours.GetEvicted(), from.Group) || wasEvicted[from.Group] && !valid
 	})
 }
 
-func (t *Trust) report(err error) {
-	if err != nil && time.Since(t.loggedAt) >= repeatAfter {
+func (t *Trust) logError(err error) {
+	if err != nil && time.Since(t.loggedAt) >= logRepeatInterval {
 		t.loggedAt = time.Now()
 		t.options.Logger.Error("new links of the node may fail", "error", err)
 	}
 }
 
-// HasNewSecret reports whether the settings have another secret than the one in use, and the cluster
-// knows it. A secret that the cluster does not know yet must not cost the sidecar its session.
+// HasNewSecret reports whether the sidecar should register again with a new secret: its settings have
+// one, and the cluster knows it. Registering with a secret that the cluster does not know yet would
+// lose the session.
 //
-// While the new key cannot be written, the sidecar stays with the old secret for as long as that is
-// valid. The node still dials with the old key, so the cluster must not take the change for done.
+// While the new key file cannot be written, it returns false for as long as the old secret is valid.
+// The node still dials with the old key, so the cluster must not consider the rotation complete.
 func (t *Trust) HasNewSecret(ctx context.Context) bool {
 	t.mu.Lock()
-	identity, known := t.identity, t.list.GetOwnKeys()
+	identity, known := t.identity, t.neighbours.GetOwnKeys()
 	t.mu.Unlock()
 	others := slices.DeleteFunc(slices.Clone(known), func(key []byte) bool { return bytes.Equal(key, identity.key.Public()) })
 	if len(others) > 0 {
-		if key, err := t.readKey(ctx, identity.group); err == nil && hasKey(others, key.Public()) {
-			return t.rehearse(key) || !hasKey(known, identity.key.Public())
+		if key, err := t.deriveKey(ctx, identity.group); err == nil && hasKey(others, key.Public()) {
+			return t.canWriteKey(key) || !hasKey(known, identity.key.Public())
 		}
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.noRoom = nil
+	t.newKeyWriteErr = nil
 	return false
 }
 
-// rehearse reports whether the node can be given a key.
-func (t *Trust) rehearse(key *linkkey.Key) bool {
+// canWriteKey reports whether the node's files have key already, or could be written with it. It
+// records a failure in newKeyWriteErr.
+func (t *Trust) canWriteKey(key *linkkey.Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.noRoom = nil
+	t.newKeyWriteErr = nil
 	if !t.files.hasKey(key) {
-		t.noRoom = t.files.rehearse()
+		t.newKeyWriteErr = t.files.checkWritable()
 	}
-	if t.noRoom != nil {
-		t.report(fmt.Errorf("write the key of a new secret: %w", t.noRoom))
+	if t.newKeyWriteErr != nil {
+		t.logError(fmt.Errorf("write the key of a new secret: %w", t.newKeyWriteErr))
 	}
-	return t.noRoom == nil
+	return t.newKeyWriteErr == nil
 }
 
-// WriteFailures say which of the node's files cannot be written, and why.
+// WriteFailures describes each of the node's files that cannot be written, and why.
 func (t *Trust) WriteFailures() []string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	failures := slices.Clone(t.files.failures)
-	if failure := note.WriteFailure(filepath.Join(t.options.Dir, keyFile), t.noRoom); failure != "" && !slices.Contains(failures, failure) {
+	failures := slices.Clone(t.files.writeFailures)
+	if failure := note.WriteFailure(filepath.Join(t.options.Dir, keyFile), t.newKeyWriteErr); failure != "" && !slices.Contains(failures, failure) {
 		failures = append(failures, failure)
 	}
 	return failures
 }
 
-// Shut accepts no more links until the next list. Those that are up stay.
-func (t *Trust) Shut() {
+// StopAccepting closes the port for links until the next list of neighbours. Established links stay.
+func (t *Trust) StopAccepting() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.list = nil
-	t.gate.Shut()
+	t.neighbours = nil
+	t.gate.CloseListener()
 }
 
-// Disconnect is Shut, and closes all accepted links too.
+// Disconnect stops accepting links, and closes all accepted links.
 func (t *Trust) Disconnect(reason string) {
-	t.Shut()
-	t.gate.Disconnect(reason, func(inbound.Peer) bool { return true })
+	t.StopAccepting()
+	t.gate.Disconnect(reason, func(inbound.Neighbour) bool { return true })
 }
 
-// Status does not wait for the disk.
+// Status returns the status of the port for links. It does not block on file writes.
 func (t *Trust) Status() inbound.Status { return t.gate.Status() }
 
-// Traffic returns what passes the accepted links.
+// Traffic returns the traffic on the accepted links.
 func (t *Trust) Traffic() *slimcppb.TrafficReport { return t.gate.Traffic() }
 
-// Transit returns what passes the accepted links between other groups.
-func (t *Trust) Transit(own traffic.Services) map[string]traffic.Transit { return t.gate.Transit(own) }
+// TransitTraffic returns, by neighbour, the traffic between other groups on the accepted links.
+func (t *Trust) TransitTraffic(own traffic.Services) map[string]traffic.Transit {
+	return t.gate.Transit(own)
+}
 
-// IsWell reports whether the node answers, and most of the accepted links are heard.
-func (t *Trust) IsWell(silentAfter time.Duration) bool { return t.gate.IsWell(silentAfter) }
+// IsHealthy reports whether the node answers, and at least half of the neighbours have shown a sign of
+// life within silentAfter.
+func (t *Trust) IsHealthy(silentAfter time.Duration) bool { return t.gate.IsHealthy(silentAfter) }

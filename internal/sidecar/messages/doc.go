@@ -1,13 +1,13 @@
-// Package messages reads the messages of SLIM in one direction of a link, and lets its caller change their order
-// or blank them. The guard and the wait for routes both use it.
+// Package messages reads the messages of SLIM in one direction of a link, and lets its caller reorder
+// them, or blank them so that the node discards them. Packages guard and routewait both use it.
 //
-//	reader.go    takes the messages out of the frames of HTTP/2, and asks its caller about each
+//	reader.go    takes the messages out of the frames of HTTP/2, and calls the hooks for each
 //	output.go    puts them back into frames
 //	scanner.go   finds each message's header, and makes sure that no second one follows
 //	fields.go    walks over the fields of an encoded message
 //
-// No message is ever removed or added, since both nodes count its bytes for their credit. Two bytes of an
-// unwanted message are changed instead, and the node discards what it then takes for an empty Link:
+// No message is ever removed or added, since both nodes count its bytes for flow control. Two bytes of
+// an unwanted message are changed instead, and the node discards what it then takes for an empty Link:
 //
 //	1a LENGTH 0a LENGTH HEADER …    Publish{header, …}
 //	2a LENGTH 7a LENGTH HEADER …    Link{fields that the node does not know}

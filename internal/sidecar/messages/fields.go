@@ -2,25 +2,25 @@ package messages
 
 import "google.golang.org/protobuf/encoding/protowire"
 
-// Fields walks over an encoded message without an allocation. It fails if a field that is read comes
-// twice, since a node would merge the two.
+// Fields iterates over the fields of an encoded protobuf message without allocating. It fails if a
+// field that is read occurs twice, since a node would merge the two.
 type Fields struct {
 	rest   []byte
 	failed bool
-	// seen has a bit for each number that was read.
+	// seen has a bit for each field number that was read.
 	seen uint64
 
-	// These are of the present field.
+	// Number, wireType, integer and content describe the current field.
 	Number   protowire.Number
 	wireType protowire.Type
 	integer  uint64
 	content  []byte
 }
 
-// FieldsOf returns a walk that stands before the first field.
+// FieldsOf returns an iterator that is positioned before the first field.
 func FieldsOf(encoded []byte) Fields { return Fields{rest: encoded} }
 
-// Next reports whether there is another field.
+// Next advances to the next field, and reports whether there is one.
 func (f *Fields) Next() bool {
 	if f.failed || len(f.rest) == 0 {
 		return false
@@ -30,12 +30,13 @@ func (f *Fields) Next() bool {
 		f.rest = f.rest[n:]
 		n = f.consumeValue()
 	}
-	f.Require(n > 0)
+	f.FailUnless(n > 0)
 	f.rest = f.rest[max(n, 0):]
 	return !f.failed
 }
 
-// consumeValue returns the size of the present value, which is not positive for a malformed one or a group.
+// consumeValue parses the current field's value, and returns its size in bytes. The size is not
+// positive for a malformed value or a protobuf group.
 func (f *Fields) consumeValue() (n int) {
 	switch f.wireType {
 	case protowire.VarintType:
@@ -48,28 +49,29 @@ func (f *Fields) consumeValue() (n int) {
 	return n
 }
 
-// Varint reads the present field as a number.
+// Varint reads the current field as an integer.
 func (f *Fields) Varint() uint64 {
-	f.take(protowire.VarintType)
+	f.consumeAs(protowire.VarintType)
 	return f.integer
 }
 
-// Bytes reads the present field as a text or a message.
+// Bytes reads the current field as a string or an embedded message.
 func (f *Fields) Bytes() []byte {
-	f.take(protowire.BytesType)
+	f.consumeAs(protowire.BytesType)
 	return f.content
 }
 
-func (f *Fields) take(wanted protowire.Type) {
-	f.Require(f.wireType == wanted && !f.Has(f.Number))
+func (f *Fields) consumeAs(wanted protowire.Type) {
+	f.FailUnless(f.wireType == wanted && !f.WasRead(f.Number))
 	f.seen |= 1 << f.Number
 }
 
-// Has reports whether a field has been read.
-func (f *Fields) Has(number protowire.Number) bool { return f.seen&(1<<number) != 0 }
+// WasRead reports whether a field has been read.
+func (f *Fields) WasRead(number protowire.Number) bool { return f.seen&(1<<number) != 0 }
 
-// Require fails the walk unless a condition holds.
-func (f *Fields) Require(holds bool) { f.failed = f.failed || !holds }
+// FailUnless marks the iteration as failed unless ok is true.
+func (f *Fields) FailUnless(ok bool) { f.failed = f.failed || !ok }
 
-// Failed reports whether the walk has met a malformed field, or one that came twice.
+// Failed reports whether the iteration has met a malformed field, has read a field twice, or was failed
+// by FailUnless.
 func (f *Fields) Failed() bool { return f.failed }

@@ -12,103 +12,117 @@ var (
 	errStreams = errors.New("a second stream")
 	errPadding = errors.New("a frame with padding")
 
-	// ErrPassedOn says that a message cannot be blanked, since it had begun before the Reader filtered.
-	ErrPassedOn = errors.New("a part of the message has been passed on")
+	// ErrAlreadyForwarded means that a message cannot be rewritten for its receiver to discard, since
+	// part of it was forwarded before the Reader began to filter.
+	ErrAlreadyForwarded = errors.New("a part of the message has been passed on")
 )
 
-// Verdict says what becomes of a message whose header is whole.
+// Verdict is what a Reader does with a message once its header is complete.
 type Verdict int
 
 const (
-	// Passed is for a message whose bytes go on as they come.
+	// Passed forwards the message's bytes as they arrive.
 	Passed Verdict = iota
-	// Blanked is for a message that its receiver is to discard.
+	// Blanked rewrites the message so that its receiver discards it.
 	Blanked
-	// Gathered is for a message that Hooks.Keep is to see whole. The caller must bound its size.
-	Gathered
+	// Buffered collects the whole message, and then passes it to Hooks.Withhold. The caller must bound
+	// the message's size.
+	Buffered
 )
 
-// Hooks are how a Reader asks its caller. After a hook has failed, the Reader must not be used again.
+// Hooks are the callbacks of a Reader. After a hook has failed, the Reader must not be used again.
 type Hooks struct {
-	// Ignores, if it is set, may get a message with its prefix that has come in one piece. If it returns true, the
-	// message passes unchecked, which saves most of what a small one costs. It is for a Reader that always filters.
-	Ignores func(message []byte) bool
-	// Judge sees each other message that begins with its header.
-	Judge func(Head) (Verdict, error)
-	// Unreadable learns of what a node would not have written. If it returns nil, those bytes pass.
-	Unreadable func(cause error) error
-	// Keep gets a gathered message with its prefix, and may Blank it. If it returns true, it has kept a copy,
-	// which it owes to PutBack.
-	Keep func(message []byte) bool
-	// Ending, if it is set, is the last chance to call PutBack before the sender ends its stream.
-	Ending func()
+	// SkipsParsing is an optional fast path for a message that has arrived in one piece; it gets the message
+	// with its gRPC prefix. If it returns true, the message passes unparsed, which saves most of the
+	// cost of a small one. Set it only for a Reader that always filters.
+	SkipsParsing func(message []byte) bool
+	// Decide returns the verdict on each message that is parsed, once its header is complete.
+	Decide func(MessageHead) (Verdict, error)
+	// OnUnreadable is called for bytes that a genuine SLIM node would not have written. If it returns
+	// nil, those bytes are forwarded.
+	OnUnreadable func(cause error) error
+	// Withhold is called with each completely buffered message, including its gRPC prefix, and may
+	// rewrite it with Blank. If it returns true, the message is not forwarded: Withhold has kept a
+	// copy, which it must later give to Reinsert.
+	Withhold func(message []byte) bool
+	// OnStreamEnd, if set, is called before the end of the sender's stream is forwarded. It is the last
+	// chance to Reinsert withheld messages.
+	OnStreamEnd func()
 }
 
-// Reader follows what one end of a link writes. It is for one goroutine at a time.
+// Reader parses, and optionally filters, what one end of a link writes. It is not safe for concurrent use.
 //
-// While it filters, a message waits until its header is whole, and the DATA frames are cut anew. All other
-// frames overtake what waits. A sender may run out of credit in the middle of a header, and its pings and
-// its own grants of credit must still arrive.
+// While it filters, a message is buffered until its header is complete, and the DATA frames are
+// rebuilt. All other frames overtake the buffered bytes: a sender may run out of credit in the middle
+// of a header, and its pings and window updates must still arrive.
 type Reader struct {
 	hooks  Hooks
 	frames frames.Scanner
-	// preface has the bytes with which the sender has yet to begin, and foreign says that it has not.
-	preface string
-	foreign bool
-	// stream is the id of the link's one stream, and ended says that the sender has ended that.
-	stream uint32
-	ended  bool
-	// filters follows the caller's wish, but never within a frame.
-	filters, inFrame bool
-	// inOtherFrame says that no DATA frame can follow what has been passed on.
-	inOtherFrame bool
+	// expectedPreface has the remaining bytes that the connection must begin with. badPreface is true
+	// if it began with others.
+	expectedPreface string
+	badPreface      bool
+	// stream is the id of the link's only HTTP/2 stream. ended is true once the sender has ended it.
+	stream      uint32
+	streamEnded bool
+	// filtering is true while the Reader may change the stream. It follows the argument filter of Read,
+	// but changes only between frames. inFrame is true in the middle of an input frame.
+	filtering, inFrame bool
+	// inNonDataFrame is true while the output is in the middle of a frame other than DATA, or of a
+	// header block. No DATA frame can be inserted then.
+	inNonDataFrame bool
 
-	messages Scanner
-	// held is the beginning of the present message, until that is passing.
-	held    []byte
-	passing bool
-	// returned has the messages that were put back, and that wait for the end of a message or of a frame.
-	returned []byte
+	scanner Scanner
+	// buffered is the beginning of the current message, until it is forwarded.
+	buffered []byte
+	// passesCurrentMessage is true while the current message's bytes are forwarded as they arrive.
+	passesCurrentMessage bool
+	// toReinsert has the messages that were passed to Reinsert. They wait until the current message or
+	// frame has ended.
+	toReinsert []byte
 }
 
-// OfClient returns a Reader for the end that has dialled.
-func OfClient(hooks Hooks) *Reader {
-	return &Reader{hooks: hooks, frames: frames.OfClient(), preface: frames.ClientPreface}
+// NewClientReader returns a Reader for the bytes of the end that has dialled.
+func NewClientReader(hooks Hooks) *Reader {
+	return &Reader{hooks: hooks, frames: frames.NewClientScanner(), expectedPreface: frames.ClientPreface}
 }
 
-// OfServer returns a Reader for the other end. A server begins with a short frame, whose length begins with 0.
-func OfServer(hooks Hooks) *Reader { return &Reader{hooks: hooks, preface: "\x00"} }
+// NewServerReader returns a Reader for the bytes of the accepting end. A server begins with a short
+// frame, so its first byte is 0.
+func NewServerReader(hooks Hooks) *Reader { return &Reader{hooks: hooks, expectedPreface: "\x00"} }
 
-// PutBack has kept messages passed on by the next Read that finds a gap for them. That Read may be of no bytes.
-func (r *Reader) PutBack(messages []byte) { r.returned = append(r.returned, messages...) }
+// Reinsert queues messages that Hooks.Withhold has taken out of the stream. The next Read that reaches
+// a boundary between messages forwards them, even if that Read gets no bytes.
+func (r *Reader) Reinsert(messages []byte) { r.toReinsert = append(r.toReinsert, messages...) }
 
-// Returned counts the bytes that were put back, and have not been passed on.
-func (r *Reader) Returned() int { return len(r.returned) }
+// BytesToReinsert returns the size of the messages that were passed to Reinsert and are not forwarded yet.
+func (r *Reader) BytesToReinsert() int { return len(r.toReinsert) }
 
-// Filters reports whether the receiver may have got other frames than the sender is in the middle of.
-func (r *Reader) Filters() bool { return r.filters }
+// IsFiltering reports whether the Reader is rebuilding frames, so that the receiver's frames may differ
+// from the sender's.
+func (r *Reader) IsFiltering() bool { return r.filtering }
 
-// Read returns what the receiver gets for some bytes: these themselves, or others in the output. Unless it is
-// to filter, it only asks the hooks, and holds nothing back.
+// Read parses the sender's next bytes, and returns the bytes for the receiver: either p, or the content
+// of out. If filter is false, it only calls the hooks, and buffers nothing.
 func (r *Reader) Read(p []byte, filter bool, out *Output) ([]byte, error) {
-	if err := r.checkPreface(p); err != nil || r.foreign {
+	if err := r.checkPreface(p); err != nil || r.badPreface {
 		return p, err
 	}
-	mayChange := filter || r.filters
-	r.passReturned(out)
+	mayChange := filter || r.filtering
+	r.flushReinserted(out)
 	for rest := p; len(rest) > 0; {
 		if !r.inFrame {
-			r.filters = filter || len(r.held) > 0
+			r.filtering = filter || len(r.buffered) > 0
 		}
 		var piece frames.Piece
 		piece, rest = r.frames.Next(rest)
-		r.inFrame = !piece.Ends
-		if err := r.follow(piece, out); err != nil {
+		r.inFrame = !piece.EndsFrame
+		if err := r.scanPiece(piece, out); err != nil {
 			return nil, err
 		}
-		if r.filters {
+		if r.filtering {
 			r.passFrame(piece, out)
-			r.passReturned(out)
+			r.flushReinserted(out)
 		} else if mayChange {
 			out.addRaw(piece.Bytes)
 		}
@@ -120,67 +134,68 @@ func (r *Reader) Read(p []byte, filter bool, out *Output) ([]byte, error) {
 }
 
 func (r *Reader) checkPreface(p []byte) error {
-	n := min(len(p), len(r.preface))
-	if string(p[:n]) != r.preface[:n] {
-		r.preface, r.foreign = "", true
-		return r.hooks.Unreadable(errPreface)
+	n := min(len(p), len(r.expectedPreface))
+	if string(p[:n]) != r.expectedPreface[:n] {
+		r.expectedPreface, r.badPreface = "", true
+		return r.hooks.OnUnreadable(errPreface)
 	}
-	r.preface = r.preface[n:]
+	r.expectedPreface = r.expectedPreface[n:]
 	return nil
 }
 
-// follow checks a piece, and takes the bytes of messages out of it.
-func (r *Reader) follow(piece frames.Piece, out *Output) error {
+// scanPiece validates a piece of a frame, and scans the messages in its payload.
+func (r *Reader) scanPiece(piece frames.Piece, out *Output) error {
 	switch {
 	case piece.Part == frames.Padding:
-		return r.hooks.Unreadable(errPadding)
-	case piece.Begins && (piece.Type == frames.Headers || piece.Type == frames.Data):
+		return r.hooks.OnUnreadable(errPadding)
+	case piece.BeginsFrame && (piece.Type == frames.Headers || piece.Type == frames.Data):
 		if piece.Stream == 0 || r.stream != 0 && piece.Stream != r.stream {
-			return r.hooks.Unreadable(errStreams)
+			return r.hooks.OnUnreadable(errStreams)
 		}
 		r.stream = piece.Stream
-	case piece.Part == frames.Payload && piece.Type == frames.Data && r.isOfStream(piece):
-		return r.followMessages(piece.Bytes, out)
+	case piece.Part == frames.Payload && piece.Type == frames.Data && r.belongsToLinkStream(piece):
+		return r.scanMessages(piece.Bytes, out)
 	}
 	return nil
 }
 
-func (r *Reader) isOfStream(piece frames.Piece) bool {
+func (r *Reader) belongsToLinkStream(piece frames.Piece) bool {
 	return r.stream != 0 && piece.Stream == r.stream
 }
 
-func (r *Reader) followMessages(data []byte, out *Output) error {
-	for data = r.passIgnored(data, out); len(data) > 0; data = r.passIgnored(data, out) {
-		n, hasHeader, err := r.messages.Next(data)
-		if r.filters && r.passing {
+func (r *Reader) scanMessages(data []byte, out *Output) error {
+	for data = r.passUnparsed(data, out); len(data) > 0; data = r.passUnparsed(data, out) {
+		n, hasHeader, err := r.scanner.Next(data)
+		if r.filtering && r.passesCurrentMessage {
 			out.addData(r.stream, data[:n])
-		} else if r.filters {
-			r.held = append(r.held, data[:n]...)
+		} else if r.filtering {
+			r.buffered = append(r.buffered, data[:n]...)
 		}
 		data = data[n:]
 		if err != nil {
-			r.passing, err = true, r.hooks.Unreadable(err)
+			r.passesCurrentMessage, err = true, r.hooks.OnUnreadable(err)
 		} else if hasHeader {
-			err = r.judge()
+			err = r.applyVerdict()
 		}
 		if err != nil {
 			return err
 		}
-		if r.passing || r.messages.isAtEnd() {
-			r.passHeld(out)
+		if r.passesCurrentMessage || r.scanner.isAtEnd() {
+			r.flushBuffered(out)
 		}
 	}
 	return nil
 }
 
-// passIgnored passes on the ignored messages with which some bytes begin, and returns the rest.
-func (r *Reader) passIgnored(data []byte, out *Output) (rest []byte) {
-	if r.hooks.Ignores == nil || r.passing || len(r.held) > 0 {
+// passUnparsed forwards the leading messages of data for which Hooks.SkipsParsing returns true, and
+// returns the rest.
+func (r *Reader) passUnparsed(data []byte, out *Output) (rest []byte) {
+	if r.hooks.SkipsParsing == nil || r.passesCurrentMessage || len(r.buffered) > 0 {
 		return data
 	}
 	for rest = data; len(rest) >= PrefixBytes; {
 		size := PrefixBytes + int64(binary.BigEndian.Uint32(rest[1:]))
-		if size > int64(len(rest)) || !r.hooks.Ignores(rest[:size]) {
+		if size > int64(len(rest)) || !r.hooks.SkipsParsing(rest[:size]) {
 			break
 		}
 		rest = rest[size:]
@@ -189,69 +204,71 @@ func (r *Reader) passIgnored(data []byte, out *Output) (rest []byte) {
 	return rest
 }
 
-// judge carries out the verdict on a message whose header has just been completed.
-func (r *Reader) judge() error {
-	verdict, err := r.hooks.Judge(r.messages.Head())
-	isHeld := int64(len(r.held)) == r.messages.at
-	r.passing = verdict != Gathered || !isHeld || r.ended
+// applyVerdict calls Hooks.Decide for a message whose header has just been completed, and carries out
+// the verdict.
+func (r *Reader) applyVerdict() error {
+	verdict, err := r.hooks.Decide(r.scanner.Head())
+	isBuffered := int64(len(r.buffered)) == r.scanner.offset
+	r.passesCurrentMessage = verdict != Buffered || !isBuffered || r.streamEnded
 	if err != nil || verdict != Blanked {
 		return err
 	}
-	if !isHeld {
-		return ErrPassedOn
+	if !isBuffered {
+		return ErrAlreadyForwarded
 	}
-	Blank(r.held)
-	r.messages.kind = Link // The node no longer reads a content, so neither does the scanner.
+	Blank(r.buffered)
+	r.scanner.kind = Link // The node skips the content of the rewritten message, so the scanner must skip it too.
 	return nil
 }
 
-// passHeld passes on the beginning of a message that is passing, or a gathered one that nobody keeps.
-func (r *Reader) passHeld(out *Output) {
-	if r.passing || !r.hooks.Keep(r.held) {
-		out.addData(r.stream, r.held)
+// flushBuffered forwards the buffered bytes of the current message. If the whole message was buffered
+// for Hooks.Withhold, that hook may keep it instead.
+func (r *Reader) flushBuffered(out *Output) {
+	if r.passesCurrentMessage || !r.hooks.Withhold(r.buffered) {
+		out.addData(r.stream, r.buffered)
 	}
-	r.held = r.held[:0]
-	r.passing = !r.messages.isAtEnd()
-	r.passReturned(out)
+	r.buffered = r.buffered[:0]
+	r.passesCurrentMessage = !r.scanner.isAtEnd()
+	r.flushReinserted(out)
 }
 
-// passFrame passes on all of a piece but the bytes of messages.
+// passFrame forwards a piece of a frame, except for the bytes of messages, which scanMessages handles.
 func (r *Reader) passFrame(piece frames.Piece, out *Output) {
 	switch {
-	case piece.Part == frames.Head && !piece.Begins:
+	case piece.Part == frames.Head && !piece.BeginsFrame:
 		return
-	case piece.Type == frames.Data && r.isOfStream(piece):
+	case piece.Type == frames.Data && r.belongsToLinkStream(piece):
 		if piece.Part == frames.Padding {
 			out.addPadding(r.stream, len(piece.Bytes))
 		}
-		if piece.Ends && piece.EndsStream() {
-			r.end(out)
+		if piece.EndsFrame && piece.EndsStream() {
+			r.endStream(out)
 			out.addHeader(frames.Header{Type: frames.Data, Flags: frames.FlagEndStream, Stream: r.stream})
 		}
 		return
-	case piece.Begins:
-		if r.isOfStream(piece) && (piece.Type == frames.Reset || piece.EndsStream()) {
-			r.end(out)
+	case piece.BeginsFrame:
+		if r.belongsToLinkStream(piece) && (piece.Type == frames.Reset || piece.EndsStream()) {
+			r.endStream(out)
 		}
 		out.addHeader(piece.Header)
 	default:
 		out.addRaw(piece.Bytes)
 	}
-	r.inOtherFrame = !piece.Ends || piece.OpensHeaderBlock()
+	r.inNonDataFrame = !piece.EndsFrame || piece.NeedsContinuation()
 }
 
-// end gets the kept messages in ahead of the frame that ends the stream.
-func (r *Reader) end(out *Output) {
-	if r.hooks.Ending != nil {
-		r.hooks.Ending()
+// endStream forwards the withheld messages ahead of the frame that ends the stream.
+func (r *Reader) endStream(out *Output) {
+	if r.hooks.OnStreamEnd != nil {
+		r.hooks.OnStreamEnd()
 	}
-	r.passReturned(out)
-	r.ended = true
+	r.flushReinserted(out)
+	r.streamEnded = true
 }
 
-func (r *Reader) passReturned(out *Output) {
-	if len(r.returned) > 0 && !r.passing && !r.inOtherFrame && !r.ended {
-		out.addData(r.stream, r.returned)
-		r.returned = nil
+func (r *Reader) flushReinserted(out *Output) {
+	if len(r.toReinsert) > 0 && !r.passesCurrentMessage && !r.inNonDataFrame && !r.streamEnded {
+		out.addData(r.stream, r.toReinsert)
+		r.toReinsert = nil
 	}
 }

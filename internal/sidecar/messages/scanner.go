@@ -8,7 +8,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// These are the fields of SLIM's Message. All but Metadata are kinds, of which the last one counts.
+// These are the field numbers of SLIM's Message. Each but Metadata is a kind of message; if several
+// occur, the last one counts.
 const (
 	Subscribe protowire.Number = 1 + iota
 	Unsubscribe
@@ -19,18 +20,22 @@ const (
 )
 
 const (
-	// maxCommandBytes bounds a message with a command, which can grow by more than half on its way through a node.
-	// A command may list participants, and a node writes a negative state of each in ten bytes where it has read five.
+	// maxCommandBytes bounds a message that carries a session command, since a node can enlarge it by
+	// more than half when it re-encodes it. Such a command may list participants, and a negative state
+	// of each grows from five bytes to ten.
 	maxCommandBytes = 2 << 20
-	// maxHeaderBytes bounds what is held back of a message. Most of a header is its sender's token.
+	// maxHeaderBytes bounds the bytes of a message that are buffered until its header is complete. Most
+	// of a header is its sender's token.
 	maxHeaderBytes = 128 << 10
-	// PrefixBytes come before each message of gRPC: a flag, and then the length.
+	// PrefixBytes is the length of the prefix of a gRPC message: a compression flag, and then the length.
 	PrefixBytes = 5
-	// maxKeyBytes hold a tag and a number.
-	maxKeyBytes = 2 * binary.MaxVarintLen64
-	// fieldHeader begins the body of each kind but an acknowledgement. A Link has no fieldUnknown.
+	// maxTagBytes is the longest encoding of a protobuf tag and the varint after it.
+	maxTagBytes = 2 * binary.MaxVarintLen64
+	// fieldHeader is the number of the header, the first field in the body of every message but an
+	// acknowledgement. fieldUnknown is a number that a Link message does not define; Blank uses it to
+	// hide the header.
 	fieldHeader, fieldUnknown = 1, 15
-	// A publication has a content, which is an application's data or a command of a session.
+	// fieldContent is a publication's content, which is application data or a session command (fieldCommand).
 	fieldContent, fieldCommand = 3, 2
 )
 
@@ -43,83 +48,89 @@ var (
 	errLongCommand = errors.New("a command in a message of more than 2 MiB")
 )
 
-// stage is what a scanner expects next.
-type stage int
+// scanState is what a Scanner expects next.
+type scanState int
 
 const (
-	atPrefix stage = iota
+	atPrefix scanState = iota
 	atKind
 	atHeader
 	inHeader
 	inTail
 )
 
-// Scanner finds the header of each message in a stream of gRPC, however that is cut. It takes only the
-// order in which nodes write:
+// Scanner finds the header of each message in a gRPC stream, however the stream is split. It accepts
+// only the field order that nodes write:
 //
 //	prefix  KIND{ header  other fields }  other fields
 //
-// It follows the other fields to the message's end. A node would merge a second header into the first, and
-// would let a second kind replace it.
+// It also scans the other fields, to reject a second header or body. A node would merge a second header
+// into the first, and would let a second body replace the first.
 type Scanner struct {
-	stage stage
-	// kind and header are those of the present message.
+	state scanState
+	// kind is the current message's kind, such as Publish, and header collects its encoded header.
 	kind   protowire.Number
 	header []byte
-	// These are places in the message, counted from its prefix on. Before valueEnd no new field begins.
-	at, valueEnd, bodyEnd, end int64
-	// contentEnd is 0 unless the message is so large that the fields of its content are followed too.
+	// These are byte offsets in the current message, from the start of its gRPC prefix: the scanner's
+	// position, and the ends of the current field's value, of the body and of the message.
+	offset, valueEnd, bodyEnd, messageEnd int64
+	// contentEnd is the offset at which a publication's content ends. It is 0 unless the message is so
+	// large that the content's fields are scanned too.
 	contentEnd int64
-	// key is the beginning of a prefix, or of a tag with the number behind it.
-	key []byte
+	// partialTag collects the bytes of an incomplete gRPC prefix, or of a tag and the varint after it.
+	partialTag []byte
 }
 
-// Head is what is known of a message once its header is whole.
-type Head struct {
+// MessageHead describes a message whose header is complete.
+type MessageHead struct {
 	Kind protowire.Number
 	// Header is the first field of the body. It is valid until the next message begins.
 	Header []byte
-	// Size is that of the whole message, without its prefix.
+	// Size is the length of the whole message in bytes, without its gRPC prefix.
 	Size int64
 }
 
-// Next takes n bytes off p, which must not be empty. It reports whether they complete a header. It fails at the
-// latest with the last byte of a message that a node could read differently, and then skips the rest of that message.
+// Next consumes n bytes of p, which must not be empty, and reports whether they complete a message's
+// header. If a node could parse a message differently than the Scanner, Next returns an error, at the
+// latest for the message's last byte. It then skips the rest of that message.
 func (s *Scanner) Next(p []byte) (n int, hasHeader bool, err error) {
 	if s.isAtEnd() {
-		*s = Scanner{header: s.header[:0], key: s.key}
+		*s = Scanner{header: s.header[:0], partialTag: s.partialTag}
 	}
-	began := s.at
+	began := s.offset
 	switch {
-	case s.stage == atPrefix:
-		err = s.takePrefix(p)
-	case s.at < s.valueEnd:
-		s.takeValue(p)
+	case s.state == atPrefix:
+		err = s.consumePrefix(p)
+	case s.offset < s.valueEnd:
+		s.consumeValue(p)
 	default:
-		err = s.takeKey(p)
+		err = s.consumeTag(p)
 	}
-	if hasHeader = s.stage == inHeader && s.at == s.valueEnd; hasHeader {
-		s.stage = inTail
+	if hasHeader = s.state == inHeader && s.offset == s.valueEnd; hasHeader {
+		s.state = inTail
 	}
-	isOver := s.stage != atPrefix && s.at == s.end
-	lacksPart := s.stage != inTail || len(s.key) > 0
+	isOver := s.state != atPrefix && s.offset == s.messageEnd
+	lacksPart := s.state != inTail || len(s.partialTag) > 0
 	if err == nil && isOver && lacksPart {
 		err = errMalformed
 	}
 	if err != nil {
-		s.stage, s.valueEnd, s.key = inTail, s.end, s.key[:0]
+		s.state, s.valueEnd, s.partialTag = inTail, s.messageEnd, s.partialTag[:0]
 	}
-	return int(s.at - began), hasHeader && err == nil, err
+	return int(s.offset - began), hasHeader && err == nil, err
 }
 
-// Head describes the present message.
-func (s *Scanner) Head() Head { return Head{Kind: s.kind, Header: s.header, Size: s.size()} }
+// Head returns the kind, header and size of the current message.
+func (s *Scanner) Head() MessageHead {
+	return MessageHead{Kind: s.kind, Header: s.header, Size: s.size()}
+}
 
-func (s *Scanner) size() int64 { return s.end - PrefixBytes }
+func (s *Scanner) size() int64 { return s.messageEnd - PrefixBytes }
 
-func (s *Scanner) isAtEnd() bool { return s.stage == inTail && s.at == s.end }
+func (s *Scanner) isAtEnd() bool { return s.state == inTail && s.offset == s.messageEnd }
 
-// Blank makes an empty Link of a message in which a Scanner has found a header. The bytes begin with its prefix.
+// Blank rewrites a message in place into an empty Link, which a node discards. message must begin with
+// its gRPC prefix, and a Scanner must have found its header.
 func Blank(message []byte) {
 	_, lengthBytes := protowire.ConsumeVarint(message[PrefixBytes+1:])
 	message[PrefixBytes], message[PrefixBytes+1+lengthBytes] = tagOf(Link), tagOf(fieldUnknown)
@@ -129,44 +140,44 @@ func tagOf(number protowire.Number) byte {
 	return byte(protowire.EncodeTag(number, protowire.BytesType))
 }
 
-func (s *Scanner) takePrefix(p []byte) error {
-	n := min(PrefixBytes-len(s.key), len(p))
-	s.key, s.at = append(s.key, p[:n]...), s.at+int64(n)
-	if len(s.key) < PrefixBytes {
+func (s *Scanner) consumePrefix(p []byte) error {
+	n := min(PrefixBytes-len(s.partialTag), len(p))
+	s.partialTag, s.offset = append(s.partialTag, p[:n]...), s.offset+int64(n)
+	if len(s.partialTag) < PrefixBytes {
 		return nil
 	}
-	s.stage, s.end = atKind, PrefixBytes+int64(binary.BigEndian.Uint32(s.key[1:]))
-	if s.key[0] != 0 {
+	s.state, s.messageEnd = atKind, PrefixBytes+int64(binary.BigEndian.Uint32(s.partialTag[1:]))
+	if s.partialTag[0] != 0 {
 		return errCompressed
 	}
-	s.key = s.key[:0]
+	s.partialTag = s.partialTag[:0]
 	return nil
 }
 
-func (s *Scanner) takeValue(p []byte) {
-	n := min(s.valueEnd-s.at, int64(len(p)))
-	if s.at += n; s.stage == inHeader {
+func (s *Scanner) consumeValue(p []byte) {
+	n := min(s.valueEnd-s.offset, int64(len(p)))
+	if s.offset += n; s.state == inHeader {
 		s.header = append(s.header, p[:n]...)
 	}
 }
 
-// takeKey takes what is at hand of a field's tag, and of its length or its number.
-func (s *Scanner) takeKey(p []byte) error {
-	had := len(s.key)
-	s.key = append(s.key, p[:min(int64(len(p)), int64(maxKeyBytes-had), s.end-s.at)]...)
-	number, size, valueBytes := parseKey(s.key)
+// consumeTag consumes the available bytes of a field's tag, and of the length or varint after it.
+func (s *Scanner) consumeTag(p []byte) error {
+	had := len(s.partialTag)
+	s.partialTag = append(s.partialTag, p[:min(int64(len(p)), int64(maxTagBytes-had), s.messageEnd-s.offset)]...)
+	number, size, valueBytes := parseTag(s.partialTag)
 	if size == 0 {
-		if s.at += int64(len(s.key) - had); len(s.key) == maxKeyBytes {
+		if s.offset += int64(len(s.partialTag) - had); len(s.partialTag) == maxTagBytes {
 			return errMalformed
 		}
 		return nil
 	}
-	tag, start := s.key[0], s.at-int64(had)
-	s.key, s.at = s.key[:0], start+int64(size)
-	s.valueEnd = s.at + valueBytes
+	tag, start := s.partialTag[0], s.offset-int64(had)
+	s.partialTag, s.offset = s.partialTag[:0], start+int64(size)
+	s.valueEnd = s.offset + valueBytes
 	inBody, inContent := start < s.bodyEnd, start < s.contentEnd
 	switch {
-	case s.valueEnd > s.end, inBody && s.valueEnd > s.bodyEnd, inContent && s.valueEnd > s.contentEnd:
+	case s.valueEnd > s.messageEnd, inBody && s.valueEnd > s.bodyEnd, inContent && s.valueEnd > s.contentEnd:
 		return errMalformed
 	case inContent && number == fieldCommand:
 		return errLongCommand
@@ -176,8 +187,9 @@ func (s *Scanner) takeKey(p []byte) error {
 	return s.beginField(number, tag, inBody)
 }
 
-// parseKey returns a size of 0 for a key that is incomplete or malformed, or that of a group.
-func parseKey(key []byte) (_ protowire.Number, size int, valueBytes int64) {
+// parseTag parses a field's tag and the length or varint after it. size is 0 if they are incomplete or
+// malformed, or begin a protobuf group.
+func parseTag(key []byte) (_ protowire.Number, size int, valueBytes int64) {
 	number, wireType, n := protowire.ConsumeTag(key)
 	if n < 0 {
 		return 0, 0, 0
@@ -195,29 +207,31 @@ func parseKey(key []byte) (_ protowire.Number, size int, valueBytes int64) {
 	return 0, 0, 0
 }
 
-// beginField follows a whole key. The two tags that Blank replaces must be one byte each.
+// beginField checks that a field, whose tag and length were just read, is allowed at this position in
+// the message, and advances the state. The tags of the body and of the header must be one byte each,
+// since Blank overwrites them.
 func (s *Scanner) beginField(number protowire.Number, tag byte, inBody bool) error {
 	isKind := !inBody && number != Metadata && number <= Acknowledgement
 	isHeader := inBody && number == fieldHeader && s.kind != Acknowledgement
 	switch {
-	case s.stage == inTail && (isKind || isHeader):
+	case s.state == inTail && (isKind || isHeader):
 		return errRepeated
-	case s.stage == inTail:
+	case s.state == inTail:
 		if inBody && s.kind == Publish && number == fieldContent && s.size() > maxCommandBytes {
-			s.contentEnd, s.valueEnd = s.valueEnd, s.at
+			s.contentEnd, s.valueEnd = s.valueEnd, s.offset
 		}
-	case s.stage == atKind && isKind && tag == tagOf(number):
-		s.stage, s.kind = atHeader, number
-		s.bodyEnd, s.valueEnd = s.valueEnd, s.at
+	case s.state == atKind && isKind && tag == tagOf(number):
+		s.state, s.kind = atHeader, number
+		s.bodyEnd, s.valueEnd = s.valueEnd, s.offset
 		if number == Acknowledgement {
-			s.stage = inHeader // It has none, so that is whole already.
+			s.state = inHeader // An acknowledgement has no header, so treat it as having an empty one.
 		}
 	case !isHeader || tag != tagOf(number):
 		return errOrder
 	case s.valueEnd > maxHeaderBytes:
 		return errLongHeader
 	default:
-		s.stage = inHeader
+		s.state = inHeader
 	}
 	return nil
 }

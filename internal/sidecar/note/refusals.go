@@ -11,8 +11,8 @@ import (
 
 const maxTenantBytes, maxExampleBytes = 256, 256
 
-// boundedRefusals returns a copy with short lines and each counter once, in order. If that would exceed a
-// size, the recent ones are kept.
+// boundedRefusals returns a sorted copy of the guard's counters, without duplicates and with each text
+// cut to one short line. If that would exceed maxBytes, counters with recent refusals are kept first.
 func boundedRefusals(given []*slimcppb.GuardRefusals, maxBytes int) []*slimcppb.GuardRefusals {
 	var recent, older []*slimcppb.GuardRefusals
 	for _, r := range given {
@@ -34,13 +34,13 @@ func boundedRefusals(given []*slimcppb.GuardRefusals, maxBytes int) []*slimcppb.
 	return slices.CompactFunc(all, func(a, b *slimcppb.GuardRefusals) bool { return CompareRefusals(a, b) == 0 })
 }
 
-// CompareRefusals orders counters by tenant, reason and mode.
+// CompareRefusals orders the guard's counters of refused messages by tenant, reason and guard mode.
 func CompareRefusals(a, b *slimcppb.GuardRefusals) int {
-	return cmp.Or(cmp.Compare(a.GetTenant(), b.GetTenant()), cmp.Compare(a.GetReason(), b.GetReason()), cmp.Compare(ModeOf(a), ModeOf(b)))
+	return cmp.Or(cmp.Compare(a.GetTenant(), b.GetTenant()), cmp.Compare(a.GetReason(), b.GetReason()), cmp.Compare(GuardModeOf(a), GuardModeOf(b)))
 }
 
-// ModeOf returns the mode under which refusals were counted, as the fleet's file spells it.
-func ModeOf(refusals *slimcppb.GuardRefusals) string {
+// GuardModeOf returns the guard mode under which refusals were counted, as the fleet configuration spells it.
+func GuardModeOf(refusals *slimcppb.GuardRefusals) string {
 	if refusals.GetEnforced() {
 		return "enforce"
 	}

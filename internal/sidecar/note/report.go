@@ -14,15 +14,15 @@ import (
 const (
 	// MaxReplicas bounds a list of replicas.
 	MaxReplicas = 64
-	// MaxAddressBytes bounds each address in it.
+	// MaxAddressBytes bounds each address in a list of replicas.
 	MaxAddressBytes = 260
 
 	maxVersionBytes, maxFailureBytes, maxUnreachedBytes = 64, 512, 128
 )
 
-// Bounded returns a copy of a report whose texts are each one short line. Whoever sends or receives a
-// report calls it, since replicas keep reports and operators see them.
-func Bounded(report *slimcppb.SidecarReport) *slimcppb.SidecarReport {
+// BoundedReport returns a copy of a sidecar's report with each text cut to one short line. Both sender
+// and receiver call it, since replicas store reports and operators see them.
+func BoundedReport(report *slimcppb.SidecarReport) *slimcppb.SidecarReport {
 	return &slimcppb.SidecarReport{
 		Version:      oneLine(report.GetVersion(), maxVersionBytes),
 		WriteFailure: oneLine(report.GetWriteFailure(), maxFailureBytes),
@@ -31,7 +31,7 @@ func Bounded(report *slimcppb.SidecarReport) *slimcppb.SidecarReport {
 	}
 }
 
-// OneLine makes one short line of a text that the other end has sent.
+// OneLine cuts an untrusted text to one short line of printable characters.
 func OneLine(text string) string { return oneLine(text, maxFailureBytes) }
 
 func oneLine(text string, limit int) string {
@@ -43,8 +43,8 @@ func oneLine(text string, limit int) string {
 	}, shorten.Beginning(text, limit))
 }
 
-// WriteFailure says for a report why a file cannot be written, or returns "" for no error. It leaves
-// out the name of a temporary file, which would make each try look like a new failure.
+// WriteFailure describes a failed write of path for a sidecar's report, or returns "" if err is nil. It
+// omits the temporary file's name, which would make each retry look like a new failure.
 func WriteFailure(path string, err error) string {
 	if err == nil {
 		return ""

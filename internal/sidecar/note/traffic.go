@@ -11,20 +11,21 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// MaxTrafficBytes bounds a report of traffic. A neighbour takes about 70 bytes, so some 3,000 fit.
+// MaxTrafficBytes bounds a traffic report. A neighbour takes about 70 bytes, so some 3,000 fit.
 const MaxTrafficBytes = 224 << 10
 
-// fieldOverhead bounds what a tag and a length add to a neighbour.
+// fieldOverhead is the most bytes that a protobuf tag and length add to an entry of a report.
 const fieldOverhead = 3
 
-// BoundedTraffic returns a copy of a report that has only known fields, sound rates and each group once,
-// in order. If that would exceed a size, the most congested neighbours are kept. Refusals get half of it at most.
+// BoundedTraffic returns a sanitized copy of a traffic report: only known fields, valid rates, and each
+// group once, sorted. If that would exceed maxBytes, the most congested neighbours are kept. The
+// guard's refusals get at most half of maxBytes.
 func BoundedTraffic(report *slimcppb.TrafficReport, maxBytes int) *slimcppb.TrafficReport {
 	bounded := &slimcppb.TrafficReport{Refusals: boundedRefusals(report.GetRefusals(), maxBytes/2)}
 	maxBytes -= proto.Size(bounded)
 	var all []*slimcppb.NeighbourTraffic
 	for _, n := range report.GetNeighbours() {
-		all = append(all, &slimcppb.NeighbourTraffic{Group: n.GetGroup(), Received: sound(n.GetReceived()), Sent: sound(n.GetSent())})
+		all = append(all, &slimcppb.NeighbourTraffic{Group: n.GetGroup(), Received: sanitizeFlow(n.GetReceived()), Sent: sanitizeFlow(n.GetSent())})
 	}
 	slices.SortStableFunc(all, func(a, b *slimcppb.NeighbourTraffic) int { return cmp.Compare(congestion(b), congestion(a)) })
 	all = slices.DeleteFunc(all, func(n *slimcppb.NeighbourTraffic) bool {
@@ -40,22 +41,22 @@ func congestion(n *slimcppb.NeighbourTraffic) slimcppb.Congestion {
 	return max(n.GetReceived().GetCongestion(), n.GetSent().GetCongestion())
 }
 
-func sound(flow *slimcppb.Flow) *slimcppb.Flow {
+func sanitizeFlow(flow *slimcppb.Flow) *slimcppb.Flow {
 	return &slimcppb.Flow{
 		Messages: flow.GetMessages(), Bytes: flow.GetBytes(), Congestion: flow.GetCongestion(),
-		MessagesPerSecond: soundRate(flow.GetMessagesPerSecond()), BytesPerSecond: soundRate(flow.GetBytesPerSecond()),
+		MessagesPerSecond: sanitizeRate(flow.GetMessagesPerSecond()), BytesPerSecond: sanitizeRate(flow.GetBytesPerSecond()),
 	}
 }
 
-// soundRate turns what JSON cannot hold, and what is negative, into 0.
-func soundRate(rate float32) float32 {
+// sanitizeRate returns 0 for a rate that is negative, or that JSON cannot represent (NaN or infinity).
+func sanitizeRate(rate float32) float32 {
 	if rate > 0 && rate <= math.MaxFloat32 {
 		return rate
 	}
 	return 0
 }
 
-// TrafficOf returns a group's part of a result of BoundedTraffic, or nil.
+// TrafficOf returns a group's entry in a report, or nil. The report must be a result of BoundedTraffic.
 func TrafficOf(report *slimcppb.TrafficReport, group string) *slimcppb.NeighbourTraffic {
 	at, found := slices.BinarySearchFunc(report.GetNeighbours(), group, func(n *slimcppb.NeighbourTraffic, group string) int {
 		return strings.Compare(n.GetGroup(), group)

@@ -15,167 +15,174 @@ import (
 )
 
 const (
-	// maxLinks bounds the links that are remembered, and the tunnels. A test dial counts as a link.
+	// maxLinks bounds the tracked dials, and also the open tunnels. A test dial counts as a link.
 	maxLinks = 4096
-	// maxProbes bounds the examinations that run at one time.
+	// maxProbes bounds the concurrent probes of failing endpoints.
 	maxProbes = 8
-	// probeTimeout is that of a node's redial, unless the node has been given more.
+	// probeTimeout is the minimum timeout when the sidecar probes a failing endpoint. It equals the
+	// timeout of a node's redial. A dial with a longer timeout gets a longer probe.
 	probeTimeout = 8 * time.Second
 )
 
-// Options are what Dials needs.
+// Options configures Dials.
 type Options struct {
-	// Tunnel says that the node has the sidecar as its proxy, at the address Listen.
-	Tunnel bool
-	Listen string
-	// Resolver is nil for that of the system.
+	// TunnelsDials is true if the node uses the sidecar as its proxy, at TunnelAddress.
+	TunnelsDials  bool
+	TunnelAddress string
+	// Resolver looks up host names. Nil means the system's resolver.
 	Resolver *net.Resolver
 	Logger   hclog.Logger
 }
 
-// Dials follows the dials of a node. Create it with New.
+// Dials tracks a node's dials, diagnoses those that fail, and optionally tunnels them. Create it with New.
 type Dials struct {
 	options Options
-	ctx     context.Context // It ends with Close.
-	end     context.CancelFunc
-	// probes and tunnels hold a token for each that runs.
-	probes, tunnels chan struct{}
-	running         sync.WaitGroup
+	ctx     context.Context // cancelled by Close
+	cancel  context.CancelFunc
+	// probePermits and tunnelPermits are semaphores for the running probes and tunnels.
+	probePermits, tunnelPermits chan struct{}
+	running                     sync.WaitGroup
 
-	mu    sync.Mutex
-	links map[string]*link // by id
+	mu         sync.Mutex
+	dialByLink map[string]*linkDial // by link id
 }
 
-// link is the last dial under an id.
-type link struct {
-	endpoint  *url.URL
-	orderedAt time.Time
-	// bounded says that the dial is an increment's, which ignores the node's own file. Only then is its way known.
-	bounded bool
-	timeout time.Duration
-	// trouble is nil unless the node's last answer was a failure of TCP or TLS.
-	trouble *trouble
+// linkDial is the latest dial that was commanded for a link id.
+type linkDial struct {
+	endpoint    *url.URL
+	commandedAt time.Time
+	// inDeltaCommand is true if the dial came in a command that is not a full state. The node then
+	// ignores its own configuration file, so only for such a dial does the sidecar know which network
+	// path it takes.
+	inDeltaCommand bool
+	timeout        time.Duration
+	// diagnosis is nil unless the node's last dial of this link has failed in TCP or TLS.
+	diagnosis *diagnosis
 }
 
-// trouble lasts while the dials of a link fail.
-type trouble struct {
+// diagnosis is the state of probing a link's endpoint. It exists while the link's dials fail.
+type diagnosis struct {
 	probing bool
-	// last is nil until the first probe has ended.
-	last *examination
+	// lastResult is nil until the first probe has ended.
+	lastResult *probeResult
 }
 
 // New returns Dials that the caller must close.
 func New(options Options) *Dials {
-	d := &Dials{options: options, probes: make(chan struct{}, maxProbes), tunnels: make(chan struct{}, maxLinks), links: map[string]*link{}}
-	d.ctx, d.end = context.WithCancel(context.Background())
+	d := &Dials{options: options, probePermits: make(chan struct{}, maxProbes), tunnelPermits: make(chan struct{}, maxLinks), dialByLink: map[string]*linkDial{}}
+	d.ctx, d.cancel = context.WithCancel(context.Background())
 	return d
 }
 
-// Close ends all probes and tunnels. Divert must not run meanwhile, or later.
+// Close ends all probes and tunnels. InterceptConnect must not be called during or after Close.
 func (d *Dials) Close() {
 	d.mu.Lock()
-	d.end()
+	d.cancel()
 	d.mu.Unlock()
 	d.running.Wait()
 }
 
-// Sending notes the dials of a command for the node. It gives those of an increment the tunnel as their
-// proxy, since the node takes that from its own file only for a full state.
-func (d *Dials) Sending(command *controllerpb.ConfigurationCommand) {
+// ObserveCommand records the dials in a command for the node. With Options.TunnelsDials it also makes
+// the sidecar their proxy, unless the command is a full state: only then does the node use the proxy
+// from its own configuration file.
+func (d *Dials) ObserveCommand(command *controllerpb.ConfigurationCommand) {
 	for _, connection := range command.GetConnectionsToCreate() {
 		var config struct {
 			Endpoint       string `json:"endpoint"`
 			ConnectTimeout string `json:"connect_timeout"`
 		}
-		_ = json.Unmarshal([]byte(connection.GetConfigData()), &config) // The node refuses what has no endpoint.
+		_ = json.Unmarshal([]byte(connection.GetConfigData()), &config) // After an error the endpoint is empty, and the dial is skipped; the node refuses it too.
 		endpoint, ok := parseEndpoint(config.Endpoint)
 		if !ok {
 			continue
 		}
-		timeout, _ := time.ParseDuration(config.ConnectTimeout) // Days and weeks are as good as none.
-		d.note(connection.GetLinkId(), &link{endpoint: endpoint, orderedAt: time.Now(), bounded: !command.GetReconcile(), timeout: timeout})
-		if d.options.Tunnel && !command.GetReconcile() {
-			connection.ConfigData = withProxy(connection.GetConfigData(), "http://"+d.options.Listen)
+		timeout, _ := time.ParseDuration(config.ConnectTimeout) // A timeout in days or weeks fails to parse, and counts as none.
+		d.recordDial(connection.GetLinkId(), &linkDial{endpoint: endpoint, commandedAt: time.Now(), inDeltaCommand: !command.GetReconcile(), timeout: timeout})
+		if d.options.TunnelsDials && !command.GetReconcile() {
+			connection.ConfigData = withProxy(connection.GetConfigData(), "http://"+d.options.TunnelAddress)
 		}
 	}
 }
 
-// withProxy changes the configuration of a dial, which is a JSON object.
+// withProxy returns a dial's JSON configuration with its proxy replaced.
 func withProxy(config, proxy string) string {
 	var fields map[string]json.RawMessage
 	if json.Unmarshal([]byte(config), &fields) != nil {
 		return config
 	}
-	fields["proxy"], _ = json.Marshal(map[string]string{"url": proxy}) // Neither can fail.
+	fields["proxy"], _ = json.Marshal(map[string]string{"url": proxy}) // Neither Marshal can fail.
 	changed, _ := json.Marshal(fields)
 	return string(changed)
 }
 
-// note probes beside a redial, so that the verdict is not as old as the back-off.
-func (d *Dials) note(id string, dialled *link) {
+// recordDial stores a dial that the node is commanded to make. If the link's dials are failing, it also
+// starts a probe, so that the diagnosis does not date from before the wait between two dials.
+func (d *Dials) recordDial(id string, dialled *linkDial) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if before := d.links[id]; before != nil && *before.endpoint == *dialled.endpoint {
-		dialled.trouble = before.trouble
+	if before := d.dialByLink[id]; before != nil && *before.endpoint == *dialled.endpoint {
+		dialled.diagnosis = before.diagnosis
 	}
-	d.links[id] = dialled
-	if dialled.trouble != nil && dialled.bounded {
-		d.examine(dialled)
+	d.dialByLink[id] = dialled
+	if dialled.diagnosis != nil && dialled.inDeltaCommand {
+		d.startProbe(dialled)
 	}
-	if len(d.links) > maxLinks {
+	if len(d.dialByLink) > maxLinks {
 		oldest := id
-		for other, l := range d.links {
-			if l.orderedAt.Before(d.links[oldest].orderedAt) {
+		for other, l := range d.dialByLink {
+			if l.commandedAt.Before(d.dialByLink[oldest].commandedAt) {
 				oldest = other
 			}
 		}
-		delete(d.links, oldest)
+		delete(d.dialByLink, oldest)
 	}
 }
 
-// Answered adds to each failed dial in the node's answer what the last probe of its endpoint has found.
-func (d *Dials) Answered(ack *controllerpb.ConfigurationCommandAck) {
+// AnnotateAck adds to each failed dial in the node's acknowledgement the result of the last probe of
+// its endpoint. After a link's first failure it starts a probe.
+func (d *Dials) AnnotateAck(ack *controllerpb.ConfigurationCommandAck) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, status := range ack.GetConnectionsStatus() {
-		switch dialled := d.links[status.GetLinkId()]; {
-		case dialled == nil || !dialled.bounded:
+		switch dialled := d.dialByLink[status.GetLinkId()]; {
+		case dialled == nil || !dialled.inDeltaCommand:
 		case !push.TestFailed(status):
-			dialled.trouble = nil
-		case dialled.trouble == nil:
-			dialled.trouble = &trouble{}
-			d.examine(dialled)
-		case dialled.trouble.last != nil:
-			status.ErrorMsg = dialled.trouble.last.verdict(dialled.timeout).AddTo(status.GetErrorMsg())
+			dialled.diagnosis = nil
+		case dialled.diagnosis == nil:
+			dialled.diagnosis = &diagnosis{}
+			d.startProbe(dialled)
+		case dialled.diagnosis.lastResult != nil:
+			status.ErrorMsg = dialled.diagnosis.lastResult.explainFailure(dialled.timeout).AddTo(status.GetErrorMsg())
 		}
 	}
 }
 
-// examine starts a probe, unless that of the link still runs, or too many do. It needs d.mu.
-func (d *Dials) examine(dialled *link) {
-	trouble := dialled.trouble
-	if trouble.probing || d.ctx.Err() != nil || !take(d.probes) {
+// startProbe probes a link's endpoint in the background, unless a probe of that link or too many others
+// still run. The caller holds d.mu.
+func (d *Dials) startProbe(dialled *linkDial) {
+	diagnosis := dialled.diagnosis
+	if diagnosis.probing || d.ctx.Err() != nil || !tryAcquire(d.probePermits) {
 		return
 	}
-	trouble.probing = true
+	diagnosis.probing = true
 	d.running.Go(func() {
-		defer func() { <-d.probes }()
+		defer func() { <-d.probePermits }()
 		ctx, cancel := context.WithTimeout(d.ctx, max(dialled.timeout, probeTimeout))
 		defer cancel()
 		began := time.Now()
-		failure := d.blameUnsetProxy(d.probe(ctx, dialled.endpoint), dialled.endpoint)
+		failure := d.classifyUnsetProxy(d.probe(ctx, dialled.endpoint), dialled.endpoint)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		isNew := failure != nil && (trouble.last == nil || trouble.last.failure == nil || trouble.last.failure.Kind != failure.Kind)
+		isNew := failure != nil && (diagnosis.lastResult == nil || diagnosis.lastResult.failure == nil || diagnosis.lastResult.failure.Kind != failure.Kind)
 		if isNew && d.ctx.Err() == nil {
 			d.options.Logger.Warn("the node cannot link", "endpoint", dialled.endpoint.Host, "reason", failure)
 		}
-		trouble.probing, trouble.last = false, &examination{failure, time.Since(began)}
+		diagnosis.probing, diagnosis.lastResult = false, &probeResult{failure, time.Since(began)}
 	})
 }
 
-// take puts a token into a channel, unless that is full.
-func take(tokens chan<- struct{}) bool {
+// tryAcquire acquires a permit from a semaphore without blocking, and reports whether it got one.
+func tryAcquire(tokens chan<- struct{}) bool {
 	select {
 	case tokens <- struct{}{}:
 		return true
@@ -184,13 +191,13 @@ func take(tokens chan<- struct{}) bool {
 	}
 }
 
-// endpointAt returns the endpoint with this HOST:PORT that the node has been told to dial, or nil.
-func (d *Dials) endpointAt(address string) *url.URL {
+// commandedEndpointAt returns the endpoint with this HOST:PORT that the node was commanded to dial, or nil.
+func (d *Dials) commandedEndpointAt(address string) *url.URL {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var newest *link
-	for _, l := range d.links {
-		if l.endpoint.Host == address && (newest == nil || l.orderedAt.After(newest.orderedAt)) {
+	var newest *linkDial
+	for _, l := range d.dialByLink {
+		if l.endpoint.Host == address && (newest == nil || l.commandedAt.After(newest.commandedAt)) {
 			newest = l
 		}
 	}

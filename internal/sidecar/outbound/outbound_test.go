@@ -73,7 +73,7 @@ func startProxy(t *testing.T) string {
 		case request.Host != hub:
 			refuse(conn, http.StatusForbidden)
 		default:
-			if far, err := net.Dial("tcp", behind); err == nil && answer(conn, http.StatusOK) == nil {
+			if far, err := net.Dial("tcp", behind); err == nil && writeStatus(conn, http.StatusOK) == nil {
 				go func() { _, _ = io.Copy(far, conn); _ = far.Close() }()
 				_, _ = io.Copy(conn, far)
 			}
@@ -89,7 +89,7 @@ func newDials(t *testing.T, tunnel bool, proxy, noProxy string) *Dials {
 		t.Setenv(strings.ToLower(name), "")
 	}
 	d := New(Options{
-		Tunnel: tunnel, Listen: "127.0.0.1:26360", Logger: hclog.NewNullLogger(),
+		TunnelsDials: tunnel, TunnelAddress: "127.0.0.1:26360", Logger: hclog.NewNullLogger(),
 		Resolver: &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 			return nil, errors.New("no name server")
 		}},
@@ -143,10 +143,10 @@ func dialOf(endpoint string, fullState bool) *controllerpb.ConfigurationCommand 
 
 // dialled passes a dial and the node's answer, waits for the probes, and returns the answer as the leader gets it.
 func (d *Dials) dialled(command *controllerpb.ConfigurationCommand, nodeError string) string {
-	d.Sending(command)
+	d.ObserveCommand(command)
 	d.running.Wait()
 	status := &controllerpb.ConnectionAck{LinkId: "link", ErrorMsg: nodeError}
-	d.Answered(&controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{status}})
+	d.AnnotateAck(&controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{status}})
 	d.running.Wait()
 	return status.GetErrorMsg()
 }
@@ -174,8 +174,8 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 }
 
 func TestProbeThatOutlastsTheNodesTimeoutShowsASlowWay(t *testing.T) {
-	slow := examination{took: 5 * time.Second}
-	if first, later := slow.verdict(2*time.Second), slow.verdict(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.NodeAlone {
+	slow := probeResult{took: 5 * time.Second}
+	if first, later := slow.explainFailure(2*time.Second), slow.explainFailure(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.NodeAlone {
 		t.Errorf("got %q and %q", first, later)
 	}
 }
@@ -184,7 +184,7 @@ func TestOnlyIncrementsAreGivenTheTunnel(t *testing.T) {
 	for _, tunnel := range []bool{false, true} {
 		for _, fullState := range []bool{false, true} {
 			command := dialOf("https://"+hub, fullState)
-			newDials(t, tunnel, "", "").Sending(command)
+			newDials(t, tunnel, "", "").ObserveCommand(command)
 			config := command.GetConnectionsToCreate()[0].GetConfigData()
 			if strings.Contains(config, `"proxy":{"url":"http://127.0.0.1:26360"}`) != (tunnel && !fullState) || !strings.Contains(config, hub) {
 				t.Errorf("tunnel %t, full state %t: %s", tunnel, fullState, config)
@@ -196,7 +196,7 @@ func TestOnlyIncrementsAreGivenTheTunnel(t *testing.T) {
 func TestTunnelLeadsOnlyToTheNodesLinks(t *testing.T) {
 	d := newDials(t, true, "http://site:"+password+"@"+startProxy(t), "")
 	port := serve(t, func(conn net.Conn) {
-		if other := d.Divert(conn); other != nil {
+		if other := d.InterceptConnect(conn); other != nil {
 			_, _ = io.Copy(other, other)
 		}
 	})
@@ -212,13 +212,13 @@ func TestTunnelLeadsOnlyToTheNodesLinks(t *testing.T) {
 		return conn, line
 	}
 	connect := func(address string) string { return "CONNECT " + address + " HTTP/1.1\r\nHost: " + address }
-	d.Sending(dialOf("https://x.test:1", true))
+	d.ObserveCommand(dialOf("https://x.test:1", true))
 	for request, want := range map[string]string{connect(hub): "403", connect("x.test:1"): "502", "COPY / HTTP/1.0": "400", "\x16TLS": "\x16TLS"} {
 		if _, got := ask(request); !strings.Contains(got, want) {
 			t.Errorf("%q: got %q, want %q", request, got, want)
 		}
 	}
-	d.Sending(dialOf("https://hub.test", true))
+	d.ObserveCommand(dialOf("https://hub.test", true))
 	conn, status := ask(connect(hub))
 	link := tls.Client(conn, &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}})
 	if err := link.HandshakeContext(t.Context()); err != nil {

@@ -17,9 +17,9 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 )
 
-// Probe dials a link's endpoint, such as https://hub.example.org:443, by the way that the node's links take.
-// It returns nil once TCP and TLS have succeeded, and otherwise a *dialfailure.Failure. Only the context
-// bounds it.
+// Probe dials a link's endpoint, such as https://hub.example.org:443, over the same path as the node's
+// links. It returns nil once TCP and TLS have succeeded, and otherwise a *dialfailure.Failure. Only the
+// context bounds it.
 func (d *Dials) Probe(ctx context.Context, endpoint string) error {
 	at, ok := parseEndpoint(endpoint)
 	if !ok {
@@ -31,7 +31,7 @@ func (d *Dials) Probe(ctx context.Context, endpoint string) error {
 	return nil
 }
 
-// parseEndpoint adds the port of the scheme, if there is none.
+// parseEndpoint parses an http or https URL, and adds the scheme's default port if there is none.
 func parseEndpoint(endpoint string) (*url.URL, bool) {
 	at, err := url.Parse(endpoint)
 	if err != nil || at.Hostname() == "" {
@@ -55,59 +55,61 @@ func (d *Dials) probe(ctx context.Context, endpoint *url.URL) *dialfailure.Failu
 		InsecureSkipVerify: true, //nolint:gosec // Like a test dial, a probe sends nothing and needs no trust.
 	}
 	if err := tls.Client(conn, security).HandshakeContext(ctx); err != nil {
-		return failed(dialfailure.Handshake, err)
+		return newFailure(dialfailure.Handshake, err)
 	}
 	return nil
 }
 
-// connect takes the steps of a dial that come before TLS.
+// connect opens a TCP connection to the endpoint, directly or through a proxy, without TLS.
 func (d *Dials) connect(ctx context.Context, endpoint *url.URL) (net.Conn, *dialfailure.Failure) {
-	meant, err := dial.LinkProxy(ctx, endpoint)
-	proxy := meant
-	if !d.options.Tunnel {
+	intended, err := dial.LinkProxy(ctx, endpoint)
+	proxy := intended
+	if !d.options.TunnelsDials {
 		proxy, err = dial.NodeProxy(ctx, endpoint)
 	}
 	switch {
 	case err != nil:
-		return nil, failed(dialfailure.ProxyFails, fmt.Errorf("its URL in the environment is wrong, in %w", err))
+		return nil, newFailure(dialfailure.ProxyFails, fmt.Errorf("its URL in the environment is wrong, in %w", err))
 	case proxy == nil:
 		return d.connectDirectly(ctx, endpoint.Host)
 	}
 	conn, err := proxy.Dial(ctx, endpoint.Host)
 	if err != nil {
-		return nil, proxyFailure(cmp.Or(ctx.Err(), err), proxy, meant)
+		return nil, proxyFailure(cmp.Or(ctx.Err(), err), proxy, intended)
 	}
 	return conn, nil
 }
 
-// blameUnsetProxy renames the failure of a direct dial by a tunnel that knows no proxy at all. A site has a
-// tunnel because it has a proxy, so most likely only the node was given the variables.
-func (d *Dials) blameUnsetProxy(failure *dialfailure.Failure, endpoint *url.URL) *dialfailure.Failure {
+// classifyUnsetProxy reclassifies a failed connection as ProxyUnset if the sidecar tunnels the node's
+// dials, but its environment sets no proxy. A site uses the tunnel because it has a proxy, so most
+// likely the proxy variables were set only for the node.
+func (d *Dials) classifyUnsetProxy(failure *dialfailure.Failure, endpoint *url.URL) *dialfailure.Failure {
 	gotNoConnection := failure != nil && failure.Kind != dialfailure.Handshake
-	if !gotNoConnection || !d.options.Tunnel || dial.NamesProxy(endpoint.Scheme) {
+	if !gotNoConnection || !d.options.TunnelsDials || dial.NamesProxy(endpoint.Scheme) {
 		return failure
 	}
 	return &dialfailure.Failure{Kind: dialfailure.ProxyUnset, Detail: failure.Detail, Cause: failure.Cause}
 }
 
-// proxyFailure compares the proxy that has failed with the one that the environment means, which may be none.
-func proxyFailure(err error, used, meant *dial.Proxy) *dialfailure.Failure {
+// proxyFailure classifies a failed dial through the proxy used. intended is the proxy that the
+// environment specifies for the endpoint, or nil.
+func proxyFailure(err error, used, intended *dial.Proxy) *dialfailure.Failure {
 	refusal, _ := errors.AsType[*dial.ProxyRefusal](err)
 	switch {
-	case meant == nil:
-		return failed(dialfailure.NoProxyIgnored, err)
+	case intended == nil:
+		return newFailure(dialfailure.NoProxyIgnored, err)
 	case refusal == nil || refusal.Code != http.StatusProxyAuthRequired:
-		return failed(dialfailure.ProxyFails, err)
+		return newFailure(dialfailure.ProxyFails, err)
 	case used.HasLogin():
-		return failed(dialfailure.ProxyLogin, fmt.Errorf("the login in the sidecar's environment is not accepted: %w", err))
-	case meant.HasLogin():
-		return failed(dialfailure.ProxyLogin, fmt.Errorf("a node drops the login from its proxy's URL: %w", err))
+		return newFailure(dialfailure.ProxyLogin, fmt.Errorf("the login in the sidecar's environment is not accepted: %w", err))
+	case intended.HasLogin():
+		return newFailure(dialfailure.ProxyLogin, fmt.Errorf("a node drops the login from its proxy's URL: %w", err))
 	}
-	return failed(dialfailure.ProxyLogin, fmt.Errorf("the environment has none: %w", err))
+	return newFailure(dialfailure.ProxyLogin, fmt.Errorf("the environment has none: %w", err))
 }
 
 func (d *Dials) connectDirectly(ctx context.Context, address string) (net.Conn, *dialfailure.Failure) {
-	var lookedUp atomic.Bool // The hook runs once there is an address to connect to.
+	var lookedUp atomic.Bool // The dialer calls Control only after the DNS lookup has succeeded.
 	dialer := net.Dialer{Resolver: d.options.Resolver, Control: func(string, string, syscall.RawConn) error {
 		lookedUp.Store(true)
 		return nil
@@ -117,11 +119,11 @@ func (d *Dials) connectDirectly(ctx context.Context, address string) (net.Conn, 
 	case err == nil:
 		return conn, nil
 	case !lookedUp.Load():
-		return nil, failed(dialfailure.Lookup, err)
+		return nil, newFailure(dialfailure.Lookup, err)
 	case ctx.Err() != nil || isTimeout(err):
-		return nil, failed(dialfailure.Silent, err)
+		return nil, newFailure(dialfailure.Silent, err)
 	}
-	return nil, failed(dialfailure.Closed, err)
+	return nil, newFailure(dialfailure.Closed, err)
 }
 
 func isTimeout(err error) bool {
@@ -129,33 +131,34 @@ func isTimeout(err error) bool {
 	return ok && failure.Timeout()
 }
 
-func failed(kind dialfailure.Kind, err error) *dialfailure.Failure {
-	if errors.Is(err, context.DeadlineExceeded) && !isOperation(err) {
+func newFailure(kind dialfailure.Kind, err error) *dialfailure.Failure {
+	if errors.Is(err, context.DeadlineExceeded) && !isOpError(err) {
 		return &dialfailure.Failure{Kind: kind, Detail: "no answer came in time"}
 	}
 	return &dialfailure.Failure{Kind: kind, Detail: fmt.Sprintf("%.300s", err), Cause: err}
 }
 
-// isOperation reports whether an error names what was tried, such as "dial tcp 192.0.2.1:443".
-func isOperation(err error) bool {
+// isOpError reports whether err wraps a net.OpError, which names what was tried, such as "dial tcp
+// 192.0.2.1:443".
+func isOpError(err error) bool {
 	_, ok := errors.AsType[*net.OpError](err)
 	return ok
 }
 
-// examination is the result of a probe that follows a failed dial of the node.
-type examination struct {
+// probeResult is the result of a probe that follows a failed dial of the node.
+type probeResult struct {
 	// failure is nil if the probe has succeeded.
 	failure *dialfailure.Failure
 	took    time.Duration
 }
 
-// verdict says why a dial of the node with some timeout has failed.
-func (e examination) verdict(timeout time.Duration) *dialfailure.Failure {
+// explainFailure returns the likely cause of the node's failed dial, given that dial's timeout.
+func (e probeResult) explainFailure(timeout time.Duration) *dialfailure.Failure {
 	connects := fmt.Sprintf("it connects in %v", e.took.Round(time.Millisecond))
 	switch {
 	case e.failure != nil:
 		return e.failure
-	case timeout > 0 && e.took > timeout*3/4: // The time differs from one dial to the next.
+	case timeout > 0 && e.took > timeout*3/4: // Blame the timeout from three quarters of it on, since the connect time varies between dials.
 		return &dialfailure.Failure{Kind: dialfailure.Slow, Detail: fmt.Sprintf("%s, lookup included, and the node had %v", connects, timeout)}
 	}
 	return &dialfailure.Failure{Kind: dialfailure.NodeAlone, Detail: connects}

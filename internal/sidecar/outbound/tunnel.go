@@ -14,49 +14,53 @@ const (
 	maxRequestBytes = 8 << 10
 	// tunnelTimeout bounds the opening of a tunnel. The node's own timeout usually ends it earlier.
 	tunnelTimeout = time.Minute
-	// writeTimeout ends a tunnel of which one side takes nothing. The nodes' keepalives end an idle one.
+	// writeTimeout ends a tunnel of which one side has stopped reading. The nodes' keepalives end an idle one.
 	writeTimeout = time.Minute
 )
 
-// Divert takes a new connection to the sidecar's port if it asks for a tunnel, and then returns nil. Otherwise
-// it returns the connection as it was. The caller must have set a deadline, and lifts it.
-func (d *Dials) Divert(conn net.Conn) net.Conn {
-	if !d.options.Tunnel {
+// InterceptConnect takes over a new connection to the sidecar's port if it is an HTTP CONNECT, and then returns
+// nil. Otherwise it returns the connection with no bytes consumed. The caller must set a deadline
+// before, and clear it afterwards.
+func (d *Dials) InterceptConnect(conn net.Conn) net.Conn {
+	if !d.options.TunnelsDials {
 		return conn
 	}
 	received := bufio.NewReaderSize(conn, maxRequestBytes)
-	// TLS begins with another byte. Its handshake also reports a read that fails.
+	// The first byte distinguishes an HTTP CONNECT from a TLS handshake. If the read fails, the
+	// caller's handshake reports the error.
 	if first, err := received.Peek(1); err != nil || first[0] != http.MethodConnect[0] {
-		return peeked{conn, received}
+		return peekedConn{conn, received}
 	}
 	request, err := http.ReadRequest(bufio.NewReader(io.LimitReader(received, maxRequestBytes)))
 	if err != nil || request.Method != http.MethodConnect {
 		refuse(conn, http.StatusBadRequest)
 		return nil
 	}
-	if !take(d.tunnels) {
+	if !tryAcquire(d.tunnelPermits) {
 		refuse(conn, http.StatusServiceUnavailable)
 		return nil
 	}
 	d.running.Go(func() {
-		defer func() { <-d.tunnels }()
-		d.tunnel(conn, request.Host)
+		defer func() { <-d.tunnelPermits }()
+		d.serveTunnel(conn, request.Host)
 	})
 	return nil
 }
 
-// tunnel leads only to the endpoints of the node's links. Any program on this machine can ask, and must not
-// get the use of the proxy's login.
-func (d *Dials) tunnel(node net.Conn, address string) {
+// serveTunnel serves one CONNECT request. It connects only to the endpoints of the node's links: any
+// program on this machine can send a request, and must not be able to use the sidecar's proxy
+// credentials for other hosts.
+func (d *Dials) serveTunnel(node net.Conn, address string) {
 	defer node.Close()
-	endpoint := d.endpointAt(address)
+	endpoint := d.commandedEndpointAt(address)
 	if endpoint == nil {
 		refuse(node, http.StatusForbidden)
 		return
 	}
 	ctx, cancel := context.WithCancel(d.ctx)
 	defer cancel()
-	// The node sends nothing before it has the answer, so a read ends only when it gives up.
+	// The node sends nothing before it has the response to CONNECT, so until then a read returns only
+	// if the node gives up.
 	received := bufio.NewReader(node)
 	spoke := make(chan struct{})
 	go func() {
@@ -74,36 +78,36 @@ func (d *Dials) tunnel(node net.Conn, address string) {
 		return
 	}
 	defer far.Close()
-	if answer(node, http.StatusOK) != nil {
+	if writeStatus(node, http.StatusOK) != nil {
 		return
 	}
-	go func() { <-spoke; _, _ = io.Copy(boundedWriter{far}, peeked{node, received}); cancel() }()
-	go func() { _, _ = io.Copy(boundedWriter{node}, far); cancel() }()
-	<-ctx.Done() // Either side's end is the link's end, and the nodes report it.
+	go func() { <-spoke; _, _ = io.Copy(deadlineWriter{far}, peekedConn{node, received}); cancel() }()
+	go func() { _, _ = io.Copy(deadlineWriter{node}, far); cancel() }()
+	<-ctx.Done() // The link ends when either side does, and the nodes report that.
 }
 
-func answer(conn net.Conn, code int) error {
-	_, err := fmt.Fprintf(boundedWriter{conn}, "HTTP/1.1 %d %s\r\n\r\n", code, http.StatusText(code))
+func writeStatus(conn net.Conn, code int) error {
+	_, err := fmt.Fprintf(deadlineWriter{conn}, "HTTP/1.1 %d %s\r\n\r\n", code, http.StatusText(code))
 	return err
 }
 
 func refuse(conn net.Conn, code int) {
-	_ = answer(conn, code) // The end of the connection says the same.
+	_ = writeStatus(conn, code) // If this fails, closing the connection also signals the refusal.
 	_ = conn.Close()
 }
 
-// peeked is a connection whose first bytes are in a buffer.
-type peeked struct {
+// peekedConn is a connection whose first bytes have been read into a buffer.
+type peekedConn struct {
 	net.Conn
-	received io.Reader
+	reader io.Reader
 }
 
-func (p peeked) Read(b []byte) (int, error) { return p.received.Read(b) }
+func (p peekedConn) Read(b []byte) (int, error) { return p.reader.Read(b) }
 
-// boundedWriter gives each write a deadline.
-type boundedWriter struct{ conn net.Conn }
+// deadlineWriter gives each write a deadline.
+type deadlineWriter struct{ conn net.Conn }
 
-func (w boundedWriter) Write(p []byte) (int, error) {
+func (w deadlineWriter) Write(p []byte) (int, error) {
 	if err := w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return 0, err
 	}

@@ -1,17 +1,19 @@
-// Package pacing passes a link between a line and a node, and keeps the queues on its way short (protocol H6).
+// Package pacing relays a link between the network and a node, and keeps the queues on its path short
+// (protocol H6).
 //
-// A node ends a link whose ping is not answered within 5 s, and a ping waits behind the data that the node
-// has written. HTTP/2 lets a node write 1 or 2 MB ahead, and sockets take all of that. On 2 Mbit/s the ping
-// then waits 8 s. Small socket buffers would help only at some rates, and only on this machine.
+// A node ends a link whose ping is not answered within 5 s, and a ping waits behind the data that the
+// node has written. HTTP/2 lets a node write 1 or 2 MB ahead, and sockets buffer all of that. On 2
+// Mbit/s the ping then waits 8 s. Small socket buffers would help only at some rates, and only on this
+// machine.
 //
-// So the package holds back the credit that each end gives the other for the whole connection, and hands
-// it out at the pace of the line: an end may be ahead by what it has delivered in the last second or two.
-// The rest of a message waits in its node, where pings overtake it. Say a site sends 3 MB:
+// So the package withholds the connection-level flow-control credit that each end gives the other, and
+// releases it at the network's pace: an end may be ahead by what it has delivered in the last second or
+// two. The rest of a message waits in its node, where pings overtake it. Say a site sends 3 MB:
 //
-//	line                  the site is ahead by                           its ping waits
+//	network               the site is ahead by                           its ping waits
 //	2 Mbit/s              64 KB, and 250 to 500 KB after a second        2 s at most
 //	1 Gbit/s, 100 ms      64 KB, doubled in each round trip up to 1 MB   a round trip
 //
 // No end gets more credit than the other has given. All other frames pass unchanged and in order, so a
-// ping still shows that the far node lives. The package queues nothing itself.
+// ping still shows that the far node is alive. The package queues nothing itself.
 package pacing

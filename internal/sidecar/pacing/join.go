@@ -10,30 +10,34 @@ import (
 )
 
 const (
-	// nodeWindow is enough for any line, since the node is on this machine. Credit cannot be taken back, so
-	// more of it would only make a queue when a fast line slows down.
+	// nodeWindow is the largest flow-control window that the local node gets. It limits the throughput
+	// on no network, since credit reaches a node on this machine at once. Credit cannot be taken back,
+	// so a larger window would only build a queue when a fast network slows down.
 	nodeWindow = 256 << 10
-	// readBytes are read at once from an end that is fast, and slowReadBytes from any other. No grant can be
-	// written to the other end while those are under way, which takes a second on 256 kbit/s.
+	// readBytes is the size of a read from a fast sender, and slowReadBytes from any other. Slow reads
+	// are smaller because the receiver gets no window update while one read's bytes are written to it,
+	// which takes a second on 256 kbit/s.
 	readBytes, slowReadBytes = 64 << 10, 32 << 10
-	// writeTimeout ends a connection of which one side takes nothing. The nodes' keepalives end an idle one.
+	// writeTimeout ends a connection of which one side has stopped reading. The nodes' keepalives end
+	// an idle one.
 	writeTimeout = time.Minute
 )
 
-// Join passes bytes both ways between the client of HTTP/2 at the far end of a line, and the server in a
-// node. It returns when either has ended, and the caller must then close both. The socket under the line
-// should have been given to LimitUnsent. Each goroutine runs within contain, which may recover its panic.
-func Join(line, node net.Conn, contain func(run func())) {
-	site, hub := newEnd(line, frames.MaxWindow), newEnd(node, nodeWindow)
-	over, ended := make(chan struct{}), make(chan struct{}, 1)
-	defer close(over)
+// Relay copies bytes both ways between a remote HTTP/2 client and the server in a node, and paces both.
+// It returns when either has ended, and the caller must then close both. LimitUnsent should have been
+// called on the socket under remote. Each goroutine runs within runRecovering, which may recover its
+// panic.
+func Relay(remote, node net.Conn, runRecovering func(run func())) {
+	site, hub := newSide(remote, frames.MaxWindow), newSide(node, nodeWindow)
+	done, ended := make(chan struct{}), make(chan struct{}, 1)
+	defer close(done)
 	for _, part := range []func(){
-		func() { site.passTo(hub, sieve{frames: frames.OfClient()}) },
-		func() { hub.passTo(site, sieve{}) },
-		func() { site.keepGranting(over) },
-		func() { hub.keepGranting(over) },
+		func() { site.copyTo(hub, windowUpdateFilter{frames: frames.NewClientScanner()}) },
+		func() { hub.copyTo(site, windowUpdateFilter{}) },
+		func() { site.windowUpdateLoop(done) },
+		func() { hub.windowUpdateLoop(done) },
 	} {
-		go contain(func() {
+		go runRecovering(func() {
 			defer sleep.Wake(ended)
 			part()
 		})
@@ -41,56 +45,61 @@ func Join(line, node net.Conn, contain func(run func())) {
 	<-ended
 }
 
-// end is one of the two connections.
-type end struct {
+// side is one of the two connections that Relay copies between.
+type side struct {
 	conn net.Conn
-	// window paces what this end sends, and grantDue holds a token when it may have credit to hand out.
-	window   *window
-	grantDue chan struct{}
+	// window paces what this side sends. creditDue is signalled when the window may have flow-control
+	// credit to release.
+	window    *window
+	creditDue chan struct{}
 
-	// writing holds a token during a write, which may wait for the line. It guards atGap.
-	writing chan struct{}
-	// atGap says that a frame can be put behind what has been written.
-	atGap bool
+	// writeLock is a semaphore that is held during a write, which may block on the network. It guards
+	// atFrameBoundary.
+	writeLock chan struct{}
+	// atFrameBoundary is true if a frame can be inserted after the bytes written so far.
+	atFrameBoundary bool
 }
 
-func newEnd(conn net.Conn, limit int64) *end {
-	return &end{conn: conn, window: newWindow(limit), grantDue: make(chan struct{}, 1), writing: make(chan struct{}, 1)}
+func newSide(conn net.Conn, limit int64) *side {
+	return &side{conn: conn, window: newWindow(limit), creditDue: make(chan struct{}, 1), writeLock: make(chan struct{}, 1)}
 }
 
-// passTo returns when a read or a write fails.
-func (e *end) passTo(other *end, updates sieve) {
-	// There is room in front for what the sieve has held back, and behind for a grant.
+// copyTo copies this side's bytes to the other side, without the connection's window updates. It
+// returns when a read or a write fails.
+func (e *side) copyTo(other *side, updates windowUpdateFilter) {
+	// The buffer has extra space in front, for the start of a frame that the filter has kept from the
+	// last read, and at the end, for inserting a window update.
 	buffer := make([]byte, updateBytes+readBytes, 2*updateBytes+readBytes)
 	for {
 		size := slowReadBytes
-		if e.window.isFast() {
+		if e.window.isSenderFast() {
 			size = readBytes
 		}
 		n, err := e.conn.Read(buffer[updateBytes:][:size])
 		c := updates.scan(buffer[:0], buffer[updateBytes:][:n])
-		other.window.withhold(c.credit)
-		if other.write(c.bytes, c.gap) != nil || err != nil {
+		other.window.withholdCredit(c.credit)
+		if other.write(c.bytes, c.lastFrameBoundary) != nil || err != nil {
 			return
 		}
-		if e.window.deliver(c.data) {
-			sleep.Wake(e.grantDue)
+		if e.window.recordDelivery(c.dataBytes) {
+			sleep.Wake(e.creditDue)
 		}
 	}
 }
 
-// write passes bytes to the end, with a grant in the gap if one is due.
-func (e *end) write(p []byte, gap int) error {
-	e.writing <- struct{}{}
-	defer func() { <-e.writing }()
-	if len(p) > 0 || gap != noGap {
-		e.atGap = gap == len(p)
-	} else if e.atGap {
-		gap = 0
+// write writes p to this side. If flow-control credit is due to it, a window update is inserted into p
+// at the offset boundary.
+func (e *side) write(p []byte, boundary int) error {
+	e.writeLock <- struct{}{}
+	defer func() { <-e.writeLock }()
+	if len(p) > 0 || boundary != noBoundary {
+		e.atFrameBoundary = boundary == len(p)
+	} else if e.atFrameBoundary {
+		boundary = 0
 	}
-	if gap != noGap {
-		if credit := e.window.grant(); credit > 0 {
-			p = slices.Insert(p, gap, update(credit)...)
+	if boundary != noBoundary {
+		if credit := e.window.releaseDueCredit(); credit > 0 {
+			p = slices.Insert(p, boundary, windowUpdateFrame(credit)...)
 		}
 	}
 	if len(p) == 0 {
@@ -103,15 +112,16 @@ func (e *end) write(p []byte, gap int) error {
 	return err
 }
 
-// keepGranting serves an end to which nothing else is being written. The end's reader cannot do that: a
-// node that cannot write may stop reading, and the two would wait for each other.
-func (e *end) keepGranting(over <-chan struct{}) {
+// windowUpdateLoop sends window updates to this side while nothing else is being written to it. The
+// goroutine that reads this side cannot send them: a node that cannot write may stop reading, and the
+// two would deadlock.
+func (e *side) windowUpdateLoop(done <-chan struct{}) {
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return
-		case <-e.grantDue:
-			if e.write(nil, noGap) != nil {
+		case <-e.creditDue:
+			if e.write(nil, noBoundary) != nil {
 				return
 			}
 		}

@@ -79,7 +79,7 @@ func connect(t *testing.T, there, back way) (near, far net.Conn) {
 	return near, far
 }
 
-func paced(line, node net.Conn) { pacing.Join(line, node, func(run func()) { run() }) }
+func paced(line, node net.Conn) { pacing.Relay(line, node, func(run func()) { run() }) }
 
 // copyBothWays is what Join is compared with.
 func copyBothWays(line, node net.Conn) {

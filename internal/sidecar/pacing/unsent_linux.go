@@ -7,12 +7,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// unsentBytes take a second on 256 kbit/s.
+// unsentBytes is the limit on a socket's unsent data. It takes a second to send on 256 kbit/s.
 const unsentBytes = 32 << 10
 
-// LimitUnsent makes a write to a TCP connection wait for the line, so that the pace of writes is that of the
-// line. It does not limit what is in flight, of which a fast line with a long round trip needs megabytes.
-// A connection that cannot be changed works all the same.
+// LimitUnsent sets TCP_NOTSENT_LOWAT, so that writes to a connection block at the network's pace. It
+// does not limit the bytes in flight, of which a fast network with a long round trip needs megabytes.
+// Errors are ignored, since the connection works without it.
 func LimitUnsent(conn net.Conn) {
 	socket, ok := conn.(syscall.Conn)
 	if !ok {

@@ -4,5 +4,5 @@ package pacing
 
 import "net"
 
-// LimitUnsent does nothing here, so a ping also waits behind the socket's buffer.
+// LimitUnsent does nothing on this platform, so a ping also waits behind the socket's buffer.
 func LimitUnsent(net.Conn) {}

@@ -8,79 +8,81 @@ import (
 )
 
 const (
-	// updateHeader begins each WINDOW_UPDATE for the whole connection.
+	// updateHeader is the frame header of a connection-level WINDOW_UPDATE.
 	updateHeader = "\x00\x00\x04\x08\x00\x00\x00\x00\x00"
-	// updateBytes is the length of that frame.
+	// updateBytes is the length of a WINDOW_UPDATE frame.
 	updateBytes = frames.HeaderBytes + 4
 )
 
-// update returns the frame that gives so much credit.
-func update(credit int64) []byte {
+// windowUpdateFrame returns a connection-level WINDOW_UPDATE frame for credit bytes.
+func windowUpdateFrame(credit int64) []byte {
 	return binary.BigEndian.AppendUint32([]byte(updateHeader), uint32(credit))
 }
 
-// sieve takes the connection's updates out of what one end writes.
-type sieve struct {
+// windowUpdateFilter removes the connection-level WINDOW_UPDATE frames from what one side writes.
+type windowUpdateFilter struct {
 	frames frames.Scanner
-	// held is the beginning of a frame, for as long as that may be an update.
-	held []byte
-	// passing says that the present frame is no update, and that some of it has been passed on.
-	passing bool
-	// inHeaderBlock says that only a CONTINUATION may follow.
+	// buffered is the beginning of a frame, for as long as it may be a window update.
+	buffered []byte
+	// passesCurrentFrame is true if the current frame is not a window update, and part of it has been forwarded.
+	passesCurrentFrame bool
+	// inHeaderBlock is true while only a CONTINUATION frame may follow.
 	inHeaderBlock bool
 }
 
-// chunk is what the sieve has made of one read.
-type chunk struct {
-	// bytes are to be passed on. They lack the updates, whose sum is credit.
+// filteredRead is the result of filtering one read.
+type filteredRead struct {
+	// bytes is the data to forward, without the window updates. credit is the sum of their increments.
 	bytes  []byte
 	credit int64
-	// data counts the bytes that have used up credit.
-	data int64
-	// gap is the last place in bytes at which a frame can be put in, or noGap.
-	gap int
+	// dataBytes counts the bytes of DATA frames, which use up flow-control credit.
+	dataBytes int64
+	// lastFrameBoundary is the last offset in bytes at which a frame can be inserted, or noBoundary.
+	lastFrameBoundary int
 }
 
-const noGap = -1
+const noBoundary = -1
 
-// scan appends to out. That may share its array with in, if it begins updateBytes earlier.
-func (s *sieve) scan(out, in []byte) chunk {
-	c := chunk{bytes: out, gap: noGap}
+// scan removes the connection-level window updates from the input in, and appends the remaining bytes
+// to out. The two may share an array, if out begins updateBytes before in.
+func (s *windowUpdateFilter) scan(out, in []byte) filteredRead {
+	c := filteredRead{bytes: out, lastFrameBoundary: noBoundary}
 	for len(in) > 0 {
 		var piece frames.Piece
 		piece, in = s.frames.Next(in)
-		if s.passing || piece.Part == frames.Preface {
-			s.pass(&c, piece, piece.Bytes)
+		if s.passesCurrentFrame || piece.Part == frames.Preface {
+			s.forwardBytes(&c, piece, piece.Bytes)
 		} else {
-			s.hold(&c, piece)
+			s.bufferPiece(&c, piece)
 		}
-		if !s.passing && !s.inHeaderBlock {
-			c.gap = len(c.bytes)
+		if !s.passesCurrentFrame && !s.inHeaderBlock {
+			c.lastFrameBoundary = len(c.bytes)
 		}
 	}
 	return c
 }
 
-// hold keeps a piece back until the frame is a whole update, or cannot be one.
-func (s *sieve) hold(c *chunk, piece frames.Piece) {
-	s.held = append(s.held, piece.Bytes...)
-	switch mayBeUpdate := strings.HasPrefix(updateHeader, string(s.held[:min(len(s.held), frames.HeaderBytes)])); {
+// bufferPiece buffers a piece until the frame is a complete window update, or cannot be one.
+func (s *windowUpdateFilter) bufferPiece(c *filteredRead, piece frames.Piece) {
+	s.buffered = append(s.buffered, piece.Bytes...)
+	switch mayBeUpdate := strings.HasPrefix(updateHeader, string(s.buffered[:min(len(s.buffered), frames.HeaderBytes)])); {
 	case !mayBeUpdate:
-		s.pass(c, piece, s.held)
-		s.held = s.held[:0]
-	case piece.Ends:
-		c.credit += int64(binary.BigEndian.Uint32(s.held[frames.HeaderBytes:]) & frames.MaxWindow)
-		s.held = s.held[:0]
+		s.forwardBytes(c, piece, s.buffered)
+		s.buffered = s.buffered[:0]
+	case piece.EndsFrame:
+		c.credit += int64(binary.BigEndian.Uint32(s.buffered[frames.HeaderBytes:]) & frames.MaxWindow)
+		s.buffered = s.buffered[:0]
 	}
 }
 
-// pass adds bytes to a chunk, of which the last ones are those of the piece.
-func (s *sieve) pass(c *chunk, piece frames.Piece, bytes []byte) {
-	c.bytes, s.passing = append(c.bytes, bytes...), !piece.Ends
-	if piece.Begins {
-		s.inHeaderBlock = piece.OpensHeaderBlock()
+// forwardBytes appends bytes to the output c, and updates the filter's state. bytes are those of the
+// piece, after any that were buffered for the same frame.
+func (s *windowUpdateFilter) forwardBytes(c *filteredRead, piece frames.Piece, bytes []byte) {
+	c.bytes, s.passesCurrentFrame = append(c.bytes, bytes...), !piece.EndsFrame
+	if piece.BeginsFrame {
+		s.inHeaderBlock = piece.NeedsContinuation()
 	}
 	if isBehindHeader := piece.Part == frames.Payload || piece.Part == frames.Padding; isBehindHeader && piece.Type == frames.Data {
-		c.data += int64(len(piece.Bytes))
+		c.dataBytes += int64(len(piece.Bytes))
 	}
 }

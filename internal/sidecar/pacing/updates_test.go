@@ -28,7 +28,7 @@ func sample() (all, kept []byte, gaps []int) {
 	add(true, false, framer.WriteContinuation(1, false, []byte("cd")))
 	add(true, true, framer.WriteContinuation(1, true, nil))
 	add(true, true, framer.WriteWindowUpdate(1, 50))
-	add(true, true, framer.WriteData(1, false, update(7)))
+	add(true, true, framer.WriteData(1, false, windowUpdateFrame(7)))
 	add(true, true, framer.WriteDataPadded(1, false, []byte("x"), []byte{0, 0}))
 	add(false, true, framer.WriteWindowUpdate(0, 200))
 	add(true, true, framer.WritePing(false, [8]byte{}))
@@ -38,17 +38,17 @@ func sample() (all, kept []byte, gaps []int) {
 func TestFramesPassHoweverTheyAreCut(t *testing.T) {
 	all, kept, gaps := sample()
 	for size := 1; size <= len(all); size++ {
-		var frames sieve
-		var sum chunk
+		var frames windowUpdateFilter
+		var sum filteredRead
 		for read := range slices.Chunk(all, size) {
 			buffer := append(make([]byte, updateBytes), read...)
 			c := frames.scan(buffer[:0], buffer[updateBytes:])
-			if at := len(sum.bytes) + c.gap; c.gap != noGap && at > 0 && !slices.Contains(gaps, at) {
+			if at := len(sum.bytes) + c.lastFrameBoundary; c.lastFrameBoundary != noBoundary && at > 0 && !slices.Contains(gaps, at) {
 				t.Errorf("reads of %d: a frame would be put in at %d, and there are gaps at %v", size, at, gaps)
 			}
-			sum = chunk{append(sum.bytes, c.bytes...), sum.credit + c.credit, sum.data + c.data, len(sum.bytes) + c.gap}
+			sum = filteredRead{append(sum.bytes, c.bytes...), sum.credit + c.credit, sum.dataBytes + c.dataBytes, len(sum.bytes) + c.lastFrameBoundary}
 		}
-		if !bytes.Equal(sum.bytes, kept) || sum.credit != 1200 || sum.data != updateBytes+4 || sum.gap != len(kept) {
+		if !bytes.Equal(sum.bytes, kept) || sum.credit != 1200 || sum.dataBytes != updateBytes+4 || sum.lastFrameBoundary != len(kept) {
 			t.Errorf("reads of %d: got %+v, want the bytes %v", size, sum, kept)
 		}
 	}
@@ -58,10 +58,10 @@ func FuzzScannerDropsOnlyUpdates(f *testing.F) {
 	all, _, _ := sample()
 	f.Add(all)
 	f.Fuzz(func(t *testing.T, in []byte) {
-		var frames sieve
+		var frames windowUpdateFilter
 		c := frames.scan(nil, in)
-		dropped := len(in) - len(c.bytes) - len(frames.held)
-		if dropped%updateBytes != 0 || dropped > bytes.Count(in, []byte(updateHeader))*updateBytes || c.gap > len(c.bytes) {
+		dropped := len(in) - len(c.bytes) - len(frames.buffered)
+		if dropped%updateBytes != 0 || dropped > bytes.Count(in, []byte(updateHeader))*updateBytes || c.lastFrameBoundary > len(c.bytes) {
 			t.Errorf("%d bytes are dropped, and the rest is %+v", dropped, c)
 		}
 	})

@@ -8,82 +8,87 @@ import (
 )
 
 const (
-	// initialWindow is the credit with which HTTP/2 begins. An end may always be ahead by so much.
+	// initialWindow is HTTP/2's initial flow-control window. A sender may always be ahead by that many bytes.
 	initialWindow = frames.InitialWindow
-	// period is the unit in which deliveries are counted. A window is what this period and the one before
-	// have delivered, so it grows at round trips of up to two periods.
+	// period is the interval over which a sender's delivered bytes are counted. Its flow-control window
+	// equals the bytes delivered in the current and the previous period, so the window can grow even if
+	// a round trip takes up to two periods.
 	period = time.Second
-	// fastBytes in two periods take a line of 4 Mbit/s at least.
+	// fastBytes is how much a sender must deliver in two periods to count as fast. That needs at least 4 Mbit/s.
 	fastBytes = 1 << 20
 )
 
-// window decides how much of the other end's credit an end gets.
+// window decides how much of the receiver's flow-control credit is released to a sender.
 type window struct {
 	limit int64
 
 	mu sync.Mutex
-	// granted is the credit that the end has, with what it has spent on data that is still under way.
-	// withheld is what the other end has given beyond that.
-	granted, withheld int64
-	// recent counts the bytes that were delivered since began, and earlier those of the period before.
-	began           time.Time
-	recent, earlier int64
+	// grantedCredit is the sender's flow-control credit in bytes, including what it has spent on data
+	// still in flight. withheldCredit is the credit from the receiver that has not been released to the
+	// sender yet.
+	grantedCredit, withheldCredit int64
+	// periodBeganAt is the start of the current period. The two counters below count delivered bytes.
+	periodBeganAt                           time.Time
+	currentPeriodBytes, previousPeriodBytes int64
 }
 
 func newWindow(limit int64) *window {
-	return &window{limit: limit, granted: initialWindow, began: time.Now()}
+	return &window{limit: limit, grantedCredit: initialWindow, periodBeganAt: time.Now()}
 }
 
-// withhold takes credit that the other end has given.
-func (w *window) withhold(credit int64) {
+// withholdCredit stores flow-control credit from the receiver, to be released to the sender later.
+func (w *window) withholdCredit(credit int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.withheld += credit
+	w.withheldCredit += credit
 }
 
-// deliver notes that data of the end has been passed on, and reports whether a grant is due.
-func (w *window) deliver(data int64) (due bool) {
+// recordDelivery records that the sender's bytes of DATA frames have been forwarded, and reports
+// whether the sender is due more flow-control credit.
+func (w *window) recordDelivery(data int64) (due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.advance()
-	w.granted -= data
-	w.recent += data
-	return w.due() > 0
+	w.advancePeriod()
+	w.grantedCredit -= data
+	w.currentPeriodBytes += data
+	return w.dueCredit() > 0
 }
 
-// isFast reports whether the end's latest deliveries have been those of a fast line.
-func (w *window) isFast() bool {
+// isSenderFast reports whether the sender has delivered fastBytes in the last two periods.
+func (w *window) isSenderFast() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.recent+w.earlier >= fastBytes
+	return w.currentPeriodBytes+w.previousPeriodBytes >= fastBytes
 }
 
-// grant returns the credit to hand out now, which may be none.
-func (w *window) grant() int64 {
+// releaseDueCredit returns the flow-control credit to give to the sender now, which may be 0, and
+// counts it as granted.
+func (w *window) releaseDueCredit() int64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.advance()
-	credit := w.due()
-	w.granted += credit
-	w.withheld -= credit
+	w.advancePeriod()
+	credit := w.dueCredit()
+	w.grantedCredit += credit
+	w.withheldCredit -= credit
 	return credit
 }
 
-// due waits until a quarter of the window is free, so that small messages do not cost a frame each.
-func (w *window) due() int64 {
-	size := min(max(w.recent+w.earlier, initialWindow), w.limit)
-	if free := size - w.granted; free >= size/4 {
-		return min(free, w.withheld, frames.MaxWindow)
+// dueCredit returns the flow-control credit that can be released. It is 0 until a quarter of the window
+// is free, so that small messages do not cost a window update each.
+func (w *window) dueCredit() int64 {
+	size := min(max(w.currentPeriodBytes+w.previousPeriodBytes, initialWindow), w.limit)
+	if free := size - w.grantedCredit; free >= size/4 {
+		return min(free, w.withheldCredit, frames.MaxWindow)
 	}
 	return 0
 }
 
-// advance begins a new period if the present one is over.
-func (w *window) advance() {
-	switch age := time.Since(w.began); {
+// advancePeriod begins a new period if the present one is over.
+func (w *window) advancePeriod() {
+	switch age := time.Since(w.periodBeganAt); {
 	case age >= 2*period:
-		w.began, w.recent, w.earlier = time.Now(), 0, 0
+		w.periodBeganAt, w.currentPeriodBytes, w.previousPeriodBytes = time.Now(), 0, 0
 	case age >= period:
-		w.began, w.recent, w.earlier = w.began.Add(period), 0, w.recent
+		w.periodBeganAt, w.currentPeriodBytes, w.previousPeriodBytes = w.periodBeganAt.Add(period), 0, w.currentPeriodBytes
 	}
 }

@@ -12,9 +12,9 @@ import (
 func TestNoEndGetsMoreCreditThanTheOtherHasGiven(t *testing.T) {
 	const given = 1000
 	w := newWindow(frames.MaxWindow)
-	w.deliver(initialWindow)
-	w.withhold(given)
-	if first, second := w.grant(), w.grant(); first != given || second != 0 {
+	w.recordDelivery(initialWindow)
+	w.withholdCredit(given)
+	if first, second := w.releaseDueCredit(), w.releaseDueCredit(); first != given || second != 0 {
 		t.Errorf("the grants are %d and %d, want %d and 0", first, second, given)
 	}
 }
@@ -23,13 +23,13 @@ func TestNoEndGetsMoreCreditThanTheOtherHasGiven(t *testing.T) {
 func TestWindowIsSmallAgainAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWindow(frames.MaxWindow)
-		w.withhold(frames.MaxWindow)
-		w.deliver(initialWindow)
+		w.withholdCredit(frames.MaxWindow)
+		w.recordDelivery(initialWindow)
 		for range 4 {
-			w.deliver(w.grant())
+			w.recordDelivery(w.releaseDueCredit())
 		}
 		<-time.After(2 * period)
-		if credit := w.grant(); credit != initialWindow {
+		if credit := w.releaseDueCredit(); credit != initialWindow {
 			t.Errorf("the grant is %d, want %d", credit, initialWindow)
 		}
 	})

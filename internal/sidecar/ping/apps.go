@@ -16,45 +16,47 @@ import (
 )
 
 const (
-	// lifetime ends an application whose ping has lost its leader, so that no name stays behind.
+	// lifetime is how long a ping application runs at most, so that its name does not stay behind if
+	// the leader is lost.
 	lifetime = 30 * time.Second
 	// maxApps bounds the applications at one node, and maxListeners the listeners that are tried.
 	maxApps, maxListeners = 16, 4
 	openTimeout           = 2 * time.Second
-	interval              = 50 * time.Millisecond
-	// patience is how long an answer may take.
-	patience = 2 * time.Second
+	pingInterval          = 50 * time.Millisecond
+	// replyTimeout is how long the reply to a ping may take.
+	replyTimeout = 2 * time.Second
 
-	question, answer = "slim-cp/ping", "slim-cp/pong"
+	kindPing, kindPong = "slim-cp/ping", "slim-cp/pong"
 )
 
-// Apps are the applications at one node. The zero value has none.
+// Apps is the set of ping applications at one node. The zero value is empty.
 type Apps struct {
-	// Open, if it is set, takes the place of the node's listeners.
+	// Open, if set, connects to the node instead of dialling its listeners.
 	Open Opener
 
-	mu   sync.Mutex
-	byID map[[2]uint64]*app
+	mu           sync.Mutex
+	byInstanceID map[[2]uint64]*app
 }
 
-// app is one application. Its messages carry their numbers, of which 0 is not counted.
+// app is one ping application. Its messages are numbered; number 0 is a warm-up, and is not counted.
 type app struct {
-	port    Port
-	name    *dataplanepb.Name
-	end     context.CancelFunc
-	answers chan uint32
+	port         Port
+	name         *dataplanepb.Name
+	cancel       context.CancelFunc
+	replyNumbers chan uint32
 }
 
-// Do takes one step of a ping at a node with the given listeners. It blocks for 10 s at most.
-func (a *Apps) Do(ctx context.Context, listeners []*controllerpb.ConnectionDetails, step *slimcppb.PingStep) *slimcppb.PingResult {
+// RunStep carries out one step of a ping at a node with the given listeners: it starts an application,
+// sends pings, or ends it. It blocks for 10 s at most.
+func (a *Apps) RunStep(ctx context.Context, listeners []*controllerpb.ConnectionDetails, step *slimcppb.PingStep) *slimcppb.PingResult {
 	id := step.GetName().GetName().GetNameId()
 	key := [2]uint64{id.GetId_0(), id.GetId_1()}
 	a.mu.Lock()
-	known := a.byID[key]
+	known := a.byInstanceID[key]
 	a.mu.Unlock()
 	switch {
 	case known != nil && step.GetEnd():
-		known.end()
+		known.cancel()
 	case known != nil && step.GetTo() != nil:
 		return &slimcppb.PingResult{RoundTripsUs: known.ping(step.GetTo(), min(step.GetCount(), note.MaxPings))}
 	case known != nil || step.GetEnd():
@@ -68,7 +70,7 @@ func (a *Apps) Do(ctx context.Context, listeners []*controllerpb.ConnectionDetai
 	return &slimcppb.PingResult{}
 }
 
-// start makes an application at the first listener that takes it.
+// start connects a new application to the first listener that accepts it.
 func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDetails, key [2]uint64, name *dataplanepb.Name) error {
 	if a.Open != nil {
 		life, end := context.WithTimeout(ctx, lifetime)
@@ -78,7 +80,7 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 	for _, listener := range listeners[:min(len(listeners), maxListeners)] {
 		life, end := context.WithTimeout(ctx, lifetime)
 		late := time.AfterFunc(openTimeout, end)
-		c, err := open(life, listener)
+		c, err := openNodeStream(life, listener)
 		if !late.Stop() {
 			err = errors.New("it does not answer an application")
 		}
@@ -95,34 +97,34 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 	return errors.New(strings.Join(problems, "; "))
 }
 
-// add runs an application until its port ends.
+// add registers an application, and serves it in the background until its connection to the node ends.
 func (a *Apps) add(key [2]uint64, name *dataplanepb.Name, port Port, end context.CancelFunc) error {
-	made := &app{port: port, name: name, end: end, answers: make(chan uint32, 2*note.MaxPings)}
+	made := &app{port: port, name: name, cancel: end, replyNumbers: make(chan uint32, 2*note.MaxPings)}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if len(a.byID) >= maxApps {
+	if len(a.byInstanceID) >= maxApps {
 		end()
 		return fmt.Errorf("%d other pings are under way", maxApps)
-	} else if a.byID == nil {
-		a.byID = map[[2]uint64]*app{}
+	} else if a.byInstanceID == nil {
+		a.byInstanceID = map[[2]uint64]*app{}
 	}
-	a.byID[key] = made
+	a.byInstanceID[key] = made
 	go func() {
-		port.Serve(name, made.take)
+		port.Serve(name, made.handleMessage)
 		end()
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		delete(a.byID, key)
+		delete(a.byInstanceID, key)
 	}()
 	return nil
 }
 
-func (a *app) take(m Message) {
+func (a *app) handleMessage(m Message) {
 	switch {
-	case m.Kind == question:
-		a.publish(m.From, answer, m.Number)
-	case m.Kind == answer && len(a.answers) < cap(a.answers):
-		a.answers <- m.Number
+	case m.Kind == kindPing:
+		a.publish(m.From, kindPong, m.Number)
+	case m.Kind == kindPong && len(a.replyNumbers) < cap(a.replyNumbers):
+		a.replyNumbers <- m.Number
 	}
 }
 
@@ -130,17 +132,17 @@ func (a *app) publish(to *dataplanepb.Name, kind string, number uint32) {
 	a.port.Send(Message{From: a.name, To: to, Kind: kind, Number: number})
 }
 
-// ping returns the round trips of the messages that are answered, in microseconds.
+// ping sends count pings, and returns the round-trip times of those that are answered, in microseconds.
 //
-// A gateway has confirmed its route a moment before its siblings have theirs. So message 0 is
-// repeated until it is answered, or for the time of one answer, and the count begins after that.
+// The routes may not be complete yet, since a gateway acknowledges its route a moment before its peers
+// have theirs. So a warm-up message is first repeated until it is answered, for at most replyTimeout.
 func (a *app) ping(to *dataplanepb.Name, count uint32) (trips []uint32) {
-	ticks := time.NewTicker(interval)
+	ticks := time.NewTicker(pingInterval)
 	defer ticks.Stop()
-	sentAt, last, warm, until := map[uint32]time.Time{}, uint32(0), false, time.Now().Add(patience)
+	sentAt, last, warm, until := map[uint32]time.Time{}, uint32(0), false, time.Now().Add(replyTimeout)
 	for last < count || len(sentAt) > 0 && time.Now().Before(until) {
 		select {
-		case number := <-a.answers:
+		case number := <-a.replyNumbers:
 			if at, ok := sentAt[number]; ok {
 				trips = append(trips, uint32(time.Since(at).Microseconds())) //nolint:gosec // It is seconds at most.
 				delete(sentAt, number)
@@ -148,11 +150,11 @@ func (a *app) ping(to *dataplanepb.Name, count uint32) (trips []uint32) {
 			warm = true
 		case now := <-ticks.C:
 			if warm = warm || now.After(until); !warm {
-				a.publish(to, question, 0)
+				a.publish(to, kindPing, 0)
 			} else if last < count {
 				last++
-				sentAt[last], until = time.Now(), now.Add(patience)
-				a.publish(to, question, last)
+				sentAt[last], until = time.Now(), now.Add(replyTimeout)
+				a.publish(to, kindPing, last)
 			}
 		}
 	}

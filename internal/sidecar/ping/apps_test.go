@@ -40,7 +40,7 @@ func TestNodeThatCannotBeSpokenToIsNamedAsSuch(t *testing.T) {
 		go func() { _ = server.Serve(listener) }()
 		t.Cleanup(server.Stop)
 		listeners := []*controllerpb.ConnectionDetails{{Endpoint: strings.Replace(listener.Addr().String(), "127.0.0.1", "0.0.0.0", 1)}}
-		if got := new(ping.Apps).Do(t.Context(), listeners, &slimcppb.PingStep{}).GetProblem(); !strings.Contains(got, want) {
+		if got := new(ping.Apps).RunStep(t.Context(), listeners, &slimcppb.PingStep{}).GetProblem(); !strings.Contains(got, want) {
 			t.Errorf("want %q, got %q", want, got)
 		}
 	}
@@ -70,7 +70,7 @@ func TestEachApplicationIsAnnouncedUnderAnIdOfItsOwn(t *testing.T) {
 	for range 2 {
 		step := &slimcppb.PingStep{Name: fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: note.NewPingID()}.Wire()}
 		listeners := []*controllerpb.ConnectionDetails{{Endpoint: listener.Addr().String()}}
-		if problem := new(ping.Apps).Do(t.Context(), listeners, step).GetProblem(); problem != "" {
+		if problem := new(ping.Apps).RunStep(t.Context(), listeners, step).GetProblem(); problem != "" {
 			t.Fatal(problem)
 		}
 	}
@@ -98,7 +98,7 @@ func TestEndOfAnApplicationMakesRoomForAnother(t *testing.T) {
 	var apps ping.Apps
 	step := func(id byte, end bool) string {
 		step := &slimcppb.PingStep{Name: fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: fsm.InstanceID{id}}.Wire(), End: end}
-		return apps.Do(t.Context(), []*controllerpb.ConnectionDetails{{Endpoint: listener.Addr().String()}}, step).GetProblem()
+		return apps.RunStep(t.Context(), []*controllerpb.ConnectionDetails{{Endpoint: listener.Addr().String()}}, step).GetProblem()
 	}
 	for id := range byte(16) {
 		if problem := step(id+1, false); problem != "" {

@@ -29,38 +29,41 @@ import (
 
 const (
 	method = "/dataplane.proto.v1.DataPlaneService/OpenChannel"
-	// version is the release whose messages this package speaks.
+	// version is the SLIM release whose messages this package speaks.
 	version = "3.3.0"
-	// edge is the type of an application's connection.
-	edge = 2
-	// ttl is that of real applications, so that a path which is too long for them fails here too.
+	// edgeConnectionType is the connection type of an application.
+	edgeConnectionType = 2
+	// ttl is the hop limit that real applications use, so that a path which is too long for them fails
+	// for a ping too.
 	ttl = 8
-	// maxMessage bounds what the node sends. Anybody may send a message to the name.
+	// maxMessage bounds a message from the node, in bytes. Anybody may send a message to the ping's name.
 	maxMessage = 4 << 20
 )
 
 var errLogin = errors.New("it asks for authentication, and a ping has no credentials")
 
-// channel is an application's stream to its node.
-type channel struct {
+// nodeStream is an application's stream to its node.
+type nodeStream struct {
 	stream grpc.ClientStream
 	linkID string
-	key    []byte     // It signs the header of each message.
-	mu     sync.Mutex // A stream takes one sender at a time.
+	macKey []byte     // signs the header of each message
+	mu     sync.Mutex // serializes sends on the stream
 }
 
-// open connects to a listener of the node, and agrees on a key. The channel ends with the context.
-func open(ctx context.Context, listener *controllerpb.ConnectionDetails) (*channel, error) {
+// openNodeStream connects to a listener of the node, and negotiates the key for MACs. The stream ends
+// with the context.
+func openNodeStream(ctx context.Context, listener *controllerpb.ConnectionDetails) (*nodeStream, error) {
 	if listener.GetAuthMethod() != controllerpb.AuthMethod_AUTH_METHOD_NONE {
 		return nil, errLogin
 	}
-	address, err := localAddress(redact.URL(listener.GetEndpoint())) // Errors quote the address.
+	address, err := localAddress(redact.URL(listener.GetEndpoint())) // Redact the endpoint first, since errors quote the address.
 	if err != nil {
 		return nil, err
 	}
 	c, err := connect(ctx, address, listener.GetTlsRequired())
 	if status.Code(err) == codes.Unavailable {
-		// A node reports how other sites dial it, and something in between may terminate TLS.
+		// Retry with the opposite TLS setting. The node's setting describes how other sites dial it,
+		// which may be through a proxy that terminates TLS.
 		if other, failure := connect(ctx, address, !listener.GetTlsRequired()); status.Code(failure) != codes.Unavailable {
 			return other, failure
 		}
@@ -68,20 +71,21 @@ func open(ctx context.Context, listener *controllerpb.ConnectionDetails) (*chann
 	return c, err
 }
 
-func connect(ctx context.Context, address string, secure bool) (*channel, error) {
+func connect(ctx context.Context, address string, secure bool) (*nodeStream, error) {
 	node := dial.Endpoint{Address: address}
 	if secure {
-		// The certificate is for other sites. The node itself has named this address, and a ping holds no secret.
+		// The node's certificate is meant for other sites, so it is not verified. That is safe: the
+		// address comes from the node itself, and a ping carries no secret.
 		node.TLS = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // See above.
 	}
 	connection, err := node.Dial()
 	if err != nil {
 		return nil, err
 	}
-	c := &channel{linkID: uuid.NewString()}
+	c := &nodeStream{linkID: uuid.NewString()}
 	c.stream, err = connection.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.MaxCallRecvMsgSize(maxMessage))
 	if err == nil {
-		err = c.negotiate()
+		err = c.negotiateMACKey()
 	}
 	if err == nil {
 		context.AfterFunc(ctx, func() { _ = connection.Close() })
@@ -94,7 +98,8 @@ func connect(ctx context.Context, address string, secure bool) (*channel, error)
 	return nil, err
 }
 
-// localAddress returns where a listener is reached from its own machine. Go dials 0.0.0.0 and :: there.
+// localAddress returns the address at which a listener is reached from its own machine. Go dials
+// 0.0.0.0 and :: as the local host.
 func localAddress(endpoint string) (string, error) {
 	switch scheme, rest, found := strings.Cut(endpoint, "://"); {
 	case scheme == "ws", scheme == "wss":
@@ -107,12 +112,12 @@ func localAddress(endpoint string) (string, error) {
 	return endpoint, nil
 }
 
-func (c *channel) negotiate() error {
+func (c *nodeStream) negotiateMACKey() error {
 	private, err := ecdh.X25519().GenerateKey(rand.Reader)
 	if err != nil {
 		return err
 	}
-	offer := &wire.Negotiation{LinkId: c.linkID, Version: version, PublicKey: private.PublicKey().Bytes(), ConnectionType: edge}
+	offer := &wire.Negotiation{LinkId: c.linkID, Version: version, PublicKey: private.PublicKey().Bytes(), ConnectionType: edgeConnectionType}
 	c.write(&wire.Message{Link: &wire.Link{Negotiation: offer}})
 	reply := &wire.Message{}
 	if err := c.stream.RecvMsg(reply); errors.Is(err, io.EOF) {
@@ -127,39 +132,40 @@ func (c *channel) negotiate() error {
 	}
 	shared, err := private.ECDH(public)
 	if err == nil {
-		c.key, err = hkdf.Key(sha256.New, shared, []byte(c.linkID), "SLIM-DP-inter-node-hmac-v1", sha256.Size)
+		c.macKey, err = hkdf.Key(sha256.New, shared, []byte(c.linkID), "SLIM-DP-inter-node-hmac-v1", sha256.Size)
 	}
 	return err
 }
 
 // Serve implements Port.
-func (c *channel) Serve(name *dataplanepb.Name, take func(Message)) {
-	// A node drops an announcement whose id it has passed to a peer before. The instance id ends at random.
-	c.write(&wire.Message{Subscribe: &wire.Subscribe{Header: c.header(name, name), Id: name.GetName().GetNameId().GetId_1() | 1}})
+func (c *nodeStream) Serve(name *dataplanepb.Name, handle func(Message)) {
+	// The subscription id must be unique, since a node drops a subscription whose id it has passed to a
+	// peer before. So use the random half of the instance id.
+	c.write(&wire.Message{Subscribe: &wire.Subscribe{Header: c.signedHeader(name, name), Id: name.GetName().GetNameId().GetId_1() | 1}})
 	for m := new(wire.Message); c.stream.RecvMsg(m) == nil; {
 		if p := m.GetPublish(); !p.GetHeader().GetError() {
-			take(Message{From: p.GetHeader().GetSource(), To: name, Kind: p.GetContent().GetPayload().GetType(), Number: p.GetSession().GetMessageId()})
+			handle(Message{From: p.GetHeader().GetSource(), To: name, Kind: p.GetContent().GetPayload().GetType(), Number: p.GetSession().GetMessageId()})
 		}
 	}
 }
 
 // Send implements Port.
-func (c *channel) Send(m Message) {
+func (c *nodeStream) Send(m Message) {
 	const pointToPoint, plainMessage = 1, 1
 	c.write(&wire.Message{Publish: &wire.Publish{
-		Header: c.header(m.From, m.To), Session: &wire.Session{Type: pointToPoint, MessageType: plainMessage, MessageId: m.Number},
+		Header: c.signedHeader(m.From, m.To), Session: &wire.Session{Type: pointToPoint, MessageType: plainMessage, MessageId: m.Number},
 		Content: &wire.Content{Payload: &wire.Payload{Type: m.Kind}},
 	}})
 }
 
-func (c *channel) write(m *wire.Message) {
+func (c *nodeStream) write(m *wire.Message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	_ = c.stream.SendMsg(m) // The reader learns why the stream has ended.
+	_ = c.stream.SendMsg(m) // If SendMsg fails, RecvMsg reports why the stream has ended.
 }
 
-// header returns a header with its MAC, which covers the fields in a layout of the node's own.
-func (c *channel) header(from, to *dataplanepb.Name) *wire.Header {
+// signedHeader returns a message header with its MAC, which covers the fields in the byte layout that nodes use.
+func (c *nodeStream) signedHeader(from, to *dataplanepb.Name) *wire.Header {
 	const present, fanout = 1, 1
 	order := binary.LittleEndian
 	text := func(b []byte, s string) []byte { return append(order.AppendUint32(b, uint32(len(s))), s...) } //nolint:gosec // A message is shorter.
@@ -173,9 +179,10 @@ func (c *channel) header(from, to *dataplanepb.Name) *wire.Header {
 		covered = append(order.AppendUint64(order.AppendUint64(append(covered, present), id.GetId_0()), id.GetId_1()), present)
 		covered = text(text(text(covered, parts.GetStrComponent_0()), parts.GetStrComponent_1()), parts.GetStrComponent_2())
 	}
-	// The identity is empty, and three optional fields are absent.
+	// The MAC also covers the sender's identity, which is empty, and a zero byte for each of three
+	// absent optional fields.
 	covered = order.AppendUint32(append(order.AppendUint32(text(covered, ""), fanout), 0, 0, 0), ttl)
-	mac := hmac.New(sha256.New, c.key)
+	mac := hmac.New(sha256.New, c.macKey)
 	mac.Write(covered)
 	return &wire.Header{Source: from, Destination: to, Fanout: fanout, Ttl: ttl, Mac: mac.Sum(nil)}
 }

@@ -20,7 +20,7 @@ import (
 
 func problemAt(t *testing.T, listeners ...*controllerpb.ConnectionDetails) string {
 	t.Helper()
-	return new(ping.Apps).Do(t.Context(), listeners, &slimcppb.PingStep{}).GetProblem()
+	return new(ping.Apps).RunStep(t.Context(), listeners, &slimcppb.PingStep{}).GetProblem()
 }
 
 func TestOtherTransportsAreNamed(t *testing.T) {

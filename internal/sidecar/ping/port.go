@@ -6,7 +6,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Message is a question or an answer of a ping.
+// Message is a ping or its reply.
 type Message struct {
 	From, To *dataplanepb.Name
 	Kind     string
@@ -15,16 +15,17 @@ type Message struct {
 
 // Port is an application's connection to its node.
 type Port interface {
-	// Serve announces a name, and hands over its messages until the port ends. The node then withdraws the name.
-	Serve(name *dataplanepb.Name, take func(Message))
-	// Send reports no loss, since only a missing answer shows one.
+	// Serve announces a name, and calls handle for each message to it until the connection ends. The
+	// node then withdraws the name.
+	Serve(name *dataplanepb.Name, handle func(Message))
+	// Send sends a message. It returns no error, since only a missing reply shows a loss.
 	Send(Message)
 }
 
-// Opener connects to a node in the same process. The port ends with the context.
+// Opener connects to a node in the same process. The connection ends with the context.
 type Opener func(context.Context) Port
 
-// Dial connects to a node's listener that has neither TLS nor a login. The port ends with the context.
+// Dial connects to a node's listener that has neither TLS nor a login. The connection ends with the context.
 func Dial(ctx context.Context, address string) (Port, error) {
 	c, err := connect(ctx, address, false)
 	if err != nil {

@@ -14,44 +14,47 @@ import (
 )
 
 const (
-	// maxAdminConnections is plenty for a kubelet and some Prometheus servers.
+	// maxAdminConnections bounds the connections to the port for probes and metrics. It is plenty for a
+	// kubelet and some Prometheus servers.
 	maxAdminConnections = 32
 	// subsystem begins the names of the sidecar's metrics.
 	subsystem = "sidecar"
 )
 
-// serveAdmin serves probes that depend on the cluster or the node only for a caller who includes a check of pod.go.
-// Kubernetes would take an unready pod away from its peers, and it starts the node only when the sidecar has started.
-func serveAdmin(listener net.Listener, s *sidecar.Sidecar, pod pod, options Options) *admin.Server {
+// serveAdmin serves the sidecar's health probes and metrics. By default a probe depends on neither the
+// cluster nor the node, since Kubernetes hides an unready pod from its peers, and starts the node only
+// after the sidecar has started. A probe's caller can opt in to the checks in pod.go.
+func serveAdmin(listener net.Listener, s *sidecar.Sidecar, pod podChecks, options Options) *admin.Server {
 	registry := metrics.NewRegistry(options.Version)
 	registry.MustRegister(
 		metrics.Gauge(subsystem, "node_connected", "1 if the node has a stream to the sidecar.", nil, func() int { return metrics.Flag(s.Status().NodeConnected) }),
 		metrics.Gauge(subsystem, "attached", "1 if a replica serves the node.", nil, func() int { return metrics.Flag(s.Status().Attached) }),
-		metrics.Gauge(subsystem, "alone_seconds", "For how long no replica has served the node.", nil, func() float64 { return s.Status().Alone.Seconds() }),
-		metrics.Gauge(subsystem, "hold_seconds", "How long the sidecar may be cut off; 0 if there is no limit.", nil, func() float64 { return s.Status().Hold.Seconds() }),
+		metrics.Gauge(subsystem, "alone_seconds", "For how long no replica has served the node.", nil, func() float64 { return s.Status().DetachedFor.Seconds() }),
+		metrics.Gauge(subsystem, "hold_seconds", "How long the sidecar may be cut off; 0 if there is no limit.", nil, func() float64 { return s.Status().HoldTime.Seconds() }),
 		metrics.Counter(subsystem, "attachments_total", "Streams on which a replica has served the node.", nil, func() uint64 { return s.Status().Attachments }),
-		metrics.Counter(subsystem, "failures_total", "Streams to replicas that have failed or ended.", nil, func() uint64 { return s.Status().Failures }),
-		metrics.Counter(subsystem, "releases_total", "Times that the sidecar has taken the node's links away.", nil, func() uint64 { return s.Status().Releases }),
+		metrics.Counter(subsystem, "failures_total", "Streams to replicas that have failed or ended.", nil, func() uint64 { return s.Status().AttachFailures }),
+		metrics.Counter(subsystem, "releases_total", "Times that the sidecar has taken the node's links away.", nil, func() uint64 { return s.Status().LinkReleases }),
 	)
 	if options.LinkSettings.Listen != "" {
-		registry.MustRegister(linkMetrics(options.Links.Status)...)
+		registry.MustRegister(linkMetrics(options.LinkTrust.Status)...)
 	}
 	if options.RouteWait != nil {
 		registry.MustRegister(routeWaitMetrics(options.RouteWait.Counts)...)
 	}
-	live := func() []admin.Check { return []admin.Check{{Name: "listening"}, pod.paired(s.Status())} }
-	ready := func() []admin.Check { return append(live(), pod.served(s.Status())) }
+	live := func() []admin.Check { return []admin.Check{{Name: "listening"}, pod.pairedCheck(s.Status())} }
+	ready := func() []admin.Check { return append(live(), pod.servedCheck(s.Status())) }
 	var stepping sync.Mutex
 	ending := func() {
-		if pod.restartsNode(s.Status()) {
-			return // The pod stays. A step aside would also wipe the record of a sidecar that crashes in a loop.
+		if pod.isRestartingNode(s.Status()) {
+			return // Only the node restarts, and the pod stays. Stepping aside would also erase the history that shows a sidecar crashing in a loop.
 		}
-		// One caller waits at a time, or a stranger could take the connections that the probes need.
-		if options.AsideAtEnding && stepping.TryLock() {
-			_, _ = s.StepAside(context.Background()) // It logs the outcome, and the pod ends in any case.
+		// Only one request at a time waits for the hub to step aside. Otherwise an unauthenticated
+		// client could use up the connections that the probes need.
+		if options.StepAsideOnPreStop && stepping.TryLock() {
+			_, _ = s.StepAside(context.Background()) // StepAside logs the outcome, and the pod ends in any case.
 			stepping.Unlock()
 		}
-		s.ExpectEnd()
+		s.ExpectNodeEnd()
 	}
 	return admin.Serve(listener, admin.Options{
 		Live: live, Ready: ready, Ending: ending, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,

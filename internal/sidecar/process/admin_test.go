@@ -18,11 +18,11 @@ func TestPodStaysServedThroughAnOutageAndARestart(t *testing.T) {
 		status sidecar.Status
 		served bool
 	}{
-		{"while the cluster refuses the node", sidecar.Status{NodeConnected: true, Failures: 3}, false},
+		{"while the cluster refuses the node", sidecar.Status{NodeConnected: true, AttachFailures: 3}, false},
 		{"when the cluster has served it, and is down again", sidecar.Status{NodeConnected: true, Attachments: 1}, true},
 		{"after a restart of the sidecar", sidecar.Status{}, true},
 	} {
-		check := podOf(dir).served(step.status)
+		check := newPodChecks(dir).servedCheck(step.status)
 		if (check.Problem == "") != step.served {
 			t.Errorf("%s the check says %q", step.when, check.Problem)
 		}
@@ -31,18 +31,18 @@ func TestPodStaysServedThroughAnOutageAndARestart(t *testing.T) {
 
 func TestNodeRestartsOnceAfterItsSidecarAndWithoutAGoodbye(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		first, later := podOf(t.TempDir()), podOf(directoryWithKey(t, "dir", 0o600).Dir)
+		first, later := newPodChecks(t.TempDir()), newPodChecks(directoryWithKey(t, "dir", 0o600).Dir)
 		running, restarted := sidecar.Status{NodeConnected: true}, sidecar.Status{NodeConnected: true, NodesEnded: 1}
-		if first.paired(running).Problem != "" || first.restartsNode(running) {
+		if first.pairedCheck(running).Problem != "" || first.isRestartingNode(running) {
 			t.Error("the first sidecar of a pod has its node restarted")
 		}
-		if later.paired(running).Problem == "" || !later.restartsNode(running) {
+		if later.pairedCheck(running).Problem == "" || !later.isRestartingNode(running) {
 			t.Error("the node outlives its sidecar, or says goodbye")
 		}
-		if later.paired(restarted).Problem != "" || later.restartsNode(restarted) {
+		if later.pairedCheck(restarted).Problem != "" || later.isRestartingNode(restarted) {
 			t.Error("the node is restarted twice")
 		}
-		if <-time.After(time.Minute); later.restartsNode(running) {
+		if <-time.After(time.Minute); later.isRestartingNode(running) {
 			t.Error("a pod whose probe does not ask never says goodbye")
 		}
 	})
@@ -54,7 +54,7 @@ func TestOnlyAProbeThatAsksDependsOnTheClusterOrTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	options := directoryWithKey(t, "of-an-earlier-sidecar", 0o600)
-	defer serveAdmin(listener, sidecar.New(options.Options), podOf(options.Dir), options).Close()
+	defer serveAdmin(listener, sidecar.New(options.Options), newPodChecks(options.Dir), options).Close()
 	for path, want := range map[string]int{
 		"/readyz": http.StatusOK, "/livez": http.StatusOK, "/readyz?include=served": http.StatusServiceUnavailable, "/ending": http.StatusNoContent,
 		"/livez?include=paired": http.StatusServiceUnavailable, "/readyz?include=paired": http.StatusServiceUnavailable,

@@ -17,29 +17,31 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
-// At a reboot systemd stops the node before its sidecar, whose SIGTERM then comes too late. So the
-// node's unit runs "slim-cp sidecar step-aside", which connects to a socket in the sidecar's directory.
-// One byte is the request, and the answer comes when the node may stop.
+// At a reboot systemd stops the node before its sidecar, so the sidecar's SIGTERM comes too late for
+// the hub to step aside. Therefore the node's unit runs "slim-cp sidecar step-aside" first, which
+// connects to a socket in the sidecar's directory. It sends one byte, and gets the answer when the node
+// may stop.
 
 const (
 	asideSocket = "step-aside.sock"
-	// maxSocketPath is the least that the systems allow for the path of a socket.
+	// maxSocketPath is the longest Unix socket path, in bytes, that all systems allow.
 	maxSocketPath = 103
-	// asideTimeout bounds the wait for a sidecar that hangs.
+	// asideTimeout bounds a step-aside request, in case the sidecar hangs.
 	asideTimeout = sidecar.StepAsideLimit + 5*time.Second
-	// maxAsideCallers bounds the callers that are served at once. The others wait in the socket's queue.
+	// maxAsideCallers bounds the step-aside requests that are served at once. Others wait in the
+	// socket's backlog.
 	maxAsideCallers     = 8
 	maxAsideAnswerBytes = 4 << 10
-	acceptPause         = 100 * time.Millisecond
+	acceptRetryDelay    = 100 * time.Millisecond
 )
 
-// asideAnswer has one of its fields set.
-type asideAnswer struct {
+// stepAsideAnswer is the response to a step-aside request. Exactly one field is set.
+type stepAsideAnswer struct {
 	Outcome string `json:"outcome,omitempty"`
 	Error   string `json:"error,omitempty"`
 }
 
-// withSocketPath gives use a path of the socket that is short enough, whatever the directory's length is.
+// withSocketPath calls use with a path to the step-aside socket that is short enough, however long dir is.
 func withSocketPath(dir string, use func(path string) error) error {
 	path := filepath.Join(dir, asideSocket)
 	if len(path) <= maxSocketPath {
@@ -53,8 +55,8 @@ func withSocketPath(dir string, use func(path string) error) error {
 	return use(fmt.Sprintf("/proc/self/fd/%d/%s", opened.Fd(), asideSocket))
 }
 
-// listenForAside lets whoever can read the node's key open the socket.
-func listenForAside(dir string) (socket *net.UnixListener, err error) {
+// listenForStepAside opens the step-aside socket, with permissions for whoever can read the node's key.
+func listenForStepAside(dir string) (socket *net.UnixListener, err error) {
 	nodeKey, err := os.Stat(filepath.Join(dir, "node.key"))
 	if err != nil {
 		return nil, err
@@ -66,7 +68,7 @@ func listenForAside(dir string) (socket *net.UnixListener, err error) {
 		if socket, err = net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"}); err != nil {
 			return err
 		}
-		socket.SetUnlinkOnClose(false) // By then a path under /proc would lead elsewhere.
+		socket.SetUnlinkOnClose(false) // Do not unlink on close: by then a path under /proc/self/fd may refer to another directory.
 		readers := nodeKey.Mode().Perm() & 0o444
 		if err := os.Chmod(path, readers|readers>>1); err != nil {
 			return errors.Join(err, socket.Close())
@@ -76,10 +78,10 @@ func listenForAside(dir string) (socket *net.UnixListener, err error) {
 	return socket, err
 }
 
-// serveAside opens the socket, and answers until stop is called. A sidecar that cannot open it still
-// serves its node.
-func serveAside(s *sidecar.Sidecar, options Options) (stop func()) {
-	socket, err := listenForAside(options.Dir)
+// serveStepAside opens the step-aside socket, and serves it until stop is called. If it cannot be opened,
+// the sidecar logs a warning and still serves its node.
+func serveStepAside(s *sidecar.Sidecar, options Options) (stop func()) {
+	socket, err := listenForStepAside(options.Dir)
 	if err != nil {
 		options.Logger.Warn(`"slim-cp sidecar step-aside" will not work`, "socket", filepath.Join(options.Dir, asideSocket), "error", err)
 		return func() {}
@@ -90,9 +92,9 @@ func serveAside(s *sidecar.Sidecar, options Options) (stop func()) {
 		callers.Go(func() {
 			for ctx.Err() == nil {
 				if conn, err := socket.Accept(); err == nil {
-					answerAside(ctx, s, conn)
+					answerStepAside(ctx, s, conn)
 				} else {
-					sleep.For(ctx, acceptPause) // The process may be out of files for a moment.
+					sleep.For(ctx, acceptRetryDelay) // The process may be out of file descriptors for a moment.
 				}
 			}
 		})
@@ -100,32 +102,33 @@ func serveAside(s *sidecar.Sidecar, options Options) (stop func()) {
 	return func() {
 		cancel()
 		_ = socket.Close()
-		_ = os.Remove(filepath.Join(options.Dir, asideSocket)) // The next start replaces a socket that is left.
+		_ = os.Remove(filepath.Join(options.Dir, asideSocket)) // If this fails, the next start replaces the stale socket.
 		callers.Wait()
 	}
 }
 
-func answerAside(ctx context.Context, s *sidecar.Sidecar, conn net.Conn) {
+func answerStepAside(ctx context.Context, s *sidecar.Sidecar, conn net.Conn) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(asideTimeout))
 	var request [1]byte
 	if _, err := conn.Read(request[:]); err != nil {
-		return // A second sidecar connects to see whether the socket is in use, and asks for nothing.
+		return // A second sidecar connects only to see whether the socket is in use, and sends nothing.
 	}
 	outcome, err := s.StepAside(ctx)
-	answer := asideAnswer{Outcome: outcome}
+	answer := stepAsideAnswer{Outcome: outcome}
 	if err != nil {
 		answer.Error = err.Error()
 	}
-	_ = json.NewEncoder(conn).Encode(answer) // The caller may have gone.
+	_ = json.NewEncoder(conn).Encode(answer) // The error is ignored, since the caller may have disconnected.
 }
 
-// GaveUpError says that routes may still lead through the node.
-type GaveUpError struct{ text string }
+// StepAsideTimeoutError means that the sidecar has stopped waiting for its node to step aside. Routes
+// may still lead through the node.
+type StepAsideTimeoutError struct{ text string }
 
-func (e GaveUpError) Error() string { return e.text }
+func (e StepAsideTimeoutError) Error() string { return e.text }
 
-// StepAside asks the sidecar that runs with a directory, and returns what it answers when the node may stop.
+// StepAside requests the sidecar that runs in dir to step aside, and returns its outcome once the node may stop.
 func StepAside(ctx context.Context, dir string) (outcome string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, asideTimeout)
 	defer cancel()
@@ -138,7 +141,7 @@ func StepAside(ctx context.Context, dir string) (outcome string, err error) {
 	}
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.SetDeadline(time.Now()) })()
-	var answer asideAnswer
+	var answer stepAsideAnswer
 	if _, err = conn.Write([]byte{'\n'}); err == nil {
 		err = json.NewDecoder(io.LimitReader(conn, maxAsideAnswerBytes)).Decode(&answer)
 	}
@@ -146,7 +149,7 @@ func StepAside(ctx context.Context, dir string) (outcome string, err error) {
 	case err != nil:
 		return "", fmt.Errorf("the sidecar in %s has not answered: %w", dir, err)
 	case answer.Error != "":
-		return "", GaveUpError{answer.Error}
+		return "", StepAsideTimeoutError{answer.Error}
 	}
 	return answer.Outcome, nil
 }

@@ -32,7 +32,7 @@ func TestStepAsideReachesTheSidecarOfADirectory(t *testing.T) {
 	}
 	for name, modes := range map[string][2]os.FileMode{"short": {0o600, 0o600}, strings.Repeat("long", 40): {0o640, 0o660}} {
 		options := directoryWithKey(t, name, modes[0])
-		stop := serveAside(sidecar.New(options.Options), options)
+		stop := serveStepAside(sidecar.New(options.Options), options)
 		if info, err := os.Stat(filepath.Join(options.Dir, asideSocket)); err != nil || info.Mode().Perm() != modes[1] {
 			t.Errorf("the socket is %v, %v; want the mode %v", info, err, modes[1])
 		}
@@ -48,16 +48,16 @@ func TestStepAsideReachesTheSidecarOfADirectory(t *testing.T) {
 
 func TestSocketOfAKilledSidecarIsReplacedAndThatOfARunningOneStays(t *testing.T) {
 	options := directoryWithKey(t, "dir", 0o600)
-	killed, err := listenForAside(options.Dir)
+	killed, err := listenForStepAside(options.Dir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	_ = killed.Close()
-	defer serveAside(sidecar.New(options.Options), options)()
+	defer serveStepAside(sidecar.New(options.Options), options)()
 
 	var log bytes.Buffer
 	options.Logger = hclog.New(&hclog.LoggerOptions{Output: &log})
-	serveAside(sidecar.New(options.Options), options)()
+	serveStepAside(sidecar.New(options.Options), options)()
 	if _, err := StepAside(t.Context(), options.Dir); err != nil || !strings.Contains(log.String(), "address already in use") {
 		t.Errorf("the first sidecar: %v; the second one has logged %q", err, log.String())
 	}

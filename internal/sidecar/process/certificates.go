@@ -16,35 +16,36 @@ import (
 	"github.com/slim-cp/slim-cp/internal/selfsigned"
 )
 
-// unusedFile marks certificates that PrepareForUnit has made, until a sidecar starts with them.
+// unusedFile marks certificates that PrepareForSystemdUnit has created, and that no sidecar has started with yet.
 const unusedFile = "unused"
 
-// chooseDir returns the directory for the certificates, given the one that the sidecar's file names.
-// The default is the state directory of its systemd unit. Certificates that were used there stay in use
-// whatever the file says: the unit of 0.3.0 overrode the file, and the node trusts them.
-func chooseDir(ofFile string) string {
-	ofUnit, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
-	if ofUnit == "" {
-		return ofFile
+// chooseCertificateDir returns the directory for the certificates: the configured one, or else the
+// state directory of the sidecar's systemd unit. The state directory also wins if it has certificates
+// that were already used. The unit of version 0.3.0 overrode the configured directory, so the node
+// trusts those certificates.
+func chooseCertificateDir(configuredDir string) string {
+	unitDir, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
+	if unitDir == "" {
+		return configuredDir
 	}
-	if has(ofUnit, "sidecar.key") && !has(ofUnit, unusedFile) || ofFile == "" {
-		return ofUnit
+	if fileExists(unitDir, "sidecar.key") && !fileExists(unitDir, unusedFile) || configuredDir == "" {
+		return unitDir
 	}
-	if os.MkdirAll(ofFile, 0o700) != nil { // Such a file has only worked through that override.
-		return ofUnit
+	if os.MkdirAll(configuredDir, 0o700) != nil { // A directory that cannot be created has only worked because an older unit overrode it, so keep the unit's.
+		return unitDir
 	}
-	return ofFile
+	return configuredDir
 }
 
-func has(dir, name string) bool {
+func fileExists(dir, name string) bool {
 	_, err := os.Stat(filepath.Join(dir, name))
 	return err == nil
 }
 
-// PrepareForUnit is Prepare by root, for the state directory of the sidecar's unit. It leaves the
-// directory as systemd and the unit's user would have made it.
-func PrepareForUnit(dir string, listen net.IP, uid, gid int) error {
-	if has(dir, selfsigned.AuthorityFile) {
+// PrepareForSystemdUnit creates the certificates, as root, in the state directory of the sidecar's
+// systemd unit. It sets the owner and mode that systemd and the unit's user would have set.
+func PrepareForSystemdUnit(dir string, listen net.IP, uid, gid int) error {
+	if fileExists(dir, selfsigned.AuthorityFile) {
 		return nil
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -53,11 +54,12 @@ func PrepareForUnit(dir string, listen net.IP, uid, gid int) error {
 	if err := os.Chmod(dir, 0o750); err != nil { //nolint:gosec // It is a directory.
 		return err
 	}
-	// The user may own the directory already, so nothing here follows a link in it.
+	// This runs as root in a directory that the unit's user may already own, so no step follows a
+	// symbolic link in it.
 	if err := durable.Replace(filepath.Join(dir, unusedFile), func(*os.File) error { return nil }); err != nil {
 		return err
 	}
-	if err := Prepare(dir, listen); err != nil {
+	if err := PrepareCertificates(dir, listen); err != nil {
 		return err
 	}
 	for _, name := range []string{unusedFile, selfsigned.AuthorityFile, "node.pem", "node.key", "sidecar.pem", "sidecar.key"} {
@@ -68,9 +70,9 @@ func PrepareForUnit(dir string, listen net.IP, uid, gid int) error {
 	return os.Chown(dir, uid, gid)
 }
 
-// Prepare makes the certificates of a sidecar and its node, unless a directory has them. With them
-// the node can start first.
-func Prepare(dir string, listen net.IP) error {
+// PrepareCertificates creates the certificates of a sidecar and its node, unless dir has them. The node can then
+// start before the sidecar.
+func PrepareCertificates(dir string, listen net.IP) error {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -78,7 +80,8 @@ func Prepare(dir string, listen net.IP) error {
 	if err != nil {
 		return err
 	}
-	// A directory that is set up for a group is shared with a node of another user.
+	// If the directory is set up for a Unix group, the node runs as another user, so the group may read
+	// the node's files.
 	nodeMode := fs.FileMode(0o600)
 	if info.Mode()&0o055 == 0o050 || info.Mode()&fs.ModeSetgid != 0 {
 		nodeMode = 0o640
@@ -88,20 +91,21 @@ func Prepare(dir string, listen net.IP) error {
 		selfsigned.Leaf{Name: "sidecar", IPs: []net.IP{listen}, Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}, KeyMode: 0o600})
 }
 
-// loadOrMake returns the TLS settings of the listener, which admit only the node's certificate.
-func loadOrMake(ctx context.Context, dir string, listen net.IP) (*tls.Config, error) {
-	if err := Prepare(dir, listen); err != nil {
+// loadOrCreateTLS returns the TLS settings of the listener, which admit only the node's certificate. It
+// creates missing certificates.
+func loadOrCreateTLS(ctx context.Context, dir string, listen net.IP) (*tls.Config, error) {
+	if err := PrepareCertificates(dir, listen); err != nil {
 		return nil, err
 	}
-	_ = os.Remove(filepath.Join(dir, unusedFile)) // It is there only before the first start.
-	config, err := load(ctx, dir, listen)
+	_ = os.Remove(filepath.Join(dir, unusedFile)) // Remove the marker, since the certificates are now in use.
+	config, err := loadTLS(ctx, dir, listen)
 	if err != nil {
 		return nil, fmt.Errorf("%w; to get new certificates, remove %s and restart the sidecar and its node", err, filepath.Join(dir, selfsigned.AuthorityFile))
 	}
 	return config, nil
 }
 
-func load(ctx context.Context, dir string, listen net.IP) (*tls.Config, error) {
+func loadTLS(ctx context.Context, dir string, listen net.IP) (*tls.Config, error) {
 	authorities, err := input.ReadCertificates(ctx, filepath.Join(dir, selfsigned.AuthorityFile))
 	if err != nil {
 		return nil, err

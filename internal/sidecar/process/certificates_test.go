@@ -13,7 +13,7 @@ import (
 func TestDirectoryOfAGroupSharesOnlyTheNodesFiles(t *testing.T) {
 	for mode, ofNode := range map[fs.FileMode]fs.FileMode{0o750: 0o640, 0o755: 0o600} {
 		dir := t.TempDir()
-		if err := errors.Join(os.Chmod(dir, mode), Prepare(dir, net.IPv6loopback)); err != nil {
+		if err := errors.Join(os.Chmod(dir, mode), PrepareCertificates(dir, net.IPv6loopback)); err != nil {
 			t.Fatal(err)
 		}
 		for name, want := range map[string]fs.FileMode{"ca.pem": ofNode, "node.pem": ofNode, "node.key": ofNode, "sidecar.key": 0o600} {
@@ -32,10 +32,10 @@ func TestKeyThatEveryUserCanReadIsRefused(t *testing.T) {
 	for _, name := range []string{"node.key", "sidecar.key"} {
 		dir := t.TempDir()
 		key := filepath.Join(dir, name)
-		if err := errors.Join(Prepare(dir, net.IPv6loopback), os.Chmod(key, 0o604)); err != nil {
+		if err := errors.Join(PrepareCertificates(dir, net.IPv6loopback), os.Chmod(key, 0o604)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := loadOrMake(t.Context(), dir, net.IPv6loopback); err == nil || !strings.Contains(err.Error(), "every user can read "+key) {
+		if _, err := loadOrCreateTLS(t.Context(), dir, net.IPv6loopback); err == nil || !strings.Contains(err.Error(), "every user can read "+key) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -44,7 +44,7 @@ func TestKeyThatEveryUserCanReadIsRefused(t *testing.T) {
 func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
 	t.Chdir(t.TempDir())
 	empty, used := t.TempDir(), t.TempDir()
-	if err := Prepare(used, net.IPv6loopback); err != nil {
+	if err := PrepareCertificates(used, net.IPv6loopback); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ ofUnit, ofFile, want string }{
@@ -52,7 +52,7 @@ func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
 		{empty, used + "/ca.pem/cannot-be-made", empty},
 	} {
 		t.Setenv("STATE_DIRECTORY", c.ofUnit)
-		if got := chooseDir(c.ofFile); got != c.want {
+		if got := chooseCertificateDir(c.ofFile); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}
@@ -64,7 +64,7 @@ func TestPreparedDirectoryOfTheUnitBindsOnlyOnceItWasUsed(t *testing.T) {
 	t.Setenv("STATE_DIRECTORY", dir)
 	prepare := func() {
 		t.Helper()
-		if err := PrepareForUnit(dir, net.IPv6loopback, os.Getuid(), os.Getgid()); err != nil {
+		if err := PrepareForSystemdUnit(dir, net.IPv6loopback, os.Getuid(), os.Getgid()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -72,14 +72,14 @@ func TestPreparedDirectoryOfTheUnitBindsOnlyOnceItWasUsed(t *testing.T) {
 	if info, err := os.Stat(filepath.Join(dir, "node.key")); err != nil || info.Mode() != 0o640 {
 		t.Errorf("the node's key is not for the group: %v, %v", info, err)
 	}
-	if got := chooseDir(own); got != own {
+	if got := chooseCertificateDir(own); got != own {
 		t.Errorf("before the first start, the directory is %s", got)
 	}
-	if _, err := loadOrMake(t.Context(), dir, net.IPv6loopback); err != nil {
+	if _, err := loadOrCreateTLS(t.Context(), dir, net.IPv6loopback); err != nil {
 		t.Fatal(err)
 	}
 	prepare()
-	if got := chooseDir(own); got != dir {
+	if got := chooseCertificateDir(own); got != dir {
 		t.Errorf("after a start and a second join, the directory is %s", got)
 	}
 }

@@ -13,20 +13,21 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// UsageError says that a setting which a flag can give is missing or malformed.
+// UsageError means that a setting which a flag can supply is missing or malformed.
 type UsageError struct{ error }
 
-// Check returns what a sidecar would say about a file at its start. A key that a flag can give may be missing.
+// Check returns the errors and warnings that a sidecar would report at startup for a configuration
+// file. A missing key that a flag can supply is only a warning.
 func Check(ctx context.Context, text []byte) (failures, warnings []input.Problem) {
 	f, failures, warnings := Flags{}.decode(ctx, text)
 	if len(failures) > 0 {
 		return failures, warnings
 	}
 	failures, more := f.check(ctx)
-	return failures, slices.Concat(warnings, more, f.missing())
+	return failures, slices.Concat(warnings, more, f.missingSettings())
 }
 
-func (f file) missing() (problems []input.Problem) {
+func (f configFile) missingSettings() (problems []input.Problem) {
 	if f.Controller.Endpoint == "" {
 		problems = append(problems, input.Problem{Text: "no replica is named: give --server, or controller.endpoint in the file of --config"})
 	}
@@ -36,8 +37,8 @@ func (f file) missing() (problems []input.Problem) {
 	return problems
 }
 
-// check reads all that the file names, and asks nobody.
-func (f file) check(ctx context.Context) (failures, warnings []input.Problem) {
+// check validates the settings and reads the files that they name, but contacts no service.
+func (f configFile) check(ctx context.Context) (failures, warnings []input.Problem) {
 	report := func(key string, err error) {
 		if input.Skipped(err) {
 			warnings = append(warnings, input.Problem{Key: key, Text: err.Error()})
@@ -46,7 +47,7 @@ func (f file) check(ctx context.Context) (failures, warnings []input.Problem) {
 		}
 	}
 	if f.Controller.Endpoint != "" {
-		_, skipped, err := f.cluster(ctx, false)
+		_, skipped, err := f.dialSettings(ctx, false)
 		report("controller", err)
 		for _, text := range skipped {
 			warnings = append(warnings, input.Problem{Key: "controller", Text: text})

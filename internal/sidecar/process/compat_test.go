@@ -13,7 +13,7 @@ import (
 // A sidecar does not start with a key that it does not know.
 func TestCompatSidecarKeys(t *testing.T) {
 	surface := compat.Surface{}
-	addKeys(surface, "sidecar", reflect.TypeFor[file]())
+	addKeys(surface, "sidecar", reflect.TypeFor[configFile]())
 	surface.Keeps(t, "sidecar-configuration")
 }
 

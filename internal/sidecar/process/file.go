@@ -16,8 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 )
 
-// file holds the settings of a sidecar. Controller and Auth have the keys of a node's file.
-type file struct {
+// configFile is a sidecar's configuration file. Controller and Auth use the same keys as a node's file.
+type configFile struct {
 	Dir        string `yaml:"dir"`
 	Listen     string `yaml:"listen"`
 	Admin      string `yaml:"admin"`
@@ -52,9 +52,9 @@ type sidecarTLS struct {
 	} `yaml:"source"`
 }
 
-// IsFile reports whether a text is meant as a sidecar's file, and not as a replica's.
-func IsFile(text []byte) bool {
-	root, _ := input.YAML(text, input.Settings) // Both readers report such an error alike.
+// IsSidecarFile reports whether text is meant as a sidecar's configuration, rather than a replica's.
+func IsSidecarFile(text []byte) bool {
+	root, _ := input.YAML(text, input.Settings) // A syntax error is ignored here, since loading the file as either kind reports it alike.
 	if root == nil || root.Kind != yaml.MappingNode {
 		return false
 	}
@@ -70,30 +70,31 @@ func IsFile(text []byte) bool {
 	return found
 }
 
-// settings puts what SPIRE says in the place of its sources. Unless ask is set it only checks them.
-func (s sidecarTLS) settings(ctx context.Context, ask bool) (dial.TLSSettings, error) {
+// resolve returns the TLS settings with each SPIRE source replaced by the PEM from its agent. If
+// fetchSPIRE is false, it only validates those sources.
+func (s sidecarTLS) resolve(ctx context.Context, fetchSPIRE bool) (dial.TLSSettings, error) {
 	settings := dial.TLSSettings{
 		Insecure: s.Insecure, InsecureSkipVerify: s.InsecureSkipVerify, IncludeSystemCAPool: s.IncludeSystemCAPool,
 		CASource: s.CASource.Given, Source: s.Source.Given,
 	}
-	var ofAuthorities, ofCertificate error
+	var caErr, certErr error
 	if settings.CASource.Type == "spire" {
-		if settings.CASource, ofAuthorities = (dial.CASource{}), s.CASource.SPIRE.Check(); ask {
+		if settings.CASource, caErr = (dial.CASource{}), s.CASource.SPIRE.Check(); fetchSPIRE {
 			settings.CASource.Type = "pem"
-			_, _, settings.CASource.Data, ofAuthorities = s.CASource.SPIRE.PEM(ctx)
+			_, _, settings.CASource.Data, caErr = s.CASource.SPIRE.FetchX509PEM(ctx)
 		}
 	}
 	if settings.Source.Type == "spire" {
-		if settings.Source, ofCertificate = (dial.KeyPairSource{}), s.Source.SPIRE.Check(); ask {
+		if settings.Source, certErr = (dial.KeyPairSource{}), s.Source.SPIRE.Check(); fetchSPIRE {
 			settings.Source.Type = "pem"
-			settings.Source.Cert, settings.Source.Key, _, ofCertificate = s.Source.SPIRE.PEM(ctx)
+			settings.Source.Cert, settings.Source.Key, _, certErr = s.Source.SPIRE.FetchX509PEM(ctx)
 		}
 	}
-	return settings, errors.Join(ofAuthorities, ofCertificate)
+	return settings, errors.Join(caErr, certErr)
 }
 
-// addresses returns those of the replicas, and whether each has TLS.
-func (f file) addresses() (addresses []string, secure []bool, err error) {
+// addresses returns the replicas' addresses, and whether each has TLS.
+func (f configFile) addresses() (addresses []string, secure []bool, err error) {
 	for each := range strings.SplitSeq(string(f.Controller.Endpoint), ",") {
 		address, scheme, err := dial.Parse(strings.TrimSpace(each))
 		if shown := redact.URL(each); err != nil && shown != each {
@@ -108,8 +109,9 @@ func (f file) addresses() (addresses []string, secure []bool, err error) {
 	return addresses, secure, nil
 }
 
-// cluster reads the files that the block "controller" names. It asks SPIRE only if ask is set.
-func (f file) cluster(ctx context.Context, ask bool) (cluster dial.Cluster, warnings []string, err error) {
+// dialSettings returns how to dial the cluster, from the block "controller" and the files that it
+// names. It contacts SPIRE only if fetchSPIRE is true.
+func (f configFile) dialSettings(ctx context.Context, fetchSPIRE bool) (cluster dial.Cluster, warnings []string, err error) {
 	c := f.Controller
 	addresses, secure, err := f.addresses()
 	switch {
@@ -125,7 +127,7 @@ func (f file) cluster(ctx context.Context, ask bool) (cluster dial.Cluster, warn
 		return cluster, nil, err
 	}
 	if secure[0] {
-		security, err := c.TLS.settings(ctx, ask)
+		security, err := c.TLS.resolve(ctx, fetchSPIRE)
 		if err != nil {
 			return cluster, nil, fmt.Errorf("tls: %w", err)
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
-// newTrust lets whoever can read the node's key for the sidecar read its key for links.
+// newTrust creates the links.Trust that gives the node's links mTLS. Its files get the same mode as
+// node.key, the key with which the node connects to the sidecar.
 func newTrust(options Options) (*links.Trust, error) {
 	nodeKey, err := os.Stat(filepath.Join(options.Dir, "node.key"))
 	if err != nil {
@@ -24,7 +25,7 @@ func newTrust(options Options) (*links.Trust, error) {
 	})
 }
 
-// linkMetrics are those of a sidecar that accepts links.
+// linkMetrics returns the metrics of a sidecar that accepts links.
 func linkMetrics(status func() inbound.Status) []prometheus.Collector {
 	return []prometheus.Collector{
 		metrics.Gauge(subsystem, "links_listening", "1 if the port for links is open.", nil,
@@ -38,11 +39,11 @@ func linkMetrics(status func() inbound.Status) []prometheus.Collector {
 	}
 }
 
-// routeWaitMetrics are those of a sidecar that delays first messages.
+// routeWaitMetrics returns the metrics of a sidecar that delays messages until their routes are set.
 func routeWaitMetrics(counts func() routewait.Counts) []prometheus.Collector {
 	return []prometheus.Collector{
 		metrics.Counter(subsystem, "route_waits_total", "Messages that have waited for their routes.", nil,
-			func() uint64 { return counts().Waits }),
+			func() uint64 { return counts().Delayed }),
 		metrics.Counter(subsystem, "route_waits_expired_total", "Those among them that have gone on without a confirmation.", nil,
 			func() uint64 { return counts().Expired }),
 		metrics.Counter(subsystem, "route_waits_skipped_total", "Messages that have not waited, since too many others did.", nil,

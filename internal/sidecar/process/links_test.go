@@ -19,7 +19,7 @@ import (
 
 func TestEachCountOfWaitsHasItsMetric(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(routeWaitMetrics(func() routewait.Counts { return routewait.Counts{Waits: 3, Expired: 2, Skipped: 1} })...)
+	registry.MustRegister(routeWaitMetrics(func() routewait.Counts { return routewait.Counts{Delayed: 3, Expired: 2, Skipped: 1} })...)
 	families, err := registry.Gather()
 	got := map[string]float64{}
 	for _, family := range families {
@@ -39,7 +39,7 @@ func TestHubCountsWaitsUnlessTheyAreSwitchedOff(t *testing.T) {
 		err := Run(ctx, Options{
 			Options: sidecar.Options{Logger: hclog.NewNullLogger()}, Dir: t.TempDir(), Listen: testprocess.Loopback(0), Admin: admin,
 			LinkSettings: links.Settings{MTLS: true, Listen: testprocess.Loopback(0), WaitForRoutes: setting},
-			Background: func(ctx context.Context) {
+			RunInBackground: func(ctx context.Context) {
 				defer stop()
 				var err error
 				if page, err = metricsAt(ctx, admin); err != nil {

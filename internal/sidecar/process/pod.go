@@ -10,47 +10,53 @@ import (
 )
 
 const (
-	// servedFile says that the cluster has served a node of this directory.
+	// servedFile is a marker file that exists once the cluster has served a node with this directory.
 	servedFile = "served"
-	// nodeRestartTime is how long the kubelet may take to act on the check "paired".
+	// nodeRestartTime is how long the kubelet may take to restart the node after the sidecar has
+	// restarted, which fails the health check "paired".
 	nodeRestartTime = time.Minute
 )
 
-// pod has the checks that only the probes of a pod include. They rely on a directory that lasts as long as the pod.
-type pod struct {
+// podChecks has the optional health checks for a Kubernetes pod's probes. They rely on a directory that
+// lasts as long as the pod.
+type podChecks struct {
 	dir string
-	// restartedAt is zero for the pod's first sidecar.
+	// restartedAt is when this sidecar started, if it has replaced an earlier one in the pod. Otherwise
+	// it is zero.
 	restartedAt time.Time
 }
 
-// podOf must be called before the sidecar makes its certificates, since these show that another has run.
-func podOf(dir string) pod {
+// newPodChecks returns the pod's health checks. Call it before the sidecar creates its certificates,
+// since it takes existing ones as a sign that the sidecar has restarted.
+func newPodChecks(dir string) podChecks {
 	if _, err := os.Stat(filepath.Join(dir, "node.key")); err != nil {
-		return pod{dir: dir}
+		return podChecks{dir: dir}
 	}
-	return pod{dir: dir, restartedAt: time.Now()}
+	return podChecks{dir: dir, restartedAt: time.Now()}
 }
 
-// served keeps a new pod unready until the cluster has served its node, so that a rollout of pods which
-// the cluster refuses stalls. Neither an outage nor a restart of the sidecar takes that back.
-func (p pod) served(status sidecar.Status) admin.Check {
+// servedCheck keeps a new pod unready until the cluster has served its node, so that a rollout of pods
+// which the cluster refuses stalls. Once it has passed, neither an outage nor a restart of the sidecar
+// makes it fail.
+func (p podChecks) servedCheck(status sidecar.Status) admin.Check {
 	check, path := admin.Check{Name: "served", Optional: true}, filepath.Join(p.dir, servedFile)
 	switch _, err := os.Stat(path); {
 	case err == nil:
 	case status.Attachments > 0:
-		_ = os.WriteFile(path, nil, 0o600) // The next probe tries again, and until a restart the count is enough.
+		_ = os.WriteFile(path, nil, 0o600) // If this fails, the next probe retries. Until the sidecar restarts, the check passes without the file.
 	default:
 		check.Problem = "the cluster has not served the node yet: the sidecar's log says why"
 	}
 	return check
 }
 
-// paired fails while the node may be older than its sidecar, so that the kubelet restarts the node too.
+// pairedCheck fails if the sidecar has restarted and its node has not, so that the kubelet restarts the node too.
 //
-// A pod is not ready while its sidecar restarts. Say that p1 has dialled its peer p2. Then p2 forgets p1, but
-// cannot close a connection that it has accepted. When p1 is ready again, p2 waits for a dial, and p1 sees no
-// need for one. The two stay apart until one of their nodes restarts.
-func (p pod) paired(status sidecar.Status) admin.Check {
+// The node must restart to find its peers again, since its pod was not ready while the sidecar
+// restarted. Say that node p1 has dialled its peer p2, and p1's sidecar restarts. Then p2 forgets p1,
+// but cannot close a connection that it has accepted. When p1 is ready again, p2 waits for a dial, but
+// p1 still has its connection. The two stay apart until one of them restarts.
+func (p podChecks) pairedCheck(status sidecar.Status) admin.Check {
 	check := admin.Check{Name: "paired", Optional: true}
 	if !p.restartedAt.IsZero() && status.NodesEnded == 0 {
 		check.Problem = "the sidecar has restarted, and the node must restart too to find its peers again"
@@ -58,7 +64,8 @@ func (p pod) paired(status sidecar.Status) admin.Check {
 	return check
 }
 
-// restartsNode reports whether the node is stopped for the check "paired". Its pod goes on, so it says no goodbye.
-func (p pod) restartsNode(status sidecar.Status) bool {
-	return p.paired(status).Problem != "" && time.Since(p.restartedAt) < nodeRestartTime
+// isRestartingNode reports whether the kubelet is stopping the node only to restart it after the
+// sidecar's own restart (see pairedCheck). The pod goes on, so the node's end is not reported as final.
+func (p podChecks) isRestartingNode(status sidecar.Status) bool {
+	return p.pairedCheck(status).Problem != "" && time.Since(p.restartedAt) < nodeRestartTime
 }

@@ -43,7 +43,7 @@ func TestOnlyTheSecondSidecarOfAPodHasItsNodeRestarted(t *testing.T) {
 		options := Options{
 			Options: sidecar.Options{Logger: hclog.NewNullLogger()}, Dir: dir,
 			Listen: testprocess.Loopback(0), Admin: testprocess.Loopback(testprocess.FreePort(t)),
-			Background: func(context.Context) { close(listening) },
+			RunInBackground: func(context.Context) { close(listening) },
 		}
 		go func() { stopped <- Run(ctx, options) }()
 		select {
@@ -76,7 +76,7 @@ func (r partingReplica) OpenControlChannel(stream controllerpb.ControllerService
 			_ = stream.Send(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_RegisterNodeResponse{
 				RegisterNodeResponse: &controllerpb.RegisterNodeResponse{Success: true},
 			}})
-			_ = stream.Send(note.Message(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{}}))
+			_ = stream.Send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{}}))
 		case said.GetNodeGone():
 			r.lastWords <- said
 			return nil
@@ -90,7 +90,7 @@ func connectTo(listener *bufconn.Listener) (*grpc.ClientConn, error) {
 }
 
 // lastWordsAfterHook ends the node of a pod as the kubelet does, and returns what the cluster is told.
-func lastWordsAfterHook(t *testing.T, p pod) *slimcppb.SidecarNote {
+func lastWordsAfterHook(t *testing.T, p podChecks) *slimcppb.SidecarNote {
 	t.Helper()
 	southbound, nodes, probes := bufconn.Listen(64<<10), bufconn.Listen(64<<10), bufconn.Listen(64<<10)
 	replica, server := partingReplica{lastWords: make(chan *slimcppb.SidecarNote, 1)}, grpc.NewServer()
@@ -131,7 +131,7 @@ func lastWordsAfterHook(t *testing.T, p pod) *slimcppb.SidecarNote {
 func TestHookMakesAGoodbyeUnlessTheNodeIsRestarted(t *testing.T) {
 	for _, restarted := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			p := pod{dir: t.TempDir()}
+			p := podChecks{dir: t.TempDir()}
 			if restarted {
 				p.restartedAt = time.Now()
 			}

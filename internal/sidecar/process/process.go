@@ -18,50 +18,53 @@ import (
 	"github.com/slim-cp/slim-cp/internal/systemd"
 )
 
-// Options are what a process needs.
+// Options configures a sidecar process.
 type Options struct {
 	sidecar.Options
 	// Listen is where the node connects, and Admin where probes and metrics are served, if anywhere.
 	Listen, Admin string
-	// Dir holds the certificates of node and sidecar.
+	// Dir is the directory with the certificates of node and sidecar.
 	Dir string
-	// LinkSettings say whether the node's links have mTLS, by a key that follows from Secret.
+	// LinkSettings configures mTLS for the node's links, with a key that is derived from Secret.
 	LinkSettings links.Settings
 	Secret       func(context.Context) (string, error)
-	// Tunnel says that the node has the sidecar as the proxy of its links.
+	// Tunnel is true if the node uses the sidecar as the proxy for its links.
 	Tunnel bool
-	// AsideAtEnding has a hub step aside before the hook of its pod returns.
-	AsideAtEnding bool
-	// Background runs once the ports are taken, so that a sidecar started twice uses up no refresh token.
-	Background func(context.Context)
+	// StepAsideOnPreStop makes a hub step aside before its pod's preStop hook (/ending) returns.
+	StepAsideOnPreStop bool
+	// RunInBackground runs beside the sidecar until its context ends. It starts only once the ports are
+	// bound, so that a sidecar started twice by mistake uses up no refresh token.
+	RunInBackground func(context.Context)
 }
 
-// Run serves until the context ends.
+// Run runs the sidecar, with its listeners, probes and metrics, until the context ends.
 func Run(ctx context.Context, options Options) error {
 	listener, err := net.Listen("tcp", options.Listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer listener.Close()
-	pod := podOf(options.Dir)
-	security, err := loadOrMake(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
+	pod := newPodChecks(options.Dir)
+	security, err := loadOrCreateTLS(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
 	if err != nil {
 		return fmt.Errorf("dir: %w", err)
 	}
-	if options.LinkSettings.Waits() {
+	if options.LinkSettings.WaitsForRoutes() {
 		options.RouteWait = routewait.New()
 	}
 	if options.LinkSettings.MTLS {
-		if options.Links, err = newTrust(options); err != nil {
+		if options.LinkTrust, err = newTrust(options); err != nil {
 			return err
 		}
 	}
-	if options.Links != nil && options.LinkSettings.Listen != "" {
-		options.Traffic, options.Transit, options.IsWell = options.Links.Traffic, options.Links.Transit, options.Links.IsWell
+	if options.LinkTrust != nil && options.LinkSettings.Listen != "" {
+		options.Traffic, options.TransitTraffic, options.IsHealthy = options.LinkTrust.Traffic, options.LinkTrust.TransitTraffic, options.LinkTrust.IsHealthy
 	}
-	options.Dials = outbound.New(outbound.Options{Tunnel: options.Tunnel, Listen: listener.Addr().String(), Logger: options.Logger})
+	options.Dials = outbound.New(outbound.Options{TunnelsDials: options.Tunnel, TunnelAddress: listener.Addr().String(), Logger: options.Logger})
 	defer options.Dials.Close()
-	options.Reach = func(ctx context.Context, endpoint string) error { return aboutHub(options.Dials.Probe(ctx, endpoint)) }
+	options.ProbeEndpoint = func(ctx context.Context, endpoint string) error {
+		return wrapIfInconclusive(options.Dials.Probe(ctx, endpoint))
+	}
 	s := sidecar.New(options.Options)
 	if options.Admin != "" {
 		probes, err := net.Listen("tcp", options.Admin)
@@ -70,7 +73,7 @@ func Run(ctx context.Context, options Options) error {
 		}
 		defer serveAdmin(probes, s, pod, options).Close()
 	}
-	defer serveAside(s, options)()
+	defer serveStepAside(s, options)()
 	options.Logger.Info("waiting for the node", "listen", listener.Addr(), "dir", options.Dir, "version", options.Version)
 	if err := systemd.Notify("READY=1"); err != nil {
 		options.Logger.Warn("cannot notify systemd", "error", err)
@@ -79,20 +82,20 @@ func Run(ctx context.Context, options Options) error {
 	defer background.Wait()
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	background.Go(func() { options.Background(ctx) })
-	return s.Serve(ctx, listener, grpc.Creds(&watchedTLS{TransportCredentials: credentials.NewTLS(security), options: options}))
+	background.Go(func() { options.RunInBackground(ctx) })
+	return s.Serve(ctx, listener, grpc.Creds(&loggingCredentials{TransportCredentials: credentials.NewTLS(security), options: options}))
 }
 
-// watchedTLS logs failed handshakes, since the node itself reports only a broken pipe. It leaves a
-// request for a tunnel to package outbound.
-type watchedTLS struct {
+// loggingCredentials is server TLS that logs failed handshakes, since the node itself reports only a
+// broken pipe. It hands CONNECT requests to package outbound.
+type loggingCredentials struct {
 	credentials.TransportCredentials
 	options  Options
-	loggedAt atomic.Int64 // The node tries several times a second.
+	loggedAt atomic.Int64 // limits logging, since the node retries several times a second
 }
 
-func (w *watchedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	if conn = w.options.Dials.Divert(conn); conn == nil {
+func (w *loggingCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if conn = w.options.Dials.InterceptConnect(conn); conn == nil {
 		return nil, nil, credentials.ErrConnDispatched
 	}
 	secured, info, err := w.TransportCredentials.ServerHandshake(conn)

@@ -18,7 +18,7 @@ func TestOnlySomeStepsOfADialConcernTheHub(t *testing.T) {
 		dialfailure.Lookup: false, dialfailure.ProxyLogin: false, dialfailure.NoProxyIgnored: false,
 		dialfailure.Silent: true, dialfailure.Closed: true, dialfailure.Handshake: true, dialfailure.ProxyFails: true,
 	} {
-		if err := aboutHub(&dialfailure.Failure{Kind: kind}); err == nil || errors.Is(err, sidecar.ErrCannotTell) == concerns {
+		if err := wrapIfInconclusive(&dialfailure.Failure{Kind: kind}); err == nil || errors.Is(err, sidecar.ErrProbeInconclusive) == concerns {
 			t.Errorf("%s: %v", kind, err)
 		}
 	}
@@ -26,11 +26,11 @@ func TestOnlySomeStepsOfADialConcernTheHub(t *testing.T) {
 		&dial.ProxyRefusal{Code: http.StatusForbidden}: false, &dial.ProxyRefusal{Code: http.StatusBadGateway}: true,
 		&net.OpError{Op: "remote error", Err: tls.AlertError(40)}: false, &net.OpError{Op: "read", Err: io.EOF}: true,
 	} {
-		if err := aboutHub(&dialfailure.Failure{Kind: dialfailure.Handshake, Cause: cause}); errors.Is(err, sidecar.ErrCannotTell) == concerns {
+		if err := wrapIfInconclusive(&dialfailure.Failure{Kind: dialfailure.Handshake, Cause: cause}); errors.Is(err, sidecar.ErrProbeInconclusive) == concerns {
 			t.Errorf("%v: %v", cause, err)
 		}
 	}
-	if err := aboutHub(nil); err != nil {
+	if err := wrapIfInconclusive(nil); err != nil {
 		t.Errorf("a probe that has succeeded: %v", err)
 	}
 }

@@ -21,18 +21,20 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// replicasFile is in the sidecar's directory while the cluster advertises an address.
+// replicasFile stores the replicas' advertised addresses in the sidecar's directory. It exists only
+// while there are any.
 const replicasFile = "replicas.json"
 
-// These match what a replica's own settings allow. Anything else has no place in a log or a proxy's request.
+// These patterns match the ids and addresses that a replica's own settings allow. Anything else must
+// not reach a log or a proxy request.
 var (
 	plainID      = regexp.MustCompile(`^[\w.-]{1,128}$`)
 	plainAddress = regexp.MustCompile(`^[\w.:%\[\]-]+$`)
 )
 
-// savedList is the content of replicasFile.
-type savedList struct {
-	// Endpoint is the controller.endpoint through which the list has come.
+// savedReplicaList is the content of replicasFile.
+type savedReplicaList struct {
+	// Endpoint is the controller.endpoint through which the list was received.
 	Endpoint string         `json:"endpoint"`
 	Replicas []savedReplica `json:"replicas"`
 }
@@ -47,74 +49,77 @@ func (r savedReplica) valid() bool {
 		plainAddress.MatchString(r.Address) && dial.CheckAddress(r.Address) == nil
 }
 
-// learnt keeps the addresses that the cluster has advertised (protocol H9).
-type learnt struct {
+// replicaCache stores the replica addresses that the cluster has advertised, in memory and on disk (protocol H9).
+type replicaCache struct {
 	path   string
 	logger hclog.Logger
 
 	mu   sync.Mutex
-	list savedList
-	// failure says why the file is behind the list. It is empty if it is not.
-	failure string
+	list savedReplicaList
+	// writeFailure is why the list could not be saved, or empty if the file is up to date.
+	writeFailure string
 }
 
-// loadLearnt never fails, since the configured addresses may do, and the cluster then sends the list again.
-func loadLearnt(ctx context.Context, dir, endpoint string, logger hclog.Logger) *learnt {
-	l := &learnt{path: filepath.Join(dir, replicasFile), logger: logger}
+// loadReplicaCache reads the saved addresses. It never fails, since the configured addresses may
+// suffice, and the cluster then sends the list again.
+func loadReplicaCache(ctx context.Context, dir, endpoint string, logger hclog.Logger) *replicaCache {
+	l := &replicaCache{path: filepath.Join(dir, replicasFile), logger: logger}
 	var err error
-	if l.list, err = readList(ctx, l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if l.list, err = readReplicaList(ctx, l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		logger.Warn("ignoring the saved addresses of replicas", "error", err)
-		_ = os.Remove(l.path) // If it stays, the next list replaces it or reports why not.
+		_ = os.Remove(l.path) // If the file cannot be removed, the next list from the cluster overwrites it, or reports the failure.
 	}
-	l.follow(endpoint)
+	l.setEndpoint(endpoint)
 	return l
 }
 
-func readList(ctx context.Context, path string) (savedList, error) {
-	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // A pipe would hold up the start.
-		return savedList{}, fmt.Errorf("%s is no regular file", path)
+func readReplicaList(ctx context.Context, path string) (savedReplicaList, error) {
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() { // Reading a pipe would block the start.
+		return savedReplicaList{}, fmt.Errorf("%s is no regular file", path)
 	}
 	text, err := input.Read(ctx, path, input.Settings)
 	if err != nil {
-		return savedList{}, err
+		return savedReplicaList{}, err
 	}
-	var list savedList
+	var list savedReplicaList
 	if err := json.Unmarshal(text, &list); err != nil {
-		return savedList{}, fmt.Errorf("%s: %w", path, err)
+		return savedReplicaList{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(list.Replicas) > note.MaxReplicas || slices.ContainsFunc(list.Replicas, func(r savedReplica) bool { return !r.valid() }) {
-		return savedList{}, fmt.Errorf("%s: accepted are at most %d replicas, each with an id and HOST:PORT", path, note.MaxReplicas)
+		return savedReplicaList{}, fmt.Errorf("%s: accepted are at most %d replicas, each with an id and HOST:PORT", path, note.MaxReplicas)
 	}
 	return list, nil
 }
 
-// follow discards a list that has come through another endpoint, which may lead to another cluster.
-// The caller holds mu.
-func (l *learnt) follow(endpoint string) {
+// setEndpoint discards the list if it was received through another endpoint, which may lead to another
+// cluster. The caller holds mu.
+func (l *replicaCache) setEndpoint(endpoint string) {
 	if l.list.Endpoint == endpoint {
 		return
 	}
 	outdated := len(l.list.Replicas) > 0
-	l.list = savedList{Endpoint: endpoint}
+	l.list = savedReplicaList{Endpoint: endpoint}
 	if outdated {
 		l.logger.Info("discarding the addresses of replicas, since controller.endpoint has changed")
 		l.save()
 	}
 }
 
-// addresses returns those to try after the ones that an endpoint names.
-func (l *learnt) addresses(endpoint string) []string {
+// addresses returns the cached replica addresses, to be tried after the configured ones in endpoint. It
+// first discards them if they were received through another endpoint.
+func (l *replicaCache) addresses(endpoint string) []string {
 	l.mu.Lock()
-	l.follow(endpoint)
+	l.setEndpoint(endpoint)
 	l.mu.Unlock()
-	return l.current()
+	return l.currentAddresses()
 }
 
-// current returns the addresses that have come through the last endpoint.
-func (l *learnt) current() (addresses []string) {
+// currentAddresses returns the cached replica addresses, without checking whether the configured
+// endpoint has changed.
+func (l *replicaCache) currentAddresses() (addresses []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if dial.IsUnix(l.list.Endpoint) { // The settings for a socket say nothing of how to dial a host.
+	if dial.IsUnix(l.list.Endpoint) { // The settings for a Unix socket do not apply to dialling a host.
 		return nil
 	}
 	for _, replica := range l.list.Replicas {
@@ -123,9 +128,10 @@ func (l *learnt) current() (addresses []string) {
 	return addresses
 }
 
-// take replaces the list. A member keeps its address if the sender has not heard from it: that happens
-// while the member is down or runs 0.4.0, and it may be the one that is left tomorrow.
-func (l *learnt) take(list *slimcppb.ReplicaList) {
+// update replaces the cached list of replicas, and saves it. A member keeps its old address if the new
+// list has none for it, as happens while it is down or runs 0.4.0. That member may later be the only
+// one that can be reached.
+func (l *replicaCache) update(list *slimcppb.ReplicaList) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var replicas []savedReplica
@@ -147,30 +153,30 @@ func (l *learnt) take(list *slimcppb.ReplicaList) {
 	}
 }
 
-// flush tries a failed write again. It returns why that still fails, or "".
-func (l *learnt) flush() string {
+// retrySave retries a failed save. It returns the reason if that still fails, or "".
+func (l *replicaCache) retrySave() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.failure != "" {
+	if l.writeFailure != "" {
 		l.save()
 	}
-	return l.failure
+	return l.writeFailure
 }
 
 // save brings the file up to date. The caller holds mu.
-func (l *learnt) save() {
+func (l *replicaCache) save() {
 	err := l.write()
-	if err != nil && l.failure == "" {
+	if err != nil && l.writeFailure == "" {
 		l.logger.Error("cannot save the addresses of the replicas, so a restart would lose them: make dir writable", "error", err)
 	}
-	l.failure = note.WriteFailure(l.path, err)
+	l.writeFailure = note.WriteFailure(l.path, err)
 }
 
-func (l *learnt) write() error {
+func (l *replicaCache) write() error {
 	if len(l.list.Replicas) > 0 {
 		return durable.Replace(l.path, func(file *os.File) error { return json.NewEncoder(file).Encode(l.list) })
 	}
-	if _, err := os.Lstat(l.path); errors.Is(err, fs.ErrNotExist) { // A read-only disk would refuse even this removal.
+	if _, err := os.Lstat(l.path); errors.Is(err, fs.ErrNotExist) { // A read-only disk would refuse even to remove a missing file.
 		return nil
 	}
 	return os.Remove(l.path)

@@ -32,12 +32,12 @@ func listOf(members ...string) *slimcppb.ReplicaList {
 	return list
 }
 
-func startIn(t *testing.T, dir, endpoint string) *learnt {
+func startIn(t *testing.T, dir, endpoint string) *replicaCache {
 	t.Helper()
-	return loadLearnt(t.Context(), dir, endpoint, hclog.NewNullLogger())
+	return loadReplicaCache(t.Context(), dir, endpoint, hclog.NewNullLogger())
 }
 
-func wantAddresses(t *testing.T, l *learnt, endpoint, want string) {
+func wantAddresses(t *testing.T, l *replicaCache, endpoint, want string) {
 	t.Helper()
 	if got := strings.Join(l.addresses(endpoint), " "); got != want {
 		t.Errorf("the addresses are %q, want %q", got, want)
@@ -60,7 +60,7 @@ func TestEachListReplacesTheOneBefore(t *testing.T) {
 		{"the advertising ends", []string{"d="}, ""},
 	} {
 		t.Run(step.name, func(t *testing.T) {
-			l.take(listOf(step.members...))
+			l.update(listOf(step.members...))
 			wantAddresses(t, l, firstEndpoint, step.want)
 			wantAddresses(t, startIn(t, dir, firstEndpoint), firstEndpoint, step.want)
 			if _, err := os.Stat(l.path); errors.Is(err, fs.ErrNotExist) != (step.want == "") {
@@ -76,21 +76,21 @@ func TestLongListIsCut(t *testing.T) {
 		members = append(members, fmt.Sprintf("r%d=r:%d", i, i+1))
 	}
 	dir := t.TempDir()
-	startIn(t, dir, firstEndpoint).take(listOf(members...))
+	startIn(t, dir, firstEndpoint).update(listOf(members...))
 	if got := len(startIn(t, dir, firstEndpoint).addresses(firstEndpoint)); got != note.MaxReplicas {
 		t.Errorf("%d addresses are kept", got)
 	}
 }
 
 func TestAnotherEndpointDiscardsTheListForGood(t *testing.T) {
-	for name, change := range map[string]func(dir string, running *learnt){
-		"at a start":     func(dir string, _ *learnt) { startIn(t, dir, "https://other:1") },
-		"by a reference": func(_ string, running *learnt) { wantAddresses(t, running, "https://other:1", "") },
+	for name, change := range map[string]func(dir string, running *replicaCache){
+		"at a start":     func(dir string, _ *replicaCache) { startIn(t, dir, "https://other:1") },
+		"by a reference": func(_ string, running *replicaCache) { wantAddresses(t, running, "https://other:1", "") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			l := startIn(t, dir, firstEndpoint)
-			l.take(listOf("b=b:1"))
+			l.update(listOf("b=b:1"))
 			change(dir, l)
 			wantAddresses(t, startIn(t, dir, firstEndpoint), firstEndpoint, "")
 		})
@@ -100,7 +100,7 @@ func TestAnotherEndpointDiscardsTheListForGood(t *testing.T) {
 func TestSidecarAtASocketDialsNoHost(t *testing.T) {
 	const socket = "unix:///run/slim-cp.sock"
 	l := startIn(t, t.TempDir(), socket)
-	l.take(listOf("b=b:1"))
+	l.update(listOf("b=b:1"))
 	wantAddresses(t, l, socket, "")
 }
 
@@ -125,7 +125,7 @@ func TestDamagedListIsIgnoredAndReplaced(t *testing.T) {
 			}
 			l := startIn(t, dir, firstEndpoint)
 			wantAddresses(t, l, firstEndpoint, "")
-			l.take(listOf("b=b:1"))
+			l.update(listOf("b=b:1"))
 			wantAddresses(t, startIn(t, dir, firstEndpoint), firstEndpoint, "b:1")
 		})
 	}
@@ -134,15 +134,15 @@ func TestDamagedListIsIgnoredAndReplaced(t *testing.T) {
 func TestListThatCannotBeSavedIsUsedAndSavedLater(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "missing")
 	l := startIn(t, dir, firstEndpoint)
-	l.take(listOf("b=b:1"))
+	l.update(listOf("b=b:1"))
 	wantAddresses(t, l, firstEndpoint, "b:1")
-	if got, want := l.flush(), l.path+": no such file or directory"; got != want {
+	if got, want := l.retrySave(), l.path+": no such file or directory"; got != want {
 		t.Errorf("the failure is %q, want %q", got, want)
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if got := l.flush(); got != "" {
+	if got := l.retrySave(); got != "" {
 		t.Errorf("the failure stays: %s", got)
 	}
 	wantAddresses(t, startIn(t, dir, firstEndpoint), firstEndpoint, "b:1")

@@ -24,58 +24,61 @@ import (
 // DefaultListen is where a node finds its sidecar.
 const DefaultListen = "127.0.0.1:46360"
 
-// Flags name a sidecar's file, and replace some of its keys.
+// Flags are the sidecar's command-line flags. They name its configuration file, and override some of its keys.
 type Flags struct {
-	Config, Server, Dir, Listen, Admin string
-	Tunnel, AsideAtEnding              bool
+	ConfigPath, Server, Dir, Listen, Admin string
+	Tunnel, StepAsideOnPreStop             bool
 }
 
-func (g Flags) decode(ctx context.Context, text []byte) (f file, failures, warnings []input.Problem) {
+func (g Flags) decode(ctx context.Context, text []byte) (f configFile, failures, warnings []input.Problem) {
 	failures, warnings = input.Format{Syntax: input.WhereNamed}.Decode(ctx, text, &f)
-	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
+	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseCertificateDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
 	f.Controller.Endpoint = cmp.Or(input.Commas(g.Server), f.Controller.Endpoint)
 	f.Tunnel = f.Tunnel || g.Tunnel
 	f.LogLevel, f.LogFormat = cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, failures, warnings
 }
 
-// inFile names the file in a problem, if there is one.
-func (g Flags) inFile(problem error) error {
-	if g.Config == "" {
+// withFileName prefixes an error with the name of the configuration file, if there is one.
+func (g Flags) withFileName(problem error) error {
+	if g.ConfigPath == "" {
 		return problem
 	}
-	return fmt.Errorf("%s: %w", g.Config, problem)
+	return fmt.Errorf("%s: %w", g.ConfigPath, problem)
 }
 
-// Settings are the flags and the file of a sidecar. The file is read once, and what it refers to for
-// each connection.
+// Settings combines a sidecar's flags and configuration file. The file is read once; whatever it refers
+// to is read again for each connection.
 type Settings struct {
-	flags   Flags
-	text    []byte
-	atStart file
-	logger  hclog.Logger
-	issued  *credential.Issued
-	learnt  *learnt // Run sets it.
+	flags         Flags
+	configText    []byte
+	configAtStart configFile
+	logger        hclog.Logger
+	tokens        *credential.TokenCache
+	replicaCache  *replicaCache // set by Run
 
-	// route is how the last connection was made. Several attempts may run at once.
-	route atomic.Value
-	// unserved says that the last connection has led to no registration. A proxy may answer for a dead replica.
-	unserved atomic.Bool
+	// lastNetworkPath is a string that describes how the last connection was made. It is atomic, since
+	// several attempts may run at once.
+	lastNetworkPath atomic.Value
+	// lastConnNotRegistered is true if the last connection has not led to a registration, as when a
+	// proxy accepts connections for a dead replica. The next connection then tries all addresses in
+	// random order.
+	lastConnNotRegistered atomic.Bool
 }
 
 // Load reads and checks the settings, and logs their warnings.
 func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err error) {
 	var text []byte
-	if flags.Config != "" {
-		if text, err = input.Read(ctx, flags.Config, input.Settings); err != nil {
+	if flags.ConfigPath != "" {
+		if text, err = input.Read(ctx, flags.ConfigPath, input.Settings); err != nil {
 			return nil, fmt.Errorf("configuration file: %w", err)
 		}
 	}
 	f, failures, warnings := flags.decode(ctx, text)
 	if len(failures) > 0 {
-		return nil, flags.inFile(failures[0])
+		return nil, flags.withFileName(failures[0])
 	}
-	if missing := f.missing(); len(missing) > 0 {
+	if missing := f.missingSettings(); len(missing) > 0 {
 		return nil, UsageError{missing[0]}
 	}
 	if _, _, err := f.addresses(); err != nil {
@@ -83,11 +86,11 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 	}
 	failures, more := f.check(ctx)
 	if len(failures) > 0 {
-		return nil, flags.inFile(failures[0])
+		return nil, flags.withFileName(failures[0])
 	}
 	logger := logging.New(log, hclog.LevelFromString(f.LogLevel), f.LogFormat == "json").Logger()
 	for _, warning := range slices.Concat(warnings, more) {
-		logger.Warn(flags.inFile(warning).Error())
+		logger.Warn(flags.withFileName(warning).Error())
 	}
 	if own := netip.MustParseAddrPort(f.Listen).Addr(); dial.NodeWouldUseProxy(own) {
 		logger.Info("the environment names a proxy: the node reaches its sidecar only if its NO_PROXY has " + own.String())
@@ -95,86 +98,87 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 	if f.Tunnel && !dial.NamesProxy("https") {
 		logger.Warn("tunnel is on, and the sidecar's environment names no proxy: the node's links go directly")
 	}
-	return &Settings{flags: flags, text: text, atStart: f, logger: logger, issued: credential.NewIssued(logger)}, nil
+	return &Settings{flags: flags, configText: text, configAtStart: f, logger: logger, tokens: credential.NewTokenCache(logger)}, nil
 }
 
-// Run serves until the context ends.
+// Run runs a sidecar with these settings until the context ends.
 func (s *Settings) Run(ctx context.Context, version string) error {
-	f := s.atStart
-	s.learnt = loadLearnt(ctx, f.Dir, string(f.Controller.Endpoint), s.logger)
-	replicas := &survey{addresses: s.replicaAddresses, reach: s.reach}
+	f := s.configAtStart
+	s.replicaCache = loadReplicaCache(ctx, f.Dir, string(f.Controller.Endpoint), s.logger)
+	replicas := &reachabilityMonitor{addresses: s.replicaAddresses, probeReplica: s.probeReplica}
 	return Run(ctx, Options{
 		Options: sidecar.Options{
-			Connect: s.connect, Token: s.token, Logger: s.logger, Version: version, Learn: s.learn, Unreached: replicas.Unreached,
-			Flush: func() []string { return []string{s.learnt.flush(), s.issued.Flush(ctx)} },
+			Connect: s.connect, Token: s.token, Logger: s.logger, Version: version, OnReplicaList: s.onReplicaList, UnreachedReplicas: replicas.Unreached,
+			RetryFileWrites: func() []string { return []string{s.replicaCache.retrySave(), s.tokens.RetrySave(ctx)} },
 		},
 		Listen: f.Listen, Admin: f.Admin, Dir: f.Dir,
-		LinkSettings: f.Links, Secret: s.secret, Tunnel: f.Tunnel, AsideAtEnding: s.flags.AsideAtEnding,
-		Background: func(ctx context.Context) {
+		LinkSettings: f.Links, Secret: s.secret, Tunnel: f.Tunnel, StepAsideOnPreStop: s.flags.StepAsideOnPreStop,
+		RunInBackground: func(ctx context.Context) {
 			var surveying sync.WaitGroup
 			defer surveying.Wait()
 			surveying.Go(func() { replicas.run(ctx) })
-			s.issued.KeepFresh(ctx, s.login)
+			s.tokens.KeepRefreshTokenAlive(ctx, s.login)
 		},
 	})
 }
 
-// read returns the settings as they are now.
-func (s *Settings) read(ctx context.Context) (file, error) {
-	f, failures, _ := s.flags.decode(ctx, s.text)
+// decodeConfig decodes the configuration again, so that its references to files and environment
+// variables have their current values.
+func (s *Settings) decodeConfig(ctx context.Context) (configFile, error) {
+	f, failures, _ := s.flags.decode(ctx, s.configText)
 	if len(failures) > 0 {
-		return file{}, s.flags.inFile(failures[0])
+		return configFile{}, s.flags.withFileName(failures[0])
 	}
 	return f, nil
 }
 
 func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
-	f, err := s.read(ctx)
+	f, err := s.decodeConfig(ctx)
 	if err != nil {
 		return nil, err
 	}
-	cluster, _, err := f.cluster(ctx, true)
+	cluster, _, err := f.dialSettings(ctx, true)
 	if err != nil {
 		return nil, fmt.Errorf("controller: %w", err)
 	}
-	if cluster.Common.Authorization, err = f.Controller.Auth.Header(ctx, s.issued); err != nil {
+	if cluster.Common.Authorization, err = f.Controller.Auth.AuthorizationHeader(ctx, s.tokens); err != nil {
 		return nil, fmt.Errorf("controller.auth: %w", err)
 	}
-	cluster.Further = s.learnt.addresses(string(f.Controller.Endpoint))
-	cluster.Equal = s.unserved.Load()
-	cluster.LastRoute, _ = s.route.Load().(string)
+	cluster.Further = s.replicaCache.addresses(string(f.Controller.Endpoint))
+	cluster.Equal = s.lastConnNotRegistered.Load()
+	cluster.LastRoute, _ = s.lastNetworkPath.Load().(string)
 	connection, route, err := cluster.Connect(ctx, options...)
 	if err != nil {
 		return nil, err
 	}
-	s.unserved.Store(true)
-	if s.route.Swap(route) != route {
+	s.lastConnNotRegistered.Store(true)
+	if s.lastNetworkPath.Swap(route) != route {
 		s.logger.Info("reached the cluster", "route", route)
 	}
 	return connection, nil
 }
 
-// replicaAddresses returns those that the replicas advertise, or else those of the file.
+// replicaAddresses returns the advertised addresses if there are several, and otherwise the configured ones.
 func (s *Settings) replicaAddresses() []string {
-	if advertised := s.learnt.current(); len(advertised) > 1 {
+	if advertised := s.replicaCache.currentAddresses(); len(advertised) > 1 {
 		return advertised
 	}
-	configured, _, _ := s.atStart.addresses() // Load has checked them.
+	configured, _, _ := s.configAtStart.addresses() // The error is ignored, since Load has validated the addresses.
 	return configured
 }
 
-// reach connects to one replica as the sidecar would, and hangs up.
-func (s *Settings) reach(ctx context.Context, address string) error {
-	f, err := s.read(ctx)
+// probeReplica connects to one replica as the sidecar would, and closes the connection.
+func (s *Settings) probeReplica(ctx context.Context, address string) error {
+	f, err := s.decodeConfig(ctx)
 	if err != nil {
 		return err
 	}
-	cluster, _, err := f.cluster(ctx, true)
+	cluster, _, err := f.dialSettings(ctx, true)
 	if err != nil {
 		return err
 	}
 	cluster.Addresses = []string{address}
-	cluster.LastRoute, _ = s.route.Load().(string)
+	cluster.LastRoute, _ = s.lastNetworkPath.Load().(string)
 	connection, _, err := cluster.Connect(ctx)
 	if err != nil {
 		return err
@@ -182,14 +186,14 @@ func (s *Settings) reach(ctx context.Context, address string) error {
 	return connection.Close()
 }
 
-// learn takes the list of replicas, which follows each registration.
-func (s *Settings) learn(list *slimcppb.ReplicaList) {
-	s.unserved.Store(false)
-	s.learnt.take(list)
+// onReplicaList stores the list of replicas that the cluster sends after each registration.
+func (s *Settings) onReplicaList(list *slimcppb.ReplicaList) {
+	s.lastConnNotRegistered.Store(false)
+	s.replicaCache.update(list)
 }
 
 func (s *Settings) token(ctx context.Context, group, node string) (string, error) {
-	f, err := s.read(ctx)
+	f, err := s.decodeConfig(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -197,11 +201,11 @@ func (s *Settings) token(ctx context.Context, group, node string) (string, error
 }
 
 func (s *Settings) secret(ctx context.Context) (string, error) {
-	f, err := s.read(ctx)
+	f, err := s.decodeConfig(ctx)
 	return f.Auth.Secret, err
 }
 
 func (s *Settings) login(ctx context.Context) (credential.Login, error) {
-	f, err := s.read(ctx)
+	f, err := s.decodeConfig(ctx)
 	return f.Controller.Auth, err
 }

@@ -25,7 +25,7 @@ func TestLearntAddressComesFirstOnlyAfterAConnectionWithoutARegistration(t *test
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.learnt = startIn(t, dir, "http://"+configured)
+		s.replicaCache = startIn(t, dir, "http://"+configured)
 		reachesAdvertised := func() bool {
 			connection, err := s.connect(t.Context(), network)
 			if err != nil {
@@ -36,7 +36,7 @@ func TestLearntAddressComesFirstOnlyAfterAConnectionWithoutARegistration(t *test
 		}
 		const tries = 40 // Of two equal addresses, each comes first in half of them.
 		for range tries {
-			if s.learn(listOf("b=" + advertised)); reachesAdvertised() {
+			if s.onReplicaList(listOf("b=" + advertised)); reachesAdvertised() {
 				t.Fatal("the configured address is passed over, although it has led to a registration")
 			}
 		}

@@ -12,27 +12,29 @@ import (
 )
 
 const (
-	// surveyTick is how often the addresses are compared, and surveyTimeout bounds a connection.
+	// surveyTick is how often the list of addresses is checked for changes. surveyTimeout bounds one
+	// round of test connections.
 	surveyTick, surveyTimeout = 5 * time.Second, 5 * time.Second
-	// All replicas are tried again after surveyPeriod, and after doubtPeriod while only one is reached.
-	surveyPeriod, doubtPeriod = 30 * time.Minute, time.Minute
+	// All replicas are probed again after surveyPeriod, or after surveyRetryPeriod while only one is reachable.
+	surveyPeriod, surveyRetryPeriod = 30 * time.Minute, time.Minute
 )
 
-// survey finds out whether a site depends on one replica of several, as when its firewall has not followed
-// a cluster that has grown (protocol H9). Nothing else shows that until the one replica stops.
-type survey struct {
-	addresses func() []string
-	reach     func(ctx context.Context, address string) error
-	unreached atomic.Value
+// reachabilityMonitor detects that a site reaches only one of several replicas, as when its firewall was not
+// updated for a cluster that has grown (protocol H9). Nothing else shows that until the one replica
+// stops.
+type reachabilityMonitor struct {
+	addresses          func() []string
+	probeReplica       func(ctx context.Context, address string) error
+	unreachedAddresses atomic.Value
 }
 
-// Unreached returns the addresses of the other replicas, or "" unless just one is reached.
-func (s *survey) Unreached() string {
-	text, _ := s.unreached.Load().(string)
+// Unreached returns the addresses of the unreachable replicas if exactly one is reachable, and otherwise "".
+func (s *reachabilityMonitor) Unreached() string {
+	text, _ := s.unreachedAddresses.Load().(string)
 	return text
 }
 
-func (s *survey) run(ctx context.Context) {
+func (s *reachabilityMonitor) run(ctx context.Context) {
 	var tried []string
 	var due time.Time
 	sleep.Every(ctx, surveyTick, func() {
@@ -41,28 +43,28 @@ func (s *survey) run(ctx context.Context) {
 			return
 		}
 		failed := addresses
-		for try := 0; try < 2 && len(addresses) > 1; try++ { // One lost packet must not count.
-			failed = s.failing(ctx, failed)
+		for try := 0; try < 2 && len(addresses) > 1; try++ { // Try twice, so that one lost packet does not count.
+			failed = s.filterUnreachable(ctx, failed)
 		}
 		tried, due = addresses, time.Now().Add(surveyPeriod)
-		if len(addresses)-len(failed) != 1 { // A site that reaches none is cut off, or has another way.
-			s.unreached.Store("")
+		if len(addresses)-len(failed) != 1 { // Report only if exactly one replica answers. If none does, the sidecar is cut off, or uses another path.
+			s.unreachedAddresses.Store("")
 			return
 		}
-		s.unreached.Store(strings.Join(failed, ", "))
-		due = time.Now().Add(doubtPeriod)
+		s.unreachedAddresses.Store(strings.Join(failed, ", "))
+		due = time.Now().Add(surveyRetryPeriod)
 	})
 }
 
-// failing returns those of some addresses at which no replica answers.
-func (s *survey) failing(ctx context.Context, addresses []string) []string {
+// filterUnreachable probes the addresses in parallel, and returns those at which no replica answers.
+func (s *reachabilityMonitor) filterUnreachable(ctx context.Context, addresses []string) []string {
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
 	failed := slices.Clone(addresses)
 	var tries sync.WaitGroup
 	for i, address := range addresses {
 		tries.Go(func() {
-			if s.reach(ctx, address) == nil {
+			if s.probeReplica(ctx, address) == nil {
 				failed[i] = ""
 			}
 		})

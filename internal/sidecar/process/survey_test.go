@@ -18,9 +18,9 @@ func TestSurveyTellsOfASiteThatReachesJustOneReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var now atomic.Pointer[step]
 		var dials atomic.Int64
-		s := &survey{
+		s := &reachabilityMonitor{
 			addresses: func() []string { return strings.Split(now.Load().all, "") },
-			reach: func(ctx context.Context, address string) error {
+			probeReplica: func(ctx context.Context, address string) error {
 				if dials.Add(1); !strings.Contains(now.Load().open, address) {
 					<-ctx.Done()
 				}

@@ -7,65 +7,70 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// A client that returns with its id may call while the node still has its old route. Its request then does not wait,
-// and the deletion that is on its way would take the route from the replies. So the route of a name that has just
-// called stays until the leader asks again, which it does only if the name has not returned (protocol H15).
+// A client that restarts with the same id may send a request while the node still has its old route.
+// The request is then not delayed, and the pending deletion would remove the route that the replies
+// need. So the route of a name that has just sent a request stays until the leader repeats the
+// deletion, which it does only if the name has not returned (protocol H15).
 
 const (
-	// callMemory is how long after a request its sender's route is kept. It outlasts the way of an announcement into
-	// the log, and that of a deletion back.
-	callMemory = time.Second
-	// maxCallers bounds the senders of one generation of callers. The routes of further ones are not kept.
+	// recentCallWindow is how long the route to a client is kept after it has requested a session. It
+	// is longer than the client's announcement takes to reach the log, plus the time that a route
+	// deletion takes to get here.
+	recentCallWindow = time.Second
+	// maxCallers bounds the names that recentCallers records in one recentCallWindow. The routes of
+	// further names are deleted as commanded.
 	maxCallers = 1 << 14
 )
 
-// callers has the time of each name's last request, by the name's hash. It forgets a whole generation at once, so a
-// request needs no timer.
-type callers struct {
+// recentCallers has the time of each name's last request, by the name's hash. It has two generations
+// and drops a whole one at once, so a request needs no timer.
+type recentCallers struct {
 	recent, older map[uint64]time.Time
-	// since is when the recent generation began.
-	since time.Time
+	// rotatedAt is when the recent generation began.
+	rotatedAt time.Time
 }
 
-func (c *callers) add(hash uint64) {
+func (c *recentCallers) add(hash uint64) {
 	now := time.Now()
-	if now.Sub(c.since) >= callMemory {
-		c.recent, c.older, c.since = map[uint64]time.Time{}, c.recent, now
+	if now.Sub(c.rotatedAt) >= recentCallWindow {
+		c.recent, c.older, c.rotatedAt = map[uint64]time.Time{}, c.recent, now
 	}
 	if len(c.recent) < maxCallers {
 		c.recent[hash] = now
 	}
 }
 
-// take reports whether a name has called within callMemory, and forgets that call.
-func (c *callers) take(hash uint64) bool {
-	hasCalled := time.Since(c.recent[hash]) < callMemory || time.Since(c.older[hash]) < callMemory
+// takeRecentCall reports whether a name has sent a request within recentCallWindow, and forgets that request.
+func (c *recentCallers) takeRecentCall(hash uint64) bool {
+	hasCalled := time.Since(c.recent[hash]) < recentCallWindow || time.Since(c.older[hash]) < recentCallWindow
 	delete(c.recent, hash)
 	delete(c.older, hash)
 	return hasCalled
 }
 
-// KeepsRoute reports whether the node should keep the route of a withdrawn name for now. It must be called before the
-// node gets the deletion. In either case the name is new from now on.
-func (s *Stage) KeepsRoute(wire *dataplanepb.Name) bool {
+// KeepsRoute reports whether the node should keep the route of a withdrawn name for now, since that
+// name has just requested a session. Call it before the node gets the deletion. Whatever the result,
+// the name's requests during the next lazyQueryWindow wait for its routes.
+func (s *Delayer) KeepsRoute(wire *dataplanepb.Name) bool {
 	name, err := fsm.ParseName(wire)
 	if err != nil {
 		return false
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.isOn() {
+	if !s.isActive() {
 		return false
 	}
 	hash := s.hash(name)
-	if q := s.newNames[hash]; q != nil && len(q.waits) == 0 {
-		s.endQuery(q.wire.GetId(), false) // Its answer may be under way, and is about the old routes.
+	if q := s.queryByNameHash[hash]; q != nil && len(q.waitingMessages) == 0 {
+		s.endQuery(q.encoded.GetId(), false) // Drop the open query: its answer may already be in flight, and would confirm the old routes.
 	}
-	s.markNew([]uint64{hash})
-	if !s.callers.take(hash) {
+	s.markLazilyQueried([]uint64{hash})
+	if !s.callers.takeRecentCall(hash) {
 		return false
 	}
-	// If the name does not return, its route would take sessions from the other instances of its service.
-	s.askAboutEnd(name, name)
+	// Delay requests to the name's service meanwhile: if the name does not return, its kept route would
+	// draw sessions away from the other instances.
+	s.openRemovalQuery(name, name)
 	return true
 }

@@ -56,11 +56,11 @@ func TestANameIsNewFromTheDeletionOfItsRoute(t *testing.T) {
 
 func TestAnAnswerAboutTheOldRoutesReleasesNoRequest(t *testing.T) {
 	withStage(t, func(r *rig) {
-		r.NoteRoutes(routes("job"))
+		r.ObserveRoutes(routes("job"))
 		old := r.queries()[0].GetId()
 		r.deletion("job", false)
 		r.in.Send(request("job", 1))
-		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: []uint64{old}})
+		r.HandleAnswers(&slimcppb.RouteAnswers{Confirmed: []uint64{old}})
 		r.in.Expect()
 		r.confirm()
 		r.in.Expect(request("job", 1))
@@ -69,7 +69,7 @@ func TestAnAnswerAboutTheOldRoutesReleasesNoRequest(t *testing.T) {
 
 func TestAnOlderCommandsTimerLeavesANameNew(t *testing.T) {
 	withStage(t, func(r *rig) {
-		r.NoteRoutes(routes(slices.Repeat([]string{"job"}, 128)...))
+		r.ObserveRoutes(routes(slices.Repeat([]string{"job"}, 128)...))
 		r.waits(r.in, request("job", 1), "job")
 		<-time.After(2900 * time.Millisecond)
 		r.deletion("job", false)
@@ -101,14 +101,14 @@ func TestAMemberThatRestoresItsChannelWaitsForItsRoutes(t *testing.T) {
 		r.waits(r.in, memberState("new", 1), "new")
 		r.passes(r.out, memberState("new", 1))
 		r.passes(r.in, memberState("old", 1))
-		r.wantCounts(routewait.Counts{Waits: 1})
+		r.wantCounts(routewait.Counts{Delayed: 1})
 	})
 }
 
 func TestTheStateOfAMemberAtTheHubLeavesOverEachLink(t *testing.T) {
 	withStage(t, func(r *rig) {
 		_, second := linkwire.Open(r.t, r.Wrap)
-		r.NoteRoutes(routes("own"))
+		r.ObserveRoutes(routes("own"))
 		state := memberState("own", 1)
 		r.out.Send(state)
 		r.waits(second, state, "own")
@@ -125,12 +125,12 @@ func TestARequestWaitsForEachKeptRouteOfItsService(t *testing.T) {
 			r.KeepsRoute(ended.Wire())
 			queries = append(queries, r.queries()[0].GetId())
 		}
-		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: queries[1:]})
+		r.HandleAnswers(&slimcppb.RouteAnswers{Confirmed: queries[1:]})
 		call := request("old", 1)
 		call.To.Name.NameId = nil
 		r.in.Send(call)
 		r.in.Expect()
-		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: queries[:1]})
+		r.HandleAnswers(&slimcppb.RouteAnswers{Confirmed: queries[:1]})
 		r.in.Expect(call)
 	})
 }

@@ -9,57 +9,62 @@ import (
 )
 
 const (
-	// maxHandshakeBytes bounds a message that may wait. A longer one passes as it comes.
+	// maxHandshakeBytes bounds a message that may be delayed. A longer one is forwarded as it arrives.
 	maxHandshakeBytes = 16 << 10
-	// writeTimeout ends a link that does not take a released message.
+	// writeTimeout bounds the write of a released message. The link is closed if it expires. The
+	// deadline is never cleared, which is harmless only because package pacing sets a new one before
+	// each write.
 	writeTimeout = time.Minute
 )
 
-// conn is one direction of a link. Each byte that is written to it is passed on once, so the credit of both
-// nodes stays right.
+// conn is one direction of a link. Each byte that is written to it is forwarded exactly once, so the
+// flow-control credit of both nodes stays correct.
 type conn struct {
 	net.Conn
-	stage      *Stage
-	reverse    *conn
-	leavesNode bool
-	contain    func(run func())
+	stage         *Delayer
+	reverse       *conn
+	isFromNode    bool
+	runRecovering func(run func())
 
-	// mu is held during a write, so that a released message does not get into the middle of one.
+	// mu is held during a write, so that a released message is not inserted into the middle of one.
 	mu     sync.Mutex
 	reader *messages.Reader
 
-	// The stage's lock guards these. released has the messages whose wait is over, and keptBytes counts them too.
-	released  []byte
-	keptBytes int
+	// releasedMessages has the messages whose wait is over, and that are not written yet. It is guarded
+	// by Delayer.mu.
+	releasedMessages []byte
+	// chargedBytes is the memory used by this direction's delayed and released messages, and by the
+	// structs that track them. It is guarded by Delayer.mu.
+	chargedBytes int
 }
 
-// Wrap returns the two ends of a link as ones whose writes may be delayed. Each goroutine that writes a
-// released message runs within contain, which may recover its panic.
-func (s *Stage) Wrap(line, node net.Conn, contain func(run func())) (_, _ net.Conn) {
-	toLine := &conn{Conn: line, stage: s, contain: contain, leavesNode: true}
-	toNode := &conn{Conn: node, stage: s, contain: contain, reverse: toLine}
-	toLine.reverse = toNode
-	toLine.reader, toNode.reader = messages.OfServer(toLine.hooks()), messages.OfClient(toNode.hooks())
-	return toLine, toNode
+// Wrap wraps the two ends of a link, so that messages written to them can be delayed. Each goroutine
+// that writes a released message runs within runRecovering, which may recover its panic.
+func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_, _ net.Conn) {
+	toRemote := &conn{Conn: remote, stage: s, runRecovering: runRecovering, isFromNode: true}
+	toNode := &conn{Conn: node, stage: s, runRecovering: runRecovering, reverse: toRemote}
+	toRemote.reverse = toNode
+	toRemote.reader, toNode.reader = messages.NewServerReader(toRemote.hooks()), messages.NewClientReader(toNode.hooks())
+	return toRemote, toNode
 }
 
 func (c *conn) hooks() messages.Hooks {
 	return messages.Hooks{
-		Ignores: isData,
-		Judge: func(head messages.Head) (messages.Verdict, error) {
+		SkipsParsing: isNotHandshake,
+		Decide: func(head messages.MessageHead) (messages.Verdict, error) {
 			if head.Kind == messages.Publish && head.Size <= maxHandshakeBytes {
-				return messages.Gathered, nil
+				return messages.Buffered, nil
 			}
 			return messages.Passed, nil
 		},
-		Unreadable: func(error) error { return nil },
-		Keep: func(message []byte) bool {
+		OnUnreadable: func(error) error { return nil },
+		Withhold: func(message []byte) bool {
 			h, ok := readHandshake(message)
-			return ok && c.stage.keep(c, &h, message)
+			return ok && c.stage.maybeDelay(c, &h, message)
 		},
-		Ending: func() {
+		OnStreamEnd: func() {
 			c.stage.releaseAllOf(c)
-			c.putBack()
+			c.reinsertReleased()
 		},
 	}
 }
@@ -74,37 +79,42 @@ func (c *conn) read(p []byte, out *messages.Output) ([]byte, error) {
 	return c.reader.Read(p, true, out)
 }
 
-// hasRoom needs both locks.
-func (c *conn) hasRoom(bytes int) bool { return c.keptBytes+c.reader.Returned()+bytes <= maxKeptBytes }
-
-// passLater needs the stage's lock, and so leaves the write to another goroutine.
-func (c *conn) passLater(message []byte) {
-	if len(c.released) == 0 {
-		go c.contain(c.passReleased)
-	}
-	c.released = append(c.released, message...)
+// hasCapacity reports whether this many more bytes fit within the link's memory limit for delayed
+// messages. The caller holds c.mu and Delayer.mu.
+func (c *conn) hasCapacity(bytes int) bool {
+	return c.chargedBytes+c.reader.BytesToReinsert()+bytes <= maxDelayedBytes
 }
 
-func (c *conn) passReleased() {
+// queueReleased queues a message whose wait is over. The caller holds Delayer.mu, so another goroutine
+// does the write.
+func (c *conn) queueReleased(message []byte) {
+	if len(c.releasedMessages) == 0 {
+		go c.runRecovering(c.writeReleased)
+	}
+	c.releasedMessages = append(c.releasedMessages, message...)
+}
+
+func (c *conn) writeReleased() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	passed := false
 	defer func() {
-		if !passed { // Nothing may follow a part of a frame.
+		if !passed { // Close the link, since a failed write may have left a partial frame.
 			_ = c.Close()
 		}
 	}()
-	c.putBack()
-	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout)) // It fails only if the write will.
+	c.reinsertReleased()
+	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout)) // If SetWriteDeadline fails, the write fails too.
 	_, err := messages.Forward(c.Conn, nil, c.read)
 	passed = err == nil
 }
 
-// putBack hands the released messages to the reader. It needs c.mu.
-func (c *conn) putBack() {
+// reinsertReleased passes the messages whose wait is over to the reader, which inserts them into the
+// stream. The caller holds c.mu.
+func (c *conn) reinsertReleased() {
 	c.stage.mu.Lock()
 	defer c.stage.mu.Unlock()
-	c.reader.PutBack(c.released)
-	c.keptBytes -= len(c.released)
-	c.released = nil
+	c.reader.Reinsert(c.releasedMessages)
+	c.chargedBytes -= len(c.releasedMessages)
+	c.releasedMessages = nil
 }

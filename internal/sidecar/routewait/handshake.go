@@ -26,47 +26,49 @@ const (
 // multicast is the SessionType of a channel.
 const multicast = 2
 
-// These are fields of SLIM's messages.
+// These are protobuf field numbers in SLIM's messages.
 const (
-	fieldHeader, fieldSession, fieldContent   = 1, 2, 3 // Publish
-	fieldSource, fieldDestination             = 1, 2    // SLIMHeader
-	fieldType, fieldSessionID, fieldMessageID = 2, 3, 4 // SessionHeader
-	fieldSessionType                          = 1       // SessionHeader
-	fieldCommand                              = 2       // Content
-	fieldJoin                                 = 3       // CommandPayload
-	fieldTimers, fieldControl                 = 1, 3    // JoinRequestPayload
-	fieldIntervalMs                           = 1       // TimerSettings
+	fieldHeader, fieldSession, fieldContent   = 1, 2, 3 // fields of Publish
+	fieldSource, fieldDestination             = 1, 2    // fields of SLIMHeader
+	fieldType, fieldSessionID, fieldMessageID = 2, 3, 4 // fields of SessionHeader
+	fieldSessionType                          = 1       // a field of SessionHeader
+	fieldCommand                              = 2       // a field of Content
+	fieldJoin                                 = 3       // a field of CommandPayload
+	fieldTimers, fieldControl                 = 1, 3    // fields of JoinRequestPayload
+	fieldIntervalMs                           = 1       // a field of TimerSettings
 )
 
-// defaultInterval is the time between the retries of a moderator whose session has no timer settings.
-const defaultInterval = time.Second
+// defaultRetryInterval is the time between the retries of a moderator whose session has no timer settings.
+const defaultRetryInterval = time.Second
 
-// handshake is a message that begins or restores a session, answers one that does, or closes a channel.
+// handshake is a parsed message that begins or restores a session, answers one that does, or closes a channel.
 type handshake struct {
 	kind                 uint64
 	sessionID, messageID uint64
 	source, destination  fsm.Name
 
-	// These are of a join request. The channel's name is that for control, which each member announces last.
-	channel  fsm.Name
-	interval time.Duration
+	// channel and retryInterval are set only for a join request. channel is the name for the channel's
+	// control messages, the last name that a joining member announces.
+	channel       fsm.Name
+	retryInterval time.Duration
 }
 
-// isData reports whether a message with its prefix is an application's, its acknowledgement or its retransmission, or
-// is of no session at all. Those types come before all that set a session up.
-func isData(message []byte) bool {
-	return numberIn(fieldAt(message[messages.PrefixBytes:], messages.Publish, fieldSession), fieldType) < discoveryRequest
+// isNotHandshake reports whether a message, given with its gRPC prefix, certainly sets up no session:
+// it is application data, an acknowledgement or retransmission of such data, or belongs to no session.
+// All these have a lower type number than a discovery request.
+func isNotHandshake(message []byte) bool {
+	return varintField(fieldAt(message[messages.PrefixBytes:], messages.Publish, fieldSession), fieldType) < discoveryRequest
 }
 
-// readHandshake takes a publication with its prefix. It is false for any other message, and for the join request
-// and the end of a session between two applications.
+// readHandshake parses a published message, given with its gRPC prefix. ok is true only for a message
+// that sets up a session or closes a channel. The join request of a point-to-point session is excluded.
 func readHandshake(message []byte) (h handshake, ok bool) {
 	publication := fieldAt(message[messages.PrefixBytes:], messages.Publish)
 	session := fieldAt(publication, fieldSession)
-	switch h.kind = numberIn(session, fieldType); h.kind {
+	switch h.kind = varintField(session, fieldType); h.kind {
 	case discoveryRequest, discoveryReply, joinReply, groupAck, memberState:
 	case groupClose:
-		if numberIn(session, fieldSessionType) != multicast {
+		if varintField(session, fieldSessionType) != multicast {
 			return h, false
 		}
 	case joinRequest:
@@ -74,27 +76,27 @@ func readHandshake(message []byte) (h handshake, ok bool) {
 		if h.channel, ok = nameAt(join, fieldControl); !ok {
 			return h, false
 		}
-		ms := uint32(numberIn(fieldAt(join, fieldTimers), fieldIntervalMs))
-		h.interval = cmp.Or(time.Duration(ms)*time.Millisecond, defaultInterval)
+		ms := uint32(varintField(fieldAt(join, fieldTimers), fieldIntervalMs))
+		h.retryInterval = cmp.Or(time.Duration(ms)*time.Millisecond, defaultRetryInterval)
 	default:
 		return h, false
 	}
-	h.sessionID, h.messageID = numberIn(session, fieldSessionID), numberIn(session, fieldMessageID)
+	h.sessionID, h.messageID = varintField(session, fieldSessionID), varintField(session, fieldMessageID)
 	if h.source, ok = nameAt(publication, fieldHeader, fieldSource); ok {
 		h.destination, ok = nameAt(publication, fieldHeader, fieldDestination)
 	}
 	return h, ok
 }
 
-// fieldAt returns the message at the end of a path of fields, or nil.
+// fieldAt returns the embedded message at a path of field numbers, or nil.
 func fieldAt(encoded []byte, path ...protowire.Number) []byte {
 	for _, field := range path {
-		encoded = bytesIn(encoded, field)
+		encoded = bytesField(encoded, field)
 	}
 	return encoded
 }
 
-func bytesIn(encoded []byte, field protowire.Number) []byte {
+func bytesField(encoded []byte, field protowire.Number) []byte {
 	for f := messages.FieldsOf(encoded); f.Next(); {
 		if f.Number != field {
 			continue
@@ -106,7 +108,7 @@ func bytesIn(encoded []byte, field protowire.Number) []byte {
 	return nil
 }
 
-func numberIn(encoded []byte, field protowire.Number) uint64 {
+func varintField(encoded []byte, field protowire.Number) uint64 {
 	for f := messages.FieldsOf(encoded); f.Next(); {
 		if f.Number != field {
 			continue

@@ -17,131 +17,145 @@ import (
 )
 
 const (
-	// manyRoutes in one command are mostly those of a new link or a restarted site. So the leader is asked only about
-	// those whose application calls within unaskedTime, after which it would wait for no node anyway.
-	manyRoutes  = 128
-	unaskedTime = 3 * time.Second
-	maxUnasked  = 1 << 15
-	// maxQueries bounds the open ones. Only half of them may be about names for which no message waits yet.
+	// From manyRoutes routes in one command on, as after a new link or a restarted site, the leader is
+	// not queried about each name at once. It is queried only about a name that sends a request within
+	// lazyQueryWindow. After that time the leader would not wait for any node's routes anyway.
+	manyRoutes      = 128
+	lazyQueryWindow = 3 * time.Second
+	maxLazyNames    = 1 << 15
+	// maxQueries bounds the open queries to the leader. Queries for which no message waits yet are
+	// opened only below half of this limit.
 	maxQueries = 2048
-	// maxUnrouted bounds the names that are remembered as having no route. Beyond it all are forgotten.
+	// maxUnrouted bounds the names that are remembered as having no route. At the limit the set is cleared.
 	maxUnrouted = 1 << 14
-	// repeatAfter makes up for a query or an answer that was lost, as in an election.
-	repeatAfter = 500 * time.Millisecond
+	// queryResendInterval is when an unanswered query is sent again, in case it or its answer was lost,
+	// as in an election.
+	queryResendInterval = 500 * time.Millisecond
 )
 
-// query is one that the leader has yet to answer.
+// query asks the leader whether a name's routes are set on all nodes, or are gone. It exists until it
+// is answered or times out.
 type query struct {
-	name   fsm.Name
-	wire   *slimcppb.RouteQuery
-	sentAt time.Time
-	expiry *time.Timer
-	ended  chan struct{}
-	waits  map[*wait]struct{}
-	// conn is the link whose message has needed it first, or nil. It counts towards that link's bound.
-	conn *conn
-	// service is its key in Stage.closing, if it is about a closed channel or an instance that has ended.
-	service uint64
+	name            fsm.Name
+	encoded         *slimcppb.RouteQuery
+	sentAt          time.Time
+	expiry          *time.Timer
+	ended           chan struct{}
+	waitingMessages map[*delayedMessage]struct{}
+	// chargedTo is the link whose message first needed the query, or nil. The query's memory counts
+	// towards that link's limit.
+	chargedTo *conn
+	// serviceHash is the query's key in Delayer.removalQueries, if it is about a closed channel or an
+	// ended instance.
+	serviceHash uint64
 }
 
 func (q *query) chargeTo(c *conn) {
-	if q.conn == nil {
-		q.conn = c
-		c.keptBytes += q.bytes()
+	if q.chargedTo == nil {
+		q.chargedTo = c
+		c.chargedBytes += q.bytes()
 	}
 }
 
-// bytes estimates the memory of a query, which has its name twice.
-func (q *query) bytes() int { return recordBytes + 2*len(q.wire.GetName()) + len(q.wire.GetChannel()) }
+// bytes estimates the memory of a query, which stores its name twice.
+func (q *query) bytes() int {
+	return structOverheadBytes + 2*len(q.encoded.GetName()) + len(q.encoded.GetChannel())
+}
 
-// NoteRoutes must see each command to the node and each notice of it, before the Node knows of them.
-func (s *Stage) NoteRoutes(command *controllerpb.ConfigurationCommand) {
+// ObserveRoutes records that the names which a command routes, or the node announces, may still lack
+// routes on other nodes. Call it for each command and announcement, before the ledger behind Node is
+// updated.
+func (s *Delayer) ObserveRoutes(command *controllerpb.ConfigurationCommand) {
 	routes := command.GetRoutesToSet()
 	if len(routes) == 0 || command.GetReconcile() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var unasked []uint64
+	var lazy []uint64
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
 		if err != nil || pin.IsMarked(route.GetName()) {
 			continue
 		}
 		hash := s.hash(name)
-		delete(s.unrouted, hash)
+		delete(s.unroutedNameHashes, hash)
 		switch {
-		case !s.isOn():
+		case !s.isActive():
 		case len(routes) < manyRoutes && len(s.queries) < maxQueries/2:
-			s.askAbout(name)
+			s.findOrOpenQuery(name)
 		default:
-			unasked = append(unasked, hash)
+			lazy = append(lazy, hash)
 		}
 	}
-	s.markNew(unasked)
+	s.markLazilyQueried(lazy)
 }
 
-// markNew makes names new for unaskedTime, as far as there is room. The leader is asked only about those that call.
-func (s *Stage) markNew(hashes []uint64) {
-	hashes = hashes[:min(len(hashes), maxUnasked-len(s.unasked))]
+// markLazilyQueried records, for lazyQueryWindow, that these names may still lack routes; at most
+// maxLazyNames are recorded. The leader is queried about such a name only if it sends a request.
+func (s *Delayer) markLazilyQueried(hashes []uint64) {
+	hashes = hashes[:min(len(hashes), maxLazyNames-len(s.lazyUntilByNameHash))]
 	if len(hashes) == 0 {
 		return
 	}
-	until := time.Now().Add(unaskedTime)
+	until := time.Now().Add(lazyQueryWindow)
 	for _, hash := range hashes {
-		s.unasked[hash] = until
+		s.lazyUntilByNameHash[hash] = until
 	}
-	s.after(unaskedTime, func() {
+	s.afterWithLock(lazyQueryWindow, func() {
 		for _, hash := range hashes {
-			if s.unasked[hash].Equal(until) { // Otherwise the name has been marked again.
-				delete(s.unasked, hash)
+			if s.lazyUntilByNameHash[hash].Equal(until) { // Keep the name if a later call has extended its time.
+				delete(s.lazyUntilByNameHash, hash)
 			}
 		}
 	})
 }
 
-// isNew reports whether some node may lack the route of a name that sends a message.
+// mayLackRoutes reports whether some node may still lack the route to a name that sends a message.
 //
-// A name that the node lacks is new once. It may never get a route here, because of a rule or since its replies
-// take another way. And what leaves a node with peers may come from one of these, whose names are not known.
-func (s *Stage) isNew(name fsm.Name, leavesNode bool) bool {
+// For a name that this node has no route for, it is true only until one query has ended. Such a name
+// may never get a route here, because of a rule or since its replies take another path. It is false if
+// that name's message comes out of a node with peers: the name may belong to a peer, whose names the
+// sidecar does not know.
+func (s *Delayer) mayLackRoutes(name fsm.Name, leavesNode bool) bool {
 	hash := s.hash(name)
-	if _, isUnasked := s.unasked[hash]; isUnasked || s.newNames[hash] != nil {
+	if _, isLazy := s.lazyUntilByNameHash[hash]; isLazy || s.queryByNameHash[hash] != nil {
 		return true
 	}
 	mayBeOfPeer := leavesNode && s.node.HasPeers()
-	return !s.unrouted[hash] && !mayBeOfPeer && s.node.Lacks(name)
+	return !s.unroutedNameHashes[hash] && !mayBeOfPeer && s.node.LacksName(name)
 }
 
-// askAbout returns the open query about a name, or a new one.
-func (s *Stage) askAbout(name fsm.Name) *query {
+// findOrOpenQuery returns the open query about a name, and opens one if there is none.
+func (s *Delayer) findOrOpenQuery(name fsm.Name) *query {
 	hash := s.hash(name)
-	if s.newNames[hash] == nil {
-		s.newNames[hash] = s.ask(name, nil)
+	if s.queryByNameHash[hash] == nil {
+		s.queryByNameHash[hash] = s.openQuery(name, nil)
 	}
-	return s.newNames[hash]
+	return s.queryByNameHash[hash]
 }
 
-// ask opens a query about a name, and about a channel at that name's node unless that is nil.
-func (s *Stage) ask(name fsm.Name, channel []byte) *query {
-	s.lastID++
+// openQuery opens a query whether a name's routes are set. If channel is not nil, it asks instead about
+// that channel, as announced by the name's node.
+func (s *Delayer) openQuery(name fsm.Name, channel []byte) *query {
+	s.lastQueryID++
 	q := &query{
-		name: name, wire: &slimcppb.RouteQuery{Id: s.lastID, Name: encode(name), Channel: channel},
-		ended: make(chan struct{}), waits: map[*wait]struct{}{},
+		name: name, encoded: &slimcppb.RouteQuery{Id: s.lastQueryID, Name: encodeName(name), Channel: channel},
+		ended: make(chan struct{}), waitingMessages: map[*delayedMessage]struct{}{},
 	}
-	q.expiry = s.after(maxWait, func() { s.endQuery(q.wire.GetId(), false) })
-	s.queries[s.lastID] = q
-	sleep.Wake(s.asked)
+	q.expiry = s.afterWithLock(maxWait, func() { s.endQuery(q.encoded.GetId(), false) })
+	s.queries[s.lastQueryID] = q
+	sleep.Wake(s.queryOpened)
 	return q
 }
 
-func encode(name fsm.Name) []byte {
-	encoded, _ := proto.Marshal(name.Wire()) // ParseName has checked the texts.
+func encodeName(name fsm.Name) []byte {
+	encoded, _ := proto.Marshal(name.Wire()) // Marshal cannot fail, since fsm.ParseName has validated the name's texts.
 	return encoded
 }
 
-// after calls a function with the lock held.
-func (s *Stage) after(delay time.Duration, do func()) *time.Timer {
+// afterWithLock calls do after a delay, with s.mu held.
+func (s *Delayer) afterWithLock(delay time.Duration, do func()) *time.Timer {
 	return time.AfterFunc(delay, func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -149,8 +163,9 @@ func (s *Stage) after(delay time.Duration, do func()) *time.Timer {
 	})
 }
 
-// TakeAnswers releases the messages that wait for them.
-func (s *Stage) TakeAnswers(answers *slimcppb.RouteAnswers) {
+// HandleAnswers ends the queries for which the leader has confirmed the routes, or has stopped waiting
+// for them. It releases the messages that waited for those queries.
+func (s *Delayer) HandleAnswers(answers *slimcppb.RouteAnswers) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, id := range answers.GetConfirmed() {
@@ -161,7 +176,7 @@ func (s *Stage) TakeAnswers(answers *slimcppb.RouteAnswers) {
 	}
 }
 
-func (s *Stage) endQuery(id uint64, confirmed bool) {
+func (s *Delayer) endQuery(id uint64, confirmed bool) {
 	q, open := s.queries[id]
 	if !open {
 		return
@@ -169,51 +184,52 @@ func (s *Stage) endQuery(id uint64, confirmed bool) {
 	delete(s.queries, id)
 	q.expiry.Stop()
 	close(q.ended)
-	if q.conn != nil {
-		q.conn.keptBytes -= q.bytes()
+	if q.chargedTo != nil {
+		q.chargedTo.chargedBytes -= q.bytes()
 	}
-	for w := range q.waits {
+	for w := range q.waitingMessages {
 		w.queries = slices.DeleteFunc(w.queries, func(other *query) bool { return other == q })
-		if w.hasExpired = w.hasExpired || !confirmed; len(w.queries) == 0 {
+		if w.routesUnconfirmed = w.routesUnconfirmed || !confirmed; len(w.queries) == 0 {
 			s.release(w)
 		}
 	}
-	s.forgetClosing(q)
+	s.forgetRemovalQuery(q)
 	hash := s.hash(q.name)
-	if s.newNames[hash] != q {
+	if s.queryByNameHash[hash] != q {
 		return
 	}
-	delete(s.newNames, hash)
-	delete(s.unasked, hash)
-	if q.conn != nil && s.node.Lacks(q.name) {
-		if len(s.unrouted) == maxUnrouted {
-			clear(s.unrouted)
+	delete(s.queryByNameHash, hash)
+	delete(s.lazyUntilByNameHash, hash)
+	if q.chargedTo != nil && s.node.LacksName(q.name) {
+		if len(s.unroutedNameHashes) == maxUnrouted {
+			clear(s.unroutedNameHashes)
 		}
-		s.unrouted[hash] = true
+		s.unroutedNameHashes[hash] = true
 	}
 }
 
-func (s *Stage) endQueries() {
+func (s *Delayer) endQueries() {
 	for id := range s.queries {
 		s.endQuery(id, false)
 	}
 }
 
-func (s *Stage) awaitedQueries() (awaited []*query) {
+func (s *Delayer) awaitedQueries() (awaited []*query) {
 	for _, q := range s.queries {
-		if len(q.waits) > 0 {
+		if len(q.waitingMessages) > 0 {
 			awaited = append(awaited, q)
 		}
 	}
 	return awaited
 }
 
-// Serve sends queries until the context ends. It is for a stream whose replica has promised answers.
-func (s *Stage) Serve(ctx context.Context, send func(*slimcppb.RouteQueries)) {
-	s.countServing(1)
-	defer s.countServing(-1)
+// SendQueries passes the queries for the leader to send, until the context ends. Call it for a stream
+// whose replica has promised to answer them.
+func (s *Delayer) SendQueries(ctx context.Context, send func(*slimcppb.RouteQueries)) {
+	s.addActiveSenders(1)
+	defer s.addActiveSenders(-1)
 	for ctx.Err() == nil {
-		due, next := s.takeDue()
+		due, next := s.nextDueQueries()
 		if len(due) > 0 {
 			send(&slimcppb.RouteQueries{Queries: due})
 			continue
@@ -224,35 +240,36 @@ func (s *Stage) Serve(ctx context.Context, send func(*slimcppb.RouteQueries)) {
 		}
 		select {
 		case <-ctx.Done():
-		case <-s.asked:
+		case <-s.queryOpened:
 		case <-repetition:
 		}
 	}
 }
 
-func (s *Stage) countServing(change int) {
+func (s *Delayer) addActiveSenders(change int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.serving += change
-	s.servedAt = time.Now()
+	s.activeSenders += change
+	s.sendersChangedAt = time.Now()
 }
 
-// takeDue returns the queries of one note. If there are none, it returns when the first is due, or zero.
-func (s *Stage) takeDue() (due []*slimcppb.RouteQuery, next time.Time) {
+// nextDueQueries returns as many due queries as fit into one note, and records them as sent. If none is
+// due, next is when the first will be, or zero.
+func (s *Delayer) nextDueQueries() (due []*slimcppb.RouteQuery, next time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	now, room := time.Now(), note.MaxQueryBytes
+	now, remaining := time.Now(), note.MaxQueryBytes
 	for _, q := range s.queries {
-		if at := q.sentAt.Add(repeatAfter); at.After(now) {
+		if at := q.sentAt.Add(queryResendInterval); at.After(now) {
 			if next.IsZero() || at.Before(next) {
 				next = at
 			}
 			continue
 		}
-		if room -= 1 + protowire.SizeBytes(proto.Size(q.wire)); room < 0 {
+		if remaining -= 1 + protowire.SizeBytes(proto.Size(q.encoded)); remaining < 0 {
 			break
 		}
-		q.sentAt, due = now, append(due, q.wire)
+		q.sentAt, due = now, append(due, q.encoded)
 	}
 	return due, next
 }

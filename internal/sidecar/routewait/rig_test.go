@@ -44,12 +44,12 @@ func routes(names ...string) *controllerpb.ConfigurationCommand {
 // node lacks the names that begin with "new".
 type node struct{ peers bool }
 
-func (node) Lacks(name fsm.Name) bool { return strings.HasPrefix(name.C2, "new") }
-func (n node) HasPeers() bool         { return n.peers }
+func (node) LacksName(name fsm.Name) bool { return strings.HasPrefix(name.C2, "new") }
+func (n node) HasPeers() bool             { return n.peers }
 
 // rig is a stage with one link, and plays its leader.
 type rig struct {
-	*routewait.Stage
+	*routewait.Delayer
 	t       *testing.T
 	in, out *linkwire.Way
 	detach  context.CancelFunc
@@ -61,7 +61,7 @@ type rig struct {
 func withStage(t *testing.T, play func(r *rig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		r := &rig{Stage: routewait.New(), t: t}
+		r := &rig{Delayer: routewait.New(), t: t}
 		r.Reset(node{})
 		r.in, r.out = linkwire.Open(t, r.Wrap)
 		r.attach()
@@ -72,7 +72,7 @@ func withStage(t *testing.T, play func(r *rig)) {
 func (r *rig) attach() {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	r.detach = func() { cancel(); synctest.Wait() }
-	go r.Serve(ctx, func(sent *slimcppb.RouteQueries) {
+	go r.SendQueries(ctx, func(sent *slimcppb.RouteQueries) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.asked = append(r.asked, sent.GetQueries()...); proto.Size(sent) > note.MaxQueryBytes {
@@ -103,7 +103,7 @@ func (r *rig) confirm() string {
 			}
 		}
 	}
-	r.TakeAnswers(answers)
+	r.HandleAnswers(answers)
 	return strings.Join(about, " ")
 }
 

@@ -11,84 +11,93 @@ import (
 )
 
 const (
-	// maxWait bounds a wait and a query. It covers the power loss of a leader.
+	// maxWait bounds how long a message is delayed, and how long a query to the leader stays open. It
+	// is long enough for an election after the leader loses power.
 	maxWait = 5 * time.Second
-	// drainLimit is how long a stopping hub lets the last waits run.
+	// drainLimit is how long a stopping hub lets its delayed messages go on waiting for the leader to
+	// confirm their routes.
 	drainLimit = time.Second
-	// stopTime is how long nothing waits after that. A hub may step aside and then run on.
-	stopTime = 90 * time.Second
+	// disabledAfterDrain is how long no message is delayed after Drain. It is finite, since a hub may
+	// step aside and then keep running.
+	disabledAfterDrain = 90 * time.Second
 )
 
-// Node is what is known of the sidecar's node. Its methods must not block.
+// Node gives the Delayer a view of the sidecar's node. Its methods must not block.
 type Node interface {
-	// Lacks reports whether the node neither has a route of a name nor announces it.
-	Lacks(fsm.Name) bool
-	// HasPeers reports whether it may also reach names through other nodes of its group.
+	// LacksName reports whether the node neither has a route for a name nor announces it.
+	LacksName(fsm.Name) bool
+	// HasPeers reports whether the node may also reach names through other nodes of its group.
 	HasPeers() bool
 }
 
-// Stage serves all links of a sidecar. It delays nothing until it has a node, and Serve runs. Create it with New.
-type Stage struct {
-	// seed is random, so that nobody can choose names with equal hashes.
+// Delayer delays the first messages of a session, on all accepted links of a sidecar, until their
+// routes are set. It delays nothing until it has a node and SendQueries runs. Create it with New.
+type Delayer struct {
+	// seed seeds the hashes of names. It is random, so that nobody can choose names whose hashes collide.
 	seed maphash.Seed
-	// asked holds a token when a query may have to be sent.
-	asked chan struct{}
+	// queryOpened is signalled when a query may have to be sent.
+	queryOpened chan struct{}
 
-	// mu is taken after the lock of a connection, and is never held during a write.
+	// mu is locked after conn.mu, and is never held during a write.
 	mu   sync.Mutex
 	node Node
-	// serving counts the calls of Serve, and servedAt is when the last one ended.
-	serving  int
-	servedAt time.Time
-	// stoppingAt is when Drain last ended.
-	stoppingAt time.Time
+	// activeSenders counts the running calls of SendQueries. sendersChangedAt is when one last began or ended.
+	activeSenders    int
+	sendersChangedAt time.Time
+	// drainedAt is when Drain last returned.
+	drainedAt time.Time
 
-	lastID  uint64
-	queries map[uint64]*query
-	// newNames has the open query about each name, by its hash.
-	newNames map[uint64]*query
-	// closing has the open queries about the channels and instances that have ended last, by hashOfService.
-	closing map[uint64][]*query
-	// unasked has the names that are new although no query is open, by their hashes, each with the time until then.
-	unasked map[uint64]time.Time
-	// unrouted has the hashes of the names that the node still lacked when their query ended.
-	unrouted map[uint64]bool
-	callers  callers
+	lastQueryID uint64
+	queries     map[uint64]*query
+	// queryByNameHash maps the hash of a name to the open query about it.
+	queryByNameHash map[uint64]*query
+	// removalQueries has the open queries whether the routes of closed channels and ended instances are
+	// gone, keyed by hashOfService.
+	removalQueries map[uint64][]*query
+	// lazyUntilByNameHash has the names that may still lack routes, but about which the leader is
+	// queried only if they send a request. The value is when the entry expires.
+	lazyUntilByNameHash map[uint64]time.Time
+	// unroutedNameHashes has the names for which the node still had no route when the query about them
+	// ended. Their messages are not delayed again.
+	unroutedNameHashes map[uint64]bool
+	callers            recentCallers
 
-	waits       map[exchange]*wait
-	invitations map[member]*invitation
-	counts      Counts
+	delayedMessages map[exchangeKey]*delayedMessage
+	invitations     map[member]*invitation
+	counts          Counts
 }
 
-// Counts are of messages, since the start.
+// Counts has message counters since the sidecar's start.
 type Counts struct {
-	// Waits have been delayed, and Expired are those among them that have gone on without a confirmation.
-	Waits, Expired uint64
-	// Skipped would have waited, but found no room.
+	// Delayed counts the delayed messages. Expired counts those among them that were released although
+	// the leader had not confirmed their routes.
+	Delayed, Expired uint64
+	// Skipped counts the messages that were not delayed because a limit was reached.
 	Skipped uint64
 }
 
-// New returns a stage without a node.
-func New() *Stage {
-	return &Stage{
-		seed: maphash.MakeSeed(), asked: make(chan struct{}, 1), lastID: rand.Uint64(),
-		queries: map[uint64]*query{}, newNames: map[uint64]*query{}, unasked: map[uint64]time.Time{}, unrouted: map[uint64]bool{},
-		closing: map[uint64][]*query{}, waits: map[exchange]*wait{}, invitations: map[member]*invitation{},
+// New returns a Delayer. It delays nothing until Reset gives it a node.
+func New() *Delayer {
+	return &Delayer{
+		seed: maphash.MakeSeed(), queryOpened: make(chan struct{}, 1), lastQueryID: rand.Uint64(),
+		queries: map[uint64]*query{}, queryByNameHash: map[uint64]*query{}, lazyUntilByNameHash: map[uint64]time.Time{}, unroutedNameHashes: map[uint64]bool{},
+		removalQueries: map[uint64][]*query{}, delayedMessages: map[exchangeKey]*delayedMessage{}, invitations: map[member]*invitation{},
 	}
 }
 
-// Reset releases all messages, and delays none until Serve runs. The node is nil while the sidecar has none.
-func (s *Stage) Reset(node Node) {
+// Reset releases all delayed messages and sets the node, which is nil while the sidecar has none.
+// Nothing is delayed until SendQueries runs.
+func (s *Delayer) Reset(node Node) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.endQueries()
-	s.node, s.servedAt, s.stoppingAt = node, time.Time{}, time.Time{}
-	clear(s.unrouted)
+	s.node, s.sendersChangedAt, s.drainedAt = node, time.Time{}, time.Time{}
+	clear(s.unroutedNameHashes)
 }
 
-// Drain is for a hub that is about to stop. It gives the present waits a moment, and then releases all messages.
-// It reports whether any has waited.
-func (s *Stage) Drain(ctx context.Context) (hasWaited bool) {
+// Drain prepares for a hub's stop. It gives the delayed messages up to drainLimit, and then releases
+// them all. It reports whether any was waiting.
+func (s *Delayer) Drain(ctx context.Context) (hasWaited bool) {
 	ctx, cancel := context.WithTimeout(ctx, drainLimit)
 	defer cancel()
 	s.mu.Lock()
@@ -104,20 +113,21 @@ func (s *Stage) Drain(ctx context.Context) (hasWaited bool) {
 	defer s.mu.Unlock()
 	hasWaited = len(awaited)+len(s.awaitedQueries()) > 0
 	s.endQueries()
-	s.stoppingAt = time.Now()
+	s.drainedAt = time.Now()
 	return hasWaited
 }
 
-// Counts never waits for a link.
-func (s *Stage) Counts() Counts {
+// Counts returns the current counters. It never blocks on a link.
+func (s *Delayer) Counts() Counts {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.counts
 }
 
-// isOn reports whether a confirmation can come. That still holds while the sidecar moves to another replica.
-func (s *Stage) isOn() bool {
-	return s.node != nil && (s.serving > 0 || time.Since(s.servedAt) < maxWait) && time.Since(s.stoppingAt) >= stopTime
+// isActive reports whether messages should be delayed, which is only while the leader can be queried
+// about their routes. It stays true while the sidecar switches to another replica.
+func (s *Delayer) isActive() bool {
+	return s.node != nil && (s.activeSenders > 0 || time.Since(s.sendersChangedAt) < maxWait) && time.Since(s.drainedAt) >= disabledAfterDrain
 }
 
-func (s *Stage) hash(name fsm.Name) uint64 { return maphash.Comparable(s.seed, name) }
+func (s *Delayer) hash(name fsm.Name) uint64 { return maphash.Comparable(s.seed, name) }

@@ -7,72 +7,80 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
-// Four messages wait, each for an announcement that its sender has just made:
+// Four kinds of message are delayed, each until the routes are set for a name that its sender has just announced:
 //
-//	a discovery request                      for the client's name
-//	the state of a member that returns       for the member's name
-//	a join request                           for the channel at the moderator's node
-//	a new member's first acknowledgement     for the channel at the member's node
+//	a discovery request                      the client's name
+//	the state of a member that returns       the member's name
+//	a join request                           the channel, at the moderator's node
+//	a new member's first acknowledgement     the channel, at the member's node
 //
-// The last one answers the welcome, and ends the invitation. So the moderator's first message finds its routes.
+// That acknowledgement answers the moderator's welcome, and completes the invitation. Delaying it
+// ensures that the moderator's first message to the channel finds its routes.
 //
-// A retry ends the wait, or a hasty client would use up all its retries. But a second reply ends the client's session.
-// So an original that still waits is blanked, and so are the replies to the retries that have crossed the first reply.
+// A retry ends the delay, or a client with a short interval would use up all its retries. But a second
+// reply would end the client's session. So the original that still waits is rewritten for the node to
+// discard, and so are the replies to retries that were sent before the first reply arrived.
 
 const (
-	// maxKeptBytes bounds what one direction of a link keeps. It is a quarter of the sender's credit.
-	maxKeptBytes = 256 << 10
-	// recordBytes is about what the record of a wait, a query or an invitation takes. It counts towards that bound.
-	recordBytes = 256
-	// maxRecordsBytes is what all records of one message take, if its names are as long as they can be.
-	maxRecordsBytes = 14 << 10
-	// retryMemory is how long the retries of a message are expected after its wait.
-	retryMemory = 5 * time.Second
-	// invitationMemory is how long a member may take to acknowledge its welcome.
-	invitationMemory = 15 * time.Second
+	// maxDelayedBytes bounds the memory for delayed messages in one direction of a link. It is a quarter
+	// of the sender's flow-control window.
+	maxDelayedBytes = 256 << 10
+	// structOverheadBytes is the approximate size of a delayedMessage, a query or an invitation. It counts
+	// towards maxDelayedBytes.
+	structOverheadBytes = 256
+	// maxOverheadPerMessage is the most bytes that the structs for one delayed message take (its
+	// queries, invitation and delayedMessage), with names of the greatest length.
+	maxOverheadPerMessage = 14 << 10
+	// retryWindow is how long after a message's release its retries are still recognized.
+	retryWindow = 5 * time.Second
+	// invitationLifetime is how long an invited member may take to acknowledge the moderator's welcome.
+	invitationLifetime = 15 * time.Second
 )
 
-// member is an application in a session, by the hash of its name.
+// member identifies an application in a session, by the hash of its name and the session id.
 type member struct{ name, sessionID uint64 }
 
-// exchange is what a message shares with its retries and its replies.
-type exchange struct {
+// exchangeKey identifies a message together with its retries and its replies.
+type exchangeKey struct {
 	sender    member
 	messageID uint64
-	// link is set for a message to a channel. Its copy on another link is no retry, and waits by itself.
+	// link is set for a message to a channel. Its copy on another link is not a retry, and is delayed separately.
 	link *conn
 }
 
-// invitation is what a join request says of the acknowledgement that will follow.
+// invitation has the data from a join request that is needed to delay the invited member's acknowledgement.
 type invitation struct {
-	channel []byte
-	limit   time.Duration
-	// conn is the link towards whose bound it counts.
-	conn   *conn
-	expiry *time.Timer
+	channel  []byte
+	maxDelay time.Duration
+	// chargedTo is the link towards whose memory limit the invitation counts.
+	chargedTo *conn
+	expiry    *time.Timer
 }
 
-// wait is a message that waits, or has waited a moment ago.
-type wait struct {
-	key  exchange
+// delayedMessage is a message that waits for its routes, or was released within retryWindow.
+type delayedMessage struct {
+	key  exchangeKey
 	conn *conn
-	// message, the open queries and limit are nil once it has been released.
+	// message, queries and timeout are nil once the message has been released.
 	message []byte
 	queries []*query
-	limit   *time.Timer
-	// hasExpired says that one of its queries has ended without a confirmation.
-	hasExpired bool
+	timeout *time.Timer
+	// routesUnconfirmed is true if one of the message's queries has ended without the leader confirming
+	// the routes.
+	routesUnconfirmed bool
 
-	// retries counts those that have passed between its release and its first reply.
-	retries, replies int
+	// retryCount counts the retries that have passed between the message's release and its first reply.
+	// replyCount counts the replies.
+	retryCount, replyCount int
 }
 
-// keep reports whether it has kept a copy of a message. It may blank one that it leaves.
-func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
+// maybeDelay handles a message that sets up a session, and reports whether it has kept a copy to
+// forward later. It may rewrite a duplicate reply in place, so that the node discards it.
+func (s *Delayer) maybeDelay(c *conn, h *handshake, message []byte) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	sender, receiver := member{s.hash(h.source), h.sessionID}, member{s.hash(h.destination), h.sessionID}
-	w := &wait{key: exchange{sender: sender, messageID: h.messageID}, conn: c, message: message}
+	w := &delayedMessage{key: exchangeKey{sender: sender, messageID: h.messageID}, conn: c, message: message}
 	if h.kind == memberState {
 		w.key.link = c
 	}
@@ -80,16 +88,16 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 	if isRequest {
 		s.callers.add(sender.name)
 	}
-	switch earlier := s.waits[w.key]; {
+	switch earlier := s.delayedMessages[w.key]; {
 	case h.kind == groupClose:
-		s.noteClose(c, h)
+		s.onChannelClose(c, h)
 	case h.kind == discoveryReply, h.kind == joinReply:
-		if request := s.waits[exchange{sender: receiver, messageID: h.messageID}]; request != nil && request.conn == c.reverse {
-			request.takeReply(message)
+		if request := s.delayedMessages[exchangeKey{sender: receiver, messageID: h.messageID}]; request != nil && request.conn == c.reverse {
+			request.blankDuplicateReply(message)
 		}
 	case earlier != nil:
-		s.takeRepetition(c, earlier, h, message)
-	case !s.isOn():
+		s.handleRetry(c, earlier, h, message)
+	case !s.isActive():
 	case isRequest:
 		s.delayRequest(w, h)
 	case h.kind == joinRequest:
@@ -97,131 +105,135 @@ func (s *Stage) keep(c *conn, h *handshake, message []byte) bool {
 	case h.kind == groupAck:
 		s.delayAck(w, h)
 	}
-	return s.waits[w.key] == w
+	return s.delayedMessages[w.key] == w
 }
 
-func (s *Stage) delayRequest(w *wait, h *handshake) {
-	isNew, closing := s.isNew(h.source, w.conn.leavesNode), s.closingAhead(h.destination)
-	if !isNew && len(closing) == 0 || !s.admit(w, closing...) {
+func (s *Delayer) delayRequest(w *delayedMessage, h *handshake) {
+	isNew, closing := s.mayLackRoutes(h.source, w.conn.isFromNode), s.removalQueriesFor(h.destination)
+	if !isNew && len(closing) == 0 || !s.canDelay(w, closing...) {
 		return
 	}
 	queries := slices.Clone(closing)
 	if isNew {
-		queries = append(queries, s.askAbout(h.source))
+		queries = append(queries, s.findOrOpenQuery(h.source))
 	}
-	s.begin(w, maxWait, queries...)
+	s.beginWait(w, maxWait, queries...)
 }
 
-// delayJoin lets an invitation go on before its moderator retries, since a member may not answer a retry.
-func (s *Stage) delayJoin(w *wait, h *handshake, invited member) {
-	if s.admit(w) {
-		i := &invitation{channel: encode(h.channel), limit: min(h.interval/4*3, maxWait), conn: w.conn}
-		s.expect(invited, i)
-		s.begin(w, i.limit, s.ask(h.source, i.channel))
+// delayJoin delays a join request, but releases it before its moderator retries, since a member may not
+// answer a retry.
+func (s *Delayer) delayJoin(w *delayedMessage, h *handshake, invited member) {
+	if s.canDelay(w) {
+		i := &invitation{channel: encodeName(h.channel), maxDelay: min(h.retryInterval/4*3, maxWait), chargedTo: w.conn}
+		s.addInvitation(invited, i)
+		s.beginWait(w, i.maxDelay, s.openQuery(h.source, i.channel))
 	}
 }
 
-func (s *Stage) delayAck(w *wait, h *handshake) {
+func (s *Delayer) delayAck(w *delayedMessage, h *handshake) {
 	i := s.invitations[w.key.sender]
-	if s.forget(w.key.sender, i); i != nil && s.admit(w) {
-		w.replies = 1 // It is itself the first reply to the welcome.
-		s.begin(w, i.limit, s.ask(h.source, i.channel))
+	if s.removeInvitation(w.key.sender, i); i != nil && s.canDelay(w) {
+		w.replyCount = 1 // This acknowledgement is itself the first reply to the moderator's welcome, so a repetition of it is a duplicate.
+		s.beginWait(w, i.maxDelay, s.openQuery(h.source, i.channel))
 	}
 }
 
-// admit reports whether there is room for a wait that also joins some open queries, and counts one that finds none.
-func (s *Stage) admit(w *wait, joined ...*query) bool {
-	bytes := len(w.message) + maxRecordsBytes
+// canDelay reports whether the memory and query limits allow delaying a message. joined are the open
+// queries that the message would also wait for. If it returns false, it counts the message as skipped.
+func (s *Delayer) canDelay(w *delayedMessage, joined ...*query) bool {
+	bytes := len(w.message) + maxOverheadPerMessage
 	for _, q := range joined {
-		if q.conn == nil {
+		if q.chargedTo == nil {
 			bytes += q.bytes()
 		}
 	}
-	fits := w.conn.hasRoom(bytes) && len(s.queries) < maxQueries
+	fits := w.conn.hasCapacity(bytes) && len(s.queries) < maxQueries
 	if !fits {
 		s.counts.Skipped++
 	}
 	return fits
 }
 
-// expect has the next acknowledgement of an invited member wait.
-func (s *Stage) expect(invited member, i *invitation) {
-	s.forget(invited, s.invitations[invited])
+// addInvitation records an invitation, so that the invited member's next acknowledgement is delayed.
+func (s *Delayer) addInvitation(invited member, i *invitation) {
+	s.removeInvitation(invited, s.invitations[invited])
 	s.invitations[invited] = i
-	i.conn.keptBytes += recordBytes + len(i.channel)
-	i.expiry = s.after(invitationMemory, func() { s.forget(invited, i) })
+	i.chargedTo.chargedBytes += structOverheadBytes + len(i.channel)
+	i.expiry = s.afterWithLock(invitationLifetime, func() { s.removeInvitation(invited, i) })
 }
 
-// forget does nothing for an invitation that is nil or gone.
-func (s *Stage) forget(invited member, i *invitation) {
+// removeInvitation deletes an invitation. It does nothing if i is nil or already gone.
+func (s *Delayer) removeInvitation(invited member, i *invitation) {
 	if i != nil && s.invitations[invited] == i {
 		delete(s.invitations, invited)
-		i.conn.keptBytes -= recordBytes + len(i.channel)
+		i.chargedTo.chargedBytes -= structOverheadBytes + len(i.channel)
 		i.expiry.Stop()
 	}
 }
 
-func (s *Stage) begin(w *wait, limit time.Duration, queries ...*query) {
-	s.counts.Waits++
-	s.waits[w.key] = w
+func (s *Delayer) beginWait(w *delayedMessage, limit time.Duration, queries ...*query) {
+	s.counts.Delayed++
+	s.delayedMessages[w.key] = w
 	w.message, w.queries = slices.Clone(w.message), queries
 	for _, q := range queries {
-		q.waits[w] = struct{}{}
+		q.waitingMessages[w] = struct{}{}
 		q.chargeTo(w.conn)
 	}
-	w.conn.keptBytes += recordBytes + len(w.message)
-	w.limit = s.after(limit, func() { s.release(w) })
+	w.conn.chargedBytes += structOverheadBytes + len(w.message)
+	w.timeout = s.afterWithLock(limit, func() { s.release(w) })
 }
 
-// release gives a message back to its link, unless that has been done.
-func (s *Stage) release(w *wait) {
+// release ends a message's wait and queues it on its link, unless it has been released already.
+func (s *Delayer) release(w *delayedMessage) {
 	if w.message == nil {
 		return
 	}
-	if w.hasExpired || len(w.queries) > 0 {
+	if w.routesUnconfirmed || len(w.queries) > 0 {
 		s.counts.Expired++
 	}
-	w.limit.Stop()
+	w.timeout.Stop()
 	for _, q := range w.queries {
-		delete(q.waits, w)
+		delete(q.waitingMessages, w)
 	}
-	w.conn.passLater(w.message)
-	w.message, w.queries, w.limit = nil, nil, nil
-	s.after(retryMemory, func() {
-		delete(s.waits, w.key)
-		w.conn.keptBytes -= recordBytes
+	w.conn.queueReleased(w.message)
+	w.message, w.queries, w.timeout = nil, nil, nil
+	s.afterWithLock(retryWindow, func() {
+		delete(s.delayedMessages, w.key)
+		w.conn.chargedBytes -= structOverheadBytes
 	})
 }
 
-// releaseAllOf is for a link that ends.
-func (s *Stage) releaseAllOf(c *conn) {
+// releaseAllOf releases all delayed messages of a link direction whose stream ends.
+func (s *Delayer) releaseAllOf(c *conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, w := range s.waits {
+	for _, w := range s.delayedMessages {
 		if w.conn == c {
 			s.release(w)
 		}
 	}
 }
 
-// takeRepetition takes a retry, or the released message itself as it leaves the node over another link.
-func (s *Stage) takeRepetition(c *conn, w *wait, h *handshake, message []byte) {
+// handleRetry handles a message with the same sender, session and id as the delayed message w. That is
+// either a retry, or w itself as it leaves the node over another link.
+func (s *Delayer) handleRetry(c *conn, w *delayedMessage, h *handshake, message []byte) {
 	switch {
 	case w.message != nil:
-		messages.Blank(w.message) // The retry is the one to pass, since the original's link may have died.
+		messages.Blank(w.message) // Make the node discard the original, and let the retry pass, since the original's link may have died.
 		s.release(w)
 	case c != w.conn:
 	case h.kind == groupAck:
-		w.takeReply(message)
-	case w.replies == 0:
-		w.retries++
+		w.blankDuplicateReply(message)
+	case w.replyCount == 0:
+		w.retryCount++
 	}
 }
 
-// takeReply lets the first reply pass. It blanks those to the retries before that, and to one more that may have been
-// under way. A client that goes on retrying has not got the first reply.
-func (w *wait) takeReply(message []byte) {
-	if w.replies++; w.replies > 1 && w.replies <= 2+w.retries {
+// blankDuplicateReply lets the first reply to the message pass, and rewrites duplicates so that the
+// node discards them: one for each retry before the first reply, and one more for a retry in flight.
+// Later replies pass, since a client that keeps retrying has not got the first.
+func (w *delayedMessage) blankDuplicateReply(message []byte) {
+	if w.replyCount++; w.replyCount > 1 && w.replyCount <= 2+w.retryCount {
 		messages.Blank(message)
 	}
 }

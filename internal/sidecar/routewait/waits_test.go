@@ -24,17 +24,17 @@ func TestOtherMessagesOvertakeANewClientsRequest(t *testing.T) {
 			r.t.Errorf("the queries are about %q", about)
 		}
 		r.in.Expect(first)
-		r.wantCounts(routewait.Counts{Waits: 1})
+		r.wantCounts(routewait.Counts{Delayed: 1})
 	})
 }
 
 func TestANameIsNewFromItsRouteToItsConfirmation(t *testing.T) {
 	withStage(t, func(r *rig) {
-		r.NoteRoutes(routes("hasty"))
+		r.ObserveRoutes(routes("hasty"))
 		r.waits(r.in, request("hasty", 1), "hasty")
-		r.NoteRoutes(routes("own"))
+		r.ObserveRoutes(routes("own"))
 		r.waits(r.out, request("own", 1), "own")
-		r.NoteRoutes(routes("patient"))
+		r.ObserveRoutes(routes("patient"))
 		r.confirm()
 		r.passes(r.in, request("patient", 1), request("hasty", 2))
 	})
@@ -44,8 +44,8 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 	withStage(t, func(r *rig) {
 		fullState := routes("old")
 		fullState.Reconcile = true
-		r.NoteRoutes(fullState)
-		r.NoteRoutes(routes("old" + pin.Mark))
+		r.ObserveRoutes(fullState)
+		r.ObserveRoutes(routes("old" + pin.Mark))
 		r.passes(r.in, request("old", 1))
 	})
 }
@@ -53,9 +53,9 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 func TestAClientWithoutARouteWaitsOnce(t *testing.T) {
 	withStage(t, func(r *rig) {
 		r.waitsFor(r.in, request("new", 1), 5*time.Second)
-		r.wantCounts(routewait.Counts{Waits: 1, Expired: 1})
+		r.wantCounts(routewait.Counts{Delayed: 1, Expired: 1})
 		r.passes(r.in, request("new", 2))
-		r.NoteRoutes(routes("new")) // It gets a route after all, and ends. It returns with the same id.
+		r.ObserveRoutes(routes("new")) // It gets a route after all, and ends. It returns with the same id.
 		r.confirm()
 		r.waits(r.in, request("new", 3), "new")
 	})
@@ -78,7 +78,7 @@ func TestARetryEndsTheWaitAndOneOfTheTwoArrives(t *testing.T) {
 		r.passes(r.in, m)
 		r.confirm()
 		r.in.Expect()
-		r.wantCounts(routewait.Counts{Waits: 1, Expired: 1})
+		r.wantCounts(routewait.Counts{Delayed: 1, Expired: 1})
 	})
 }
 
@@ -105,7 +105,7 @@ func TestAClientWhoseFirstReplyMayBeLostGetsALaterOne(t *testing.T) {
 	withStage(t, func(r *rig) {
 		m := request("new", 1)
 		r.in.Send(m)
-		r.TakeAnswers(&slimcppb.RouteAnswers{GivenUp: []uint64{r.queries()[0].GetId()}})
+		r.HandleAnswers(&slimcppb.RouteAnswers{GivenUp: []uint64{r.queries()[0].GetId()}})
 		r.in.Expect(m)
 		reply := m.Reply(linkwire.DiscoveryReply)
 		r.passes(r.out, reply)
@@ -149,7 +149,7 @@ func TestEachLinkKeepsAQuarterMegabyteAtMost(t *testing.T) {
 		other, _ := linkwire.Open(r.t, r.Wrap)
 		var rounds []int
 		for round := range 3 {
-			r.NoteRoutes(routes("client"))
+			r.ObserveRoutes(routes("client"))
 			for id := range uint64(400) {
 				m := request("client", id)
 				if m.Bytes = 1000; id%2 == 0 {
@@ -178,7 +178,7 @@ func TestEachLinkKeepsAQuarterMegabyteAtMost(t *testing.T) {
 func TestOpenQueriesAreBounded(t *testing.T) {
 	withStage(t, func(r *rig) {
 		for i := range 1500 {
-			r.NoteRoutes(routes(fmt.Sprint(i)))
+			r.ObserveRoutes(routes(fmt.Sprint(i)))
 		}
 		early := len(r.queries())
 		for link := range 6 {
@@ -195,7 +195,7 @@ func TestOpenQueriesAreBounded(t *testing.T) {
 
 func TestOnlyAnUnansweredQueryIsRepeated(t *testing.T) {
 	withStage(t, func(r *rig) {
-		r.NoteRoutes(routes("client"))
+		r.ObserveRoutes(routes("client"))
 		<-time.After(1200 * time.Millisecond)
 		if about := r.confirm(); about != "client client client" {
 			r.t.Errorf("the queries are about %q", about)
@@ -240,7 +240,7 @@ func TestAStoppingHubReleasesWhatWaits(t *testing.T) {
 		<-time.After(90 * time.Second) // It has not stopped after all.
 		r.queries()
 		r.waits(r.in, request("new-3", 1), "new-3")
-		r.NoteRoutes(routes("silent"))
+		r.ObserveRoutes(routes("silent"))
 		if began = time.Now(); r.Drain(r.t.Context()) || time.Since(began) > 0 {
 			r.t.Error("the drain has waited for nothing")
 		}
@@ -252,7 +252,7 @@ func TestAStoppingHubReleasesWhatWaits(t *testing.T) {
 
 func TestNamesOfALargeCommandAreAskedAboutOnlyWhenTheyCall(t *testing.T) {
 	withStage(t, func(r *rig) {
-		r.NoteRoutes(routes(slices.Repeat([]string{"hasty", "patient"}, 64)...))
+		r.ObserveRoutes(routes(slices.Repeat([]string{"hasty", "patient"}, 64)...))
 		r.waits(r.in, request("hasty", 1), "hasty")
 		r.passes(r.in, request("hasty", 2))
 		<-time.After(3001 * time.Millisecond)
@@ -298,11 +298,11 @@ func TestARequestWaitsForTheRoutesOfAClosedChannelWithItsAgentsName(t *testing.T
 		ofOld, ofNew := toAnyInstance(request("old", 3)), toAnyInstance(request("new", 1))
 		r.in.Send(ofOld, ofNew)
 		r.in.Expect()
-		r.TakeAnswers(&slimcppb.RouteAnswers{Confirmed: []uint64{closed[0].GetId()}})
+		r.HandleAnswers(&slimcppb.RouteAnswers{Confirmed: []uint64{closed[0].GetId()}})
 		r.in.Expect(ofOld)
 		r.confirm()
 		r.in.Expect(ofNew)
 		r.passes(r.in, toAnyInstance(request("old", 4)))
-		r.wantCounts(routewait.Counts{Waits: 2})
+		r.wantCounts(routewait.Counts{Delayed: 2})
 	})
 }

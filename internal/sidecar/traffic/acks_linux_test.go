@@ -27,7 +27,7 @@ func TestNeighbourThatOnlyListensIsNotSilent(t *testing.T) {
 	must(err)
 	defer socket.Close()
 	m := NewMeter(hclog.NewNullLogger())
-	counted, end := m.Follow(socket, socket, "rome")
+	counted, end := m.Track(socket, socket, "rome")
 	defer end()
 
 	for _, isFed := range []bool{false, true, false} {

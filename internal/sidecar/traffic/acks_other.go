@@ -7,5 +7,5 @@ import (
 	"time"
 )
 
-// sinceLastAck knows nothing here, so a neighbour that only listens counts as silent.
+// sinceLastAck is not supported on this platform, so a neighbour that only receives counts as silent.
 func sinceLastAck(net.Conn) (age time.Duration, known bool) { return 0, false }

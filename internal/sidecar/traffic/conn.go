@@ -7,45 +7,47 @@ import (
 	"time"
 )
 
-// conn is a neighbour's connection, above TLS. One goroutine reads it, and one at a time writes.
+// conn is a neighbour's connection above TLS, whose traffic is counted. One goroutine reads it, and one
+// at a time writes.
 type conn struct {
 	net.Conn
 	socket net.Conn
-	// writing says that a write has not returned.
+	// writing is true while a write is in progress.
 	writing atomic.Bool
 
-	mu       sync.Mutex
-	exchange *exchange
-	heardAt  time.Time
+	mu         sync.Mutex
+	tracker    *connTracker
+	receivedAt time.Time
 }
 
 func (c *conn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	c.follow(received, p[:n])
+	c.observe(received, p[:n])
 	return n, err
 }
 
 func (c *conn) Write(p []byte) (int, error) {
-	c.follow(sent, p)
+	c.observe(sent, p)
 	c.writing.Store(true)
 	defer c.writing.Store(false)
 	return c.Conn.Write(p)
 }
 
-func (c *conn) follow(way direction, p []byte) {
+func (c *conn) observe(dir direction, p []byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.exchange.follow(way, p)
-	if way == received {
-		c.heardAt = time.Now()
+	c.tracker.observe(dir, p)
+	if dir == received {
+		c.receivedAt = time.Now()
 	}
 }
 
-// wasHeardWithin also counts the acknowledgements of TCP. A node pings only while it reads nothing, so a site
-// that only listens sends nothing else.
-func (c *conn) wasHeardWithin(limit time.Duration) bool {
+// wasAliveWithin reports whether data or a TCP acknowledgement has arrived within limit.
+// Acknowledgements count because a node that only receives sends nothing else: it pings only while it
+// reads nothing.
+func (c *conn) wasAliveWithin(limit time.Duration) bool {
 	c.mu.Lock()
-	heardAt := c.heardAt
+	heardAt := c.receivedAt
 	c.mu.Unlock()
 	if time.Since(heardAt) < limit {
 		return true
@@ -54,14 +56,14 @@ func (c *conn) wasHeardWithin(limit time.Duration) bool {
 	return known && age < limit
 }
 
-// addTo adds the present state of the connection to a look at its neighbour.
-func (c *conn) addTo(l *look) {
+// addToSample adds the connection's current totals and state to a sample of its neighbour.
+func (c *conn) addToSample(l *neighbourSample) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for way := range l.flows {
-		flow := &l.flows[way]
-		flow.totals.add(c.exchange.sides[way].totals)
-		flow.starved = flow.starved || c.exchange.isStarved(direction(way))
+	for dir := range l.flows {
+		flow := &l.flows[dir]
+		flow.totals.add(c.tracker.directions[dir].totals)
+		flow.lowOnCredit = flow.lowOnCredit || c.tracker.isLowOnCredit(direction(dir))
 	}
-	l.flows[sent].blocked = l.flows[sent].blocked || c.writing.Load()
+	l.flows[sent].writeBlocked = l.flows[sent].writeBlocked || c.writing.Load()
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
 )
 
-// direction is as the sidecar's node sees it.
+// direction is the direction of traffic, as seen by the sidecar's node.
 type direction int
 
 const (
@@ -18,22 +18,25 @@ const (
 func (d direction) reverse() direction { return sent - d }
 
 const (
-	// maxStreams bounds the streams of a connection that are followed at one time. A link has one.
+	// maxStreams bounds the streams of a connection that are tracked at one time. A link has one.
 	maxStreams = 8
-	// prefixBytes come before each message of gRPC: a flag, and then the length.
+	// prefixBytes is the length of the prefix of a gRPC message: a compression flag, and then the length.
 	prefixBytes = 5
-	// A setting has an id and a value, and an update an increment (RFC 9113, sections 6.5.1 and 6.9).
+	// These are the sizes of one entry of a SETTINGS frame, and of a WINDOW_UPDATE's increment (RFC
+	// 9113, sections 6.5.1 and 6.9).
 	settingBytes, incrementBytes = 6, 4
 	settingInitialWindow         = 0x4
 )
 
-// starvedEighths says by direction how much of its window a sender must have used up to count as starved.
+// lowCreditEighths is, by direction, how many eighths of its flow-control window a sender must have
+// used up to count as low on credit.
 //
-// A node that keeps up returns credit when a third of its window is used, and pacing may delay that by
-// another quarter of the hub's window. What is sent is also under way on the line for a while.
-var starvedEighths = [...]int64{received: 5, sent: 7}
+// The values lie above normal use. A node that keeps up returns credit when a third of its window is
+// used, and package pacing may delay that by another quarter of the hub's window. Data that the hub
+// sends is also in flight on the network for a while.
+var lowCreditEighths = [...]int64{received: 5, sent: 7}
 
-// totals count the messages that have passed whole, and the bytes of messages.
+// totals counts the complete gRPC messages that have passed, and the bytes of messages.
 type totals struct{ messages, bytes uint64 }
 
 func (t *totals) add(more totals) {
@@ -41,101 +44,104 @@ func (t *totals) add(more totals) {
 	t.bytes += more.bytes
 }
 
-// exchange follows both directions of one connection. The neighbour is its client.
-type exchange struct {
-	sides   [2]side
-	streams []*stream
-	// lastStream is the highest id that the client has opened.
-	lastStream uint32
-	// own is nil unless transit is being counted.
-	own Services
+// connTracker tracks the messages and flow control in both directions of one HTTP/2 connection. The
+// neighbour is the client.
+type connTracker struct {
+	directions [2]directionState
+	streams    []*stream
+	// lastStreamID is the highest stream id that the client has opened.
+	lastStreamID uint32
+	// ownServices has the node's own names while transit traffic is counted, and is nil otherwise.
+	ownServices Services
 }
 
-// side is what goes in one direction.
-type side struct {
+// directionState is the state of one direction of a connection.
+type directionState struct {
 	frames frames.Scanner
 	totals totals
-	// window is the credit with which each stream begins, as the receiver has set it.
-	window int64
-	// control is the beginning of a setting or of an increment.
-	control []byte
+	// initialStreamWindow is the initial flow-control window of each stream in bytes, as the receiver has set it.
+	initialStreamWindow int64
+	// partialField collects the bytes of an incomplete setting or window increment.
+	partialField []byte
 }
 
-// stream is one call of gRPC.
+// stream is the state of one HTTP/2 stream, which is one gRPC call.
 type stream struct {
 	id     uint32
-	halves [2]half
+	halves [2]halfStream
 }
 
-// half is one direction of a stream.
-type half struct {
-	// owed counts the bytes for which the receiver has not returned credit.
-	owed int64
-	// prefix has so many bytes of the next message's. left counts those that remain of the present message.
-	prefix [prefixBytes]byte
-	filled int
-	left   int64
-	// head is the beginning of the present or the last message, and transit counts as Transit.Bytes does.
-	head    []byte
-	transit uint64
+// halfStream is one direction of a stream.
+type halfStream struct {
+	// outstandingBytes counts the sent bytes for which the receiver has not returned credit.
+	outstandingBytes int64
+	// prefix collects the next message's gRPC prefix; its first prefixFilled bytes have arrived.
+	prefix       [prefixBytes]byte
+	prefixFilled int
+	// messageBytesLeft counts the remaining bytes of the current message.
+	messageBytesLeft int64
+	// messageStart is the beginning of the current or the last message.
+	messageStart []byte
+	// transitBytes counts the bytes of messages between other groups, for Transit.Bytes.
+	transitBytes uint64
 }
 
-func newExchange() *exchange {
-	return &exchange{sides: [2]side{
-		received: {frames: frames.OfClient(), window: frames.InitialWindow},
-		sent:     {window: frames.InitialWindow},
+func newConnTracker() *connTracker {
+	return &connTracker{directions: [2]directionState{
+		received: {frames: frames.NewClientScanner(), initialStreamWindow: frames.InitialWindow},
+		sent:     {initialStreamWindow: frames.InitialWindow},
 	}}
 }
 
-// follow takes the next bytes of one direction.
-func (e *exchange) follow(way direction, p []byte) {
+// observe scans the next bytes of one direction.
+func (e *connTracker) observe(dir direction, p []byte) {
 	for len(p) > 0 {
 		var piece frames.Piece
-		piece, p = e.sides[way].frames.Next(p)
+		piece, p = e.directions[dir].frames.Next(p)
 		switch {
-		case piece.Begins:
-			e.begin(way, piece.Header)
+		case piece.BeginsFrame:
+			e.beginFrame(dir, piece.Header)
 		case piece.Part == frames.Payload:
-			e.takePayload(way, piece)
+			e.observePayload(dir, piece)
 		}
-		endsCall := piece.Type == frames.Reset || way == sent && piece.EndsStream()
-		if piece.Ends && endsCall {
+		endsCall := piece.Type == frames.Reset || dir == sent && piece.EndsStream()
+		if piece.EndsFrame && endsCall {
 			e.streams = slices.DeleteFunc(e.streams, func(s *stream) bool { return s.id == piece.Stream })
 		}
 	}
 }
 
-func (e *exchange) begin(way direction, header frames.Header) {
-	e.sides[way].control = e.sides[way].control[:0]
-	opens := way == received && header.Type == frames.Headers && header.Stream > e.lastStream
+func (e *connTracker) beginFrame(dir direction, header frames.Header) {
+	e.directions[dir].partialField = e.directions[dir].partialField[:0]
+	opens := dir == received && header.Type == frames.Headers && header.Stream > e.lastStreamID
 	if opens && len(e.streams) < maxStreams {
-		e.streams, e.lastStream = append(e.streams, &stream{id: header.Stream}), header.Stream
+		e.streams, e.lastStreamID = append(e.streams, &stream{id: header.Stream}), header.Stream
 	}
 	if s := e.stream(header.Stream); s != nil && header.Type == frames.Data {
-		s.halves[way].owed += int64(header.Length)
+		s.halves[dir].outstandingBytes += int64(header.Length)
 	}
 }
 
-func (e *exchange) takePayload(way direction, piece frames.Piece) {
-	own, s := &e.sides[way], e.stream(piece.Stream)
+func (e *connTracker) observePayload(dir direction, piece frames.Piece) {
+	own, s := &e.directions[dir], e.stream(piece.Stream)
 	switch {
 	case piece.Type == frames.Data && s != nil:
-		own.totals.add(s.halves[way].count(piece.Bytes, e.own))
+		own.totals.add(s.halves[dir].countMessages(piece.Bytes, e.ownServices))
 	case piece.Type == frames.WindowUpdate && s != nil:
-		own.gather(piece.Bytes, incrementBytes, func(increment []byte) {
-			s.halves[way.reverse()].owed -= int64(binary.BigEndian.Uint32(increment) & frames.MaxWindow)
+		own.splitFields(piece.Bytes, incrementBytes, func(increment []byte) {
+			s.halves[dir.reverse()].outstandingBytes -= int64(binary.BigEndian.Uint32(increment) & frames.MaxWindow)
 		})
 	case piece.Type == frames.Settings:
-		own.gather(piece.Bytes, settingBytes, func(setting []byte) {
+		own.splitFields(piece.Bytes, settingBytes, func(setting []byte) {
 			if binary.BigEndian.Uint16(setting) == settingInitialWindow {
-				e.sides[way.reverse()].window = int64(binary.BigEndian.Uint32(setting[2:]))
+				e.directions[dir.reverse()].initialStreamWindow = int64(binary.BigEndian.Uint32(setting[2:]))
 			}
 		})
 	}
 }
 
-// stream returns nil for one that is not followed.
-func (e *exchange) stream(id uint32) *stream {
+// stream returns the tracked stream with this id, or nil.
+func (e *connTracker) stream(id uint32) *stream {
 	for _, s := range e.streams {
 		if s.id == id {
 			return s
@@ -144,43 +150,45 @@ func (e *exchange) stream(id uint32) *stream {
 	return nil
 }
 
-// isStarved reports whether a sender has little credit left, since its receiver has not taken what it has sent.
-func (e *exchange) isStarved(way direction) bool {
+// isLowOnCredit reports whether the sender in a direction has little flow-control credit left, because its
+// receiver has not consumed its data.
+func (e *connTracker) isLowOnCredit(dir direction) bool {
 	return slices.ContainsFunc(e.streams, func(s *stream) bool {
-		return s.halves[way].owed*8 >= e.sides[way].window*starvedEighths[way]
+		return s.halves[dir].outstandingBytes*8 >= e.directions[dir].initialStreamWindow*lowCreditEighths[dir]
 	})
 }
 
-// gather cuts the payload of a frame into fields of one size, however it is cut into reads.
-func (s *side) gather(p []byte, size int, take func(field []byte)) {
+// splitFields splits a frame's payload into fields of one size, and calls handle for each. A field may
+// span several reads.
+func (s *directionState) splitFields(p []byte, size int, handle func(field []byte)) {
 	for len(p) > 0 {
-		n := min(size-len(s.control), len(p))
-		if s.control, p = append(s.control, p[:n]...), p[n:]; len(s.control) == size {
-			take(s.control)
-			s.control = s.control[:0]
+		n := min(size-len(s.partialField), len(p))
+		if s.partialField, p = append(s.partialField, p[:n]...), p[n:]; len(s.partialField) == size {
+			handle(s.partialField)
+			s.partialField = s.partialField[:0]
 		}
 	}
 }
 
-// count takes the next bytes of a stream.
-func (h *half) count(p []byte, own Services) (passed totals) {
+// countMessages scans the next bytes of a stream, and returns the messages and bytes that they add.
+func (h *halfStream) countMessages(p []byte, own Services) (passed totals) {
 	for len(p) > 0 {
-		if h.left > 0 {
-			n := min(h.left, int64(len(p)))
-			h.head = append(h.head, p[:min(int(n), headBytes-len(h.head))]...)
-			if isTransit(h.head, own) {
-				h.transit += uint64(n)
+		if h.messageBytesLeft > 0 {
+			n := min(h.messageBytesLeft, int64(len(p)))
+			h.messageStart = append(h.messageStart, p[:min(int(n), headBytes-len(h.messageStart))]...)
+			if isTransit(h.messageStart, own) {
+				h.transitBytes += uint64(n)
 			}
-			h.left, p = h.left-n, p[n:]
+			h.messageBytesLeft, p = h.messageBytesLeft-n, p[n:]
 			passed.bytes += uint64(n)
 		} else {
-			n := copy(h.prefix[h.filled:], p)
-			if h.filled, p = h.filled+n, p[n:]; h.filled < prefixBytes {
+			n := copy(h.prefix[h.prefixFilled:], p)
+			if h.prefixFilled, p = h.prefixFilled+n, p[n:]; h.prefixFilled < prefixBytes {
 				break
 			}
-			h.filled, h.left, h.head = 0, int64(binary.BigEndian.Uint32(h.prefix[1:])), h.head[:0]
+			h.prefixFilled, h.messageBytesLeft, h.messageStart = 0, int64(binary.BigEndian.Uint32(h.prefix[1:])), h.messageStart[:0]
 		}
-		if h.left == 0 {
+		if h.messageBytesLeft == 0 {
 			passed.messages++
 		}
 	}

@@ -8,89 +8,94 @@ import (
 )
 
 const (
-	// lookPeriod is the time between two looks at the connections, and keptLooks of them make 10 s.
-	lookPeriod, keptLooks = 500 * time.Millisecond, 20
-	// A flow is not taken once it was starved in starvedLooks of the kept ones, and until it was not in the
-	// latest freeLooks. It is saturated if it was held up in heldLooks.
-	starvedLooks, freeLooks, heldLooks = 15, 4, 10
+	// sampleInterval is the time between two samples of the connections. keptSamples of them cover 10 s.
+	sampleInterval, keptSamples = 500 * time.Millisecond, 20
+	// One direction of a link is stalled (NOT_TAKEN) once its sender lacked flow-control credit in
+	// starvedSamples of the kept samples. It recovers when the sender had credit in all of the latest
+	// recoverySamples. It is saturated if, in saturatedSamples of the kept samples, the sender lacked
+	// credit or a write blocked.
+	starvedSamples, recoverySamples, saturatedSamples = 15, 4, 10
 
-	// At full speed a sender is out of credit most of the time too, and nothing waits for long. Before a
-	// message are the hub's window of 1 MB, and a node's queue of 128 messages. Below these rates either
-	// takes more than two seconds.
-	slowBytes, slowMessages = 1 << 19, 64
+	// Traffic counts as stalled only below these rates, since at full speed a sender is also out of
+	// flow-control credit most of the time. A message waits behind the hub's window of 1 MB and a
+	// node's queue of 128 messages; below these rates, either takes more than two seconds to drain.
+	slowBytesPerSecond, slowMessagesPerSecond = 1 << 19, 64
 )
 
-// look is the state of a neighbour's connections at one time.
-type look struct {
+// neighbourSample is the state of a neighbour's connections at one time.
+type neighbourSample struct {
 	at    time.Time
 	flows [2]flowState
 }
 
 type flowState struct {
 	totals totals
-	// starved says that the sender has little credit left, and blocked that a write waits for the line.
-	starved, blocked bool
+	// lowOnCredit is true if the sender has little flow-control credit left. writeBlocked is true if a
+	// write is waiting for the network.
+	lowOnCredit, writeBlocked bool
 }
 
-// history has the latest looks at one neighbour, the oldest first, and what follows from them.
-type history struct {
-	looks      []look
+// sampleHistory has the latest samples of one neighbour, oldest first, and the congestion that they show in
+// each direction.
+type sampleHistory struct {
+	samples    []neighbourSample
 	congestion [2]slimcppb.Congestion
 }
 
-func (h *history) add(l look) {
-	// The oldest look gives only the totals from which the rates begin.
-	if h.looks = append(h.looks, l); len(h.looks) > keptLooks+1 {
-		h.looks = slices.Delete(h.looks, 0, 1)
+func (h *sampleHistory) add(l neighbourSample) {
+	// One extra sample is kept. It only supplies the totals from which the rates are computed.
+	if h.samples = append(h.samples, l); len(h.samples) > keptSamples+1 {
+		h.samples = slices.Delete(h.samples, 0, 1)
 	}
-	h.congestion[received], h.congestion[sent] = h.judge(received), h.judge(sent)
+	h.congestion[received], h.congestion[sent] = h.evaluateCongestion(received), h.evaluateCongestion(sent)
 }
 
-func (h *history) judge(way direction) slimcppb.Congestion {
-	starved := func(f flowState) bool { return f.starved }
-	isStarved := h.count(way, freeLooks, starved) > 0
-	if h.congestion[way] != slimcppb.Congestion_CONGESTION_NOT_TAKEN {
-		isStarved = isStarved && h.count(way, keptLooks, starved) >= starvedLooks
+func (h *sampleHistory) evaluateCongestion(dir direction) slimcppb.Congestion {
+	starved := func(f flowState) bool { return f.lowOnCredit }
+	isStarved := h.countSamples(dir, recoverySamples, starved) > 0
+	if h.congestion[dir] != slimcppb.Congestion_CONGESTION_NOT_TAKEN {
+		isStarved = isStarved && h.countSamples(dir, keptSamples, starved) >= starvedSamples
 	}
-	// Large messages on a long, fast line use the credit up as well, so few messages tell nothing of a neighbour.
-	messages, bytes := h.rates(way)
-	isSlow := bytes < slowBytes || way == received && messages < slowMessages
-	switch heldUp := func(f flowState) bool { return f.starved || f.blocked }; {
+	// A low message rate indicates a stall only for received traffic. Sent traffic can be low on credit
+	// without a stall, if large messages cross a fast network with a long round trip.
+	messages, bytes := h.rates(dir)
+	isSlow := bytes < slowBytesPerSecond || dir == received && messages < slowMessagesPerSecond
+	switch isBackpressured := func(f flowState) bool { return f.lowOnCredit || f.writeBlocked }; {
 	case isStarved && isSlow:
 		return slimcppb.Congestion_CONGESTION_NOT_TAKEN
-	case way == sent && h.count(way, keptLooks, heldUp) >= heldLooks:
+	case dir == sent && h.countSamples(dir, keptSamples, isBackpressured) >= saturatedSamples:
 		return slimcppb.Congestion_CONGESTION_SATURATED
 	}
 	return slimcppb.Congestion_CONGESTION_NONE
 }
 
-// count returns in how many of the latest looks something holds.
-func (h *history) count(way direction, latest int, holds func(flowState) bool) (n int) {
-	for _, l := range h.looks[max(len(h.looks)-latest, 0):] {
-		if holds(l.flows[way]) {
+// countSamples returns how many of the latest samples match in one direction.
+func (h *sampleHistory) countSamples(dir direction, latest int, matches func(flowState) bool) (n int) {
+	for _, l := range h.samples[max(len(h.samples)-latest, 0):] {
+		if matches(l.flows[dir]) {
 			n++
 		}
 	}
 	return n
 }
 
-// rates are for each second.
-func (h *history) rates(way direction) (messages, bytes float64) {
-	first, last := h.looks[0], h.looks[len(h.looks)-1]
+// rates returns the messages and bytes per second in one direction, over the kept samples.
+func (h *sampleHistory) rates(dir direction) (messages, bytes float64) {
+	first, last := h.samples[0], h.samples[len(h.samples)-1]
 	seconds := last.at.Sub(first.at).Seconds()
 	if seconds <= 0 {
 		return 0, 0
 	}
-	before, now := first.flows[way].totals, last.flows[way].totals
+	before, now := first.flows[dir].totals, last.flows[dir].totals
 	return float64(now.messages-before.messages) / seconds, float64(now.bytes-before.bytes) / seconds
 }
 
-// flow returns one direction as of the latest look.
-func (h *history) flow(way direction) *slimcppb.Flow {
-	now := h.looks[len(h.looks)-1].flows[way].totals
-	messages, bytes := h.rates(way)
+// flow returns the totals, rates and congestion of one direction, as of the latest sample.
+func (h *sampleHistory) flow(dir direction) *slimcppb.Flow {
+	now := h.samples[len(h.samples)-1].flows[dir].totals
+	messages, bytes := h.rates(dir)
 	return &slimcppb.Flow{
 		Messages: now.messages, Bytes: now.bytes, MessagesPerSecond: float32(messages), BytesPerSecond: float32(bytes),
-		Congestion: h.congestion[way],
+		Congestion: h.congestion[dir],
 	}
 }

@@ -12,35 +12,35 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// keepTotals is how long the totals of a neighbour outlast its last connection.
-const keepTotals = time.Hour
+// totalsLifetime is how long a neighbour's totals are kept after its last connection has ended.
+const totalsLifetime = time.Hour
 
-// Meter follows the connections of all neighbours. Create it with NewMeter. It has a goroutine only
-// while it has connections.
+// Meter counts the traffic on the connections of all neighbours. Create it with NewMeter. It runs a
+// goroutine only while it has connections.
 type Meter struct {
 	log hclog.Logger
 
 	mu         sync.Mutex
 	neighbours map[string]*neighbour // by group
-	// open counts the connections, and idle is closed when the last one has gone.
-	open int
-	idle chan struct{}
+	// openConns counts the tracked connections. idle is closed when the last one ends.
+	openConns int
+	idle      chan struct{}
 }
 
 type neighbour struct {
 	conns []*conn
-	// ended has the totals of the connections that have ended, and the time of the last end.
-	ended look
+	// endedConnTotals has the totals of the connections that have ended, and the time at which the last one did.
+	endedConnTotals neighbourSample
 	// history is empty while there is no connection.
-	history history
+	history sampleHistory
 }
 
 // NewMeter returns a meter without connections.
 func NewMeter(log hclog.Logger) *Meter { return &Meter{log: log, neighbours: map[string]*neighbour{}} }
 
-// Follow returns the connection of a neighbour as one that is counted. The socket is the one below the
-// line's TLS. The caller calls end once, when the connection has ended.
-func (m *Meter) Follow(line, socket net.Conn, group string) (counted net.Conn, end func()) {
+// Track wraps a neighbour's TLS connection, so that its traffic is counted. socket is the connection
+// below TLS. The caller calls end once, when the connection has ended.
+func (m *Meter) Track(secured, socket net.Conn, group string) (counted net.Conn, end func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.neighbours[group]
@@ -49,78 +49,78 @@ func (m *Meter) Follow(line, socket net.Conn, group string) (counted net.Conn, e
 		m.neighbours[group] = n
 	}
 	if len(n.conns) == 0 {
-		n.history.add(n.look())
+		n.history.add(n.takeSample())
 	}
-	c := &conn{Conn: line, socket: socket, exchange: newExchange(), heardAt: time.Now()}
+	c := &conn{Conn: secured, socket: socket, tracker: newConnTracker(), receivedAt: time.Now()}
 	n.conns = append(n.conns, c)
-	if m.open++; m.open == 1 {
+	if m.openConns++; m.openConns == 1 {
 		m.idle = make(chan struct{})
-		go m.keepLooking(m.idle)
+		go m.sampleLoop(m.idle)
 	}
-	return c, func() { m.leave(group, c) }
+	return c, func() { m.untrack(group, c) }
 }
 
-func (m *Meter) leave(group string, c *conn) {
+func (m *Meter) untrack(group string, c *conn) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.neighbours[group]
-	c.addTo(&n.ended)
-	n.ended.at = time.Now()
+	c.addToSample(&n.endedConnTotals)
+	n.endedConnTotals.at = time.Now()
 	if n.conns = slices.DeleteFunc(n.conns, func(other *conn) bool { return other == c }); len(n.conns) == 0 {
 		if slices.Contains(n.history.congestion[:], slimcppb.Congestion_CONGESTION_NOT_TAKEN) {
 			m.log.Info("the stall of a group has ended with its connection", "group", group)
 		}
-		n.history = history{}
+		n.history = sampleHistory{}
 	}
-	if m.open--; m.open == 0 {
+	if m.openConns--; m.openConns == 0 {
 		close(m.idle)
 	}
 }
 
-func (m *Meter) keepLooking(idle <-chan struct{}) {
-	for ticks := time.Tick(lookPeriod); ; {
+func (m *Meter) sampleLoop(idle <-chan struct{}) {
+	for ticks := time.Tick(sampleInterval); ; {
 		select {
 		case <-idle:
 			return
 		case <-ticks:
-			m.lookAtAll()
+			m.sampleAll()
 		}
 	}
 }
 
-func (m *Meter) lookAtAll() {
+func (m *Meter) sampleAll() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for group, n := range m.neighbours {
 		if len(n.conns) > 0 {
 			before := n.history.congestion
-			n.history.add(n.look())
-			m.logChanges(group, before, n.history.congestion)
-		} else if time.Since(n.ended.at) > keepTotals {
+			n.history.add(n.takeSample())
+			m.logStallChanges(group, before, n.history.congestion)
+		} else if time.Since(n.endedConnTotals.at) > totalsLifetime {
 			delete(m.neighbours, group)
 		}
 	}
 }
 
-func (n *neighbour) look() look {
-	l := look{at: time.Now()}
-	for way := range l.flows {
-		l.flows[way].totals = n.ended.flows[way].totals
+func (n *neighbour) takeSample() neighbourSample {
+	l := neighbourSample{at: time.Now()}
+	for dir := range l.flows {
+		l.flows[dir].totals = n.endedConnTotals.flows[dir].totals
 	}
 	for _, c := range n.conns {
-		c.addTo(&l)
+		c.addToSample(&l)
 	}
 	return l
 }
 
-// logChanges tells of a stall also at a hub that reaches no replica.
-func (m *Meter) logChanges(group string, before, now [2]slimcppb.Congestion) {
+// logStallChanges logs the start and end of a stall, so that it is visible even at a hub that reaches no replica.
+func (m *Meter) logStallChanges(group string, before, now [2]slimcppb.Congestion) {
 	const notTaken = slimcppb.Congestion_CONGESTION_NOT_TAKEN
-	for way, words := range [...]struct{ begins, ends string }{
+	for dir, words := range [...]struct{ begins, ends string }{
 		received: {"the messages of a group wait, since the node does not take them", "the node takes the messages of a group again"},
 		sent:     {"a group does not take its messages", "a group takes its messages again"},
 	} {
-		switch was, is := before[way] == notTaken, now[way] == notTaken; {
+		switch was, is := before[dir] == notTaken, now[dir] == notTaken; {
 		case is && !was:
 			m.log.Warn(words.begins, "group", group)
 		case was && !is:
@@ -129,7 +129,7 @@ func (m *Meter) logChanges(group string, before, now [2]slimcppb.Congestion) {
 	}
 }
 
-// Report returns the traffic of each connected neighbour, as of the latest look.
+// Report returns the traffic of each connected neighbour, as of the latest sample.
 func (m *Meter) Report() *slimcppb.TrafficReport {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -144,17 +144,18 @@ func (m *Meter) Report() *slimcppb.TrafficReport {
 	return report
 }
 
-// IsMostlySilent reports whether more than half of the connected neighbours have not been heard for a time.
+// IsMostlySilent reports whether more than half of the connected neighbours have shown no sign of life
+// within limit.
 func (m *Meter) IsMostlySilent(limit time.Duration) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	heard, silent := 0, 0
+	alive, silent := 0, 0
 	for _, n := range m.neighbours {
-		if slices.ContainsFunc(n.conns, func(c *conn) bool { return c.wasHeardWithin(limit) }) {
-			heard++
+		if slices.ContainsFunc(n.conns, func(c *conn) bool { return c.wasAliveWithin(limit) }) {
+			alive++
 		} else if len(n.conns) > 0 {
 			silent++
 		}
 	}
-	return silent > heard
+	return silent > alive
 }

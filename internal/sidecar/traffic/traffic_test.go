@@ -72,41 +72,41 @@ func sample() []byte {
 func TestMessagesAreCountedHoweverTheyAreCut(t *testing.T) {
 	wire := sample()
 	for size := 1; size <= len(wire); size++ {
-		e := newExchange()
+		e := newConnTracker()
 		for read := range slices.Chunk(wire, size) {
-			e.follow(received, read)
+			e.observe(received, read)
 		}
-		if got := e.sides[received].totals; got != (totals{messages: 5, bytes: 1010}) || e.sides[sent].window != siteWindow {
-			t.Fatalf("reads of %d: counted %+v, and the window is %d", size, got, e.sides[sent].window)
+		if got := e.directions[received].totals; got != (totals{messages: 5, bytes: 1010}) || e.directions[sent].initialStreamWindow != siteWindow {
+			t.Fatalf("reads of %d: counted %+v, and the window is %d", size, got, e.directions[sent].initialStreamWindow)
 		}
 	}
 }
 
 func TestEndedStreamsMakeRoom(t *testing.T) {
-	e := newExchange()
-	e.follow(received, []byte(http2.ClientPreface))
+	e := newConnTracker()
+	e.observe(received, []byte(http2.ClientPreface))
 	for id := uint32(1); id < 10*maxStreams; id += 2 {
-		e.follow(received, slices.Concat(opening(id), data(id, message(hubWindow))))
-		e.follow(sent, written(func(f *http2.Framer) { _ = f.WriteData(id, true, nil) }))
-		e.follow(received, opening(id)) // These are trailers.
+		e.observe(received, slices.Concat(opening(id), data(id, message(hubWindow))))
+		e.observe(sent, written(func(f *http2.Framer) { _ = f.WriteData(id, true, nil) }))
+		e.observe(received, opening(id)) // These are trailers.
 	}
-	if got := e.sides[received].totals.messages; got != 5*maxStreams || e.isStarved(received) {
-		t.Errorf("counted %d messages, and the sender is starved: %t", got, e.isStarved(received))
+	if got := e.directions[received].totals.messages; got != 5*maxStreams || e.isLowOnCredit(received) {
+		t.Errorf("counted %d messages, and the sender is starved: %t", got, e.isLowOnCredit(received))
 	}
 }
 
 func TestCallOutlastsTheClientsEndAndEndsWithTheServersTrailers(t *testing.T) {
-	e := newExchange()
-	e.follow(received, slices.Concat([]byte(http2.ClientPreface), opening(1)))
-	e.follow(received, written(func(f *http2.Framer) { _ = f.WriteData(1, true, nil) }))
-	e.follow(sent, data(1, message(siteWindow)))
-	if got := e.sides[sent].totals.messages; got != 1 || !e.isStarved(sent) {
-		t.Errorf("after the client's end: counted %d messages, and the sender is starved: %t", got, e.isStarved(sent))
+	e := newConnTracker()
+	e.observe(received, slices.Concat([]byte(http2.ClientPreface), opening(1)))
+	e.observe(received, written(func(f *http2.Framer) { _ = f.WriteData(1, true, nil) }))
+	e.observe(sent, data(1, message(siteWindow)))
+	if got := e.directions[sent].totals.messages; got != 1 || !e.isLowOnCredit(sent) {
+		t.Errorf("after the client's end: counted %d messages, and the sender is starved: %t", got, e.isLowOnCredit(sent))
 	}
-	e.follow(sent, written(func(f *http2.Framer) {
+	e.observe(sent, written(func(f *http2.Framer) {
 		_ = f.WriteHeaders(http2.HeadersFrameParam{StreamID: 1, BlockFragment: []byte("ab"), EndHeaders: true, EndStream: true})
 	}))
-	if e.isStarved(sent) {
+	if e.isLowOnCredit(sent) {
 		t.Error("the sender is starved after its trailers")
 	}
 }
@@ -137,9 +137,9 @@ func FuzzMeterPassesAllAndStaysBounded(f *testing.F) {
 	}
 	f.Add(crowded, []byte{}, uint8(0))
 	f.Fuzz(func(t *testing.T, in, out []byte, size uint8) {
-		line, whole := &tape{}, newExchange()
+		line, whole := &tape{}, newConnTracker()
 		line.in.Write(in)
-		c := &conn{Conn: line, exchange: newExchange()}
+		c := &conn{Conn: line, tracker: newConnTracker()}
 		var read []byte
 		for buffer := make([]byte, int(size)+1); line.in.Len() > 0; {
 			n, _ := c.Read(buffer)
@@ -148,14 +148,14 @@ func FuzzMeterPassesAllAndStaysBounded(f *testing.F) {
 		for part := range slices.Chunk(out, int(size)+1) {
 			_, _ = c.Write(part)
 		}
-		whole.follow(received, in)
-		whole.follow(sent, out)
+		whole.observe(received, in)
+		whole.observe(sent, out)
 		if !bytes.Equal(read, in) || !bytes.Equal(line.out.Bytes(), out) {
 			t.Error("the bytes have changed")
 		}
-		for way, cut := range c.exchange.sides {
-			if cut.totals != whole.sides[way].totals || len(cut.control) >= settingBytes || len(c.exchange.streams) > maxStreams {
-				t.Errorf("cut: %+v, whole: %+v", cut, whole.sides[way])
+		for way, cut := range c.tracker.directions {
+			if cut.totals != whole.directions[way].totals || len(cut.partialField) >= settingBytes || len(c.tracker.streams) > maxStreams {
+				t.Errorf("cut: %+v, whole: %+v", cut, whole.directions[way])
 			}
 		}
 	})
@@ -187,7 +187,7 @@ func withLink(t *testing.T, play func(*testing.T, *link)) {
 
 func (l *link) connect() {
 	l.line, l.credit = &tape{}, [2]int{received: hubWindow, sent: siteWindow}
-	l.counted, l.end = l.Follow(l.line, nil, "rome")
+	l.counted, l.end = l.Track(l.line, nil, "rome")
 	l.pass(received, slices.Concat([]byte(http2.ClientPreface), settings(siteWindow), opening(1)))
 	l.pass(sent, settings(hubWindow))
 }
@@ -308,7 +308,7 @@ func TestCreditThatAHealthyLinkLeavesOpenIsNoStall(t *testing.T) {
 
 func TestIdleConnectionOfTheSameGroupHidesNoStall(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
-		_, endIdle := l.Follow(&tape{}, nil, "rome")
+		_, endIdle := l.Track(&tape{}, nil, "rome")
 		defer endIdle()
 		l.run(load{sent, 8000, 400_000, 0}, 15*time.Second)
 		if got := l.flow(sent).GetCongestion(); got != notTaken {
@@ -362,11 +362,11 @@ func TestRatesAreOfTheLastTenSecondsAndTotalsOutlastAConnection(t *testing.T) {
 		if got := l.flow(received); got.GetMessages() != 600 || got.GetBytes() != 600_000 || got.GetMessagesPerSecond() != 0 {
 			t.Errorf("afterwards: %v", got)
 		}
-		_, endOther := l.Follow(&tape{}, nil, "sofia")
+		_, endOther := l.Track(&tape{}, nil, "sofia")
 		defer endOther()
 		for away, want := range []uint64{600, 0} {
 			l.end()
-			<-time.After(time.Minute + time.Duration(away)*keepTotals)
+			<-time.After(time.Minute + time.Duration(away)*totalsLifetime)
 			if got := l.Report().GetNeighbours(); len(got) != 1 || got[0].GetGroup() != "sofia" {
 				t.Errorf("without Rome's connection the report has %v", got)
 			}

@@ -7,25 +7,30 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// A stopping hub waits for the messages that are on their way through it, and not for those of its own
-// applications, which never cease (protocol B2). Only the names tell the two apart.
+// A stopping hub waits for the messages that are in transit through it, but not for those of its own
+// applications, which never cease (protocol B2). Only the names distinguish the two.
 
-// headBytes of a message hold its source and its destination, unless those are very long.
+// headBytes is how much of a message's beginning is kept. It contains the source and the destination,
+// unless those are very long.
 const headBytes = 512
 
-// Services is a set of names without their instance ids, each by the hashes of its three parts.
+// Services is a set of names without their instance ids, each as the hashes of its three components.
 type Services = map[[3]uint64]bool
 
-// Transit is what a neighbour's connections pass between other groups, in both directions.
+// Transit describes the traffic on a neighbour's connections, in both directions, that only passes
+// through the node between other groups.
 type Transit struct {
-	// Bytes grows while such messages move.
+	// Bytes counts the bytes of the messages relayed between other groups, while Meter.Transit has
+	// switched counting on.
 	Bytes uint64
-	// Queued says that one has passed in part, or that the last one was held up.
-	Queued bool
+	// HasQueuedMessages is true if a message between other groups has passed only in part, or if the
+	// last message was such a message and the connection has backpressure.
+	HasQueuedMessages bool
 }
 
-// Transit returns the figures of each connected neighbour. From now on it counts the messages that neither
-// come from one of the node's own services nor go to one. Nil ends the count.
+// Transit returns, for each connected neighbour, the traffic that the node relays between other groups.
+// own has the node's own names: from this call on, the messages that neither come from nor go to one of
+// them are counted. A nil own stops the counting.
 func (m *Meter) Transit(own Services) map[string]Transit {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -41,28 +46,30 @@ func (m *Meter) Transit(own Services) map[string]Transit {
 func (c *conn) addTransit(sum Transit, own Services) Transit {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	e := c.exchange
-	e.own = own
+	e := c.tracker
+	e.ownServices = own
 	for _, s := range e.streams {
-		for _, way := range []direction{received, sent} {
-			h := &s.halves[way]
-			isHeldUp := h.left > 0 || e.isStarved(way) || way == sent && c.writing.Load()
-			sum.Bytes, sum.Queued = sum.Bytes+h.transit, sum.Queued || isHeldUp && isTransit(h.head, own)
+		for _, dir := range []direction{received, sent} {
+			h := &s.halves[dir]
+			isBackpressured := h.messageBytesLeft > 0 || e.isLowOnCredit(dir) || dir == sent && c.writing.Load()
+			sum.Bytes, sum.HasQueuedMessages = sum.Bytes+h.transitBytes, sum.HasQueuedMessages || isBackpressured && isTransit(h.messageStart, own)
 		}
 	}
 	return sum
 }
 
-// isTransit reads the beginning of a message, as nodes write it: publish { header { source, destination.
+// isTransit reports whether a message is only relayed by the node: neither its source nor its
+// destination is in own. It parses only the message's beginning, and relies on the order in which nodes
+// write fields: the header first, and in it source and then destination.
 func isTransit(head []byte, own Services) bool {
 	const publish, header, source, destination = 3, 1, 1, 2
 	if own == nil {
 		return false
 	}
-	head, _ = enter(head, publish)
-	head, _ = enter(head, header)
+	head, _ = enterField(head, publish)
+	head, _ = enterField(head, header)
 	for _, field := range []protowire.Number{source, destination} {
-		content, size := enter(head, field)
+		content, size := enterField(head, field)
 		var name dataplanepb.Name
 		if size == 0 || size > uint64(len(content)) || proto.Unmarshal(content[:size], &name) != nil {
 			return false
@@ -75,8 +82,9 @@ func isTransit(head []byte, own Services) bool {
 	return true
 }
 
-// enter returns what follows the tag and the length of a field, or nil if the bytes begin otherwise.
-func enter(b []byte, field protowire.Number) (rest []byte, size uint64) {
+// enterField returns the bytes after a field's tag and length, and that length. It returns nil if b
+// does not begin with the field.
+func enterField(b []byte, field protowire.Number) (rest []byte, size uint64) {
 	number, kind, n := protowire.ConsumeTag(b)
 	if number != field || kind != protowire.BytesType {
 		return nil, 0

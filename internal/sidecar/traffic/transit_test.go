@@ -32,7 +32,7 @@ func publication(from, to uint64) []byte {
 func connect(t *testing.T, m *Meter, group string) (net.Conn, func([]byte)) {
 	t.Helper()
 	line := &tape{}
-	counted, end := m.Follow(line, nil, group)
+	counted, end := m.Track(line, nil, group)
 	t.Cleanup(end)
 	send := func(p []byte) {
 		line.in.Write(p)
@@ -59,7 +59,7 @@ func TestTransitLeavesOutTheNodesOwnMessages(t *testing.T) {
 			if got := m.Transit(own)["rome"]; got != want {
 				t.Errorf("%v in the direction %d: %+v, want %+v", ends, way, got, want)
 			}
-			if pass(data(1, long[4000:])); m.Transit(own)["rome"].Queued {
+			if pass(data(1, long[4000:])); m.Transit(own)["rome"].HasQueuedMessages {
 				t.Error("a message that has passed is queued")
 			}
 		}
@@ -90,10 +90,10 @@ func TestTransitIsQueuedBetweenMessagesWhileCreditIsLacking(t *testing.T) {
 	for ; owed+len(whole) <= siteWindow; owed += len(whole) {
 		_, _ = counted.Write(data(1, whole))
 	}
-	if !m.Transit(Services{})["rome"].Queued {
+	if !m.Transit(Services{})["rome"].HasQueuedMessages {
 		t.Error("nothing is queued behind a full window")
 	}
-	if send(update(1, owed)); m.Transit(Services{})["rome"].Queued {
+	if send(update(1, owed)); m.Transit(Services{})["rome"].HasQueuedMessages {
 		t.Error("something is queued although the credit is back")
 	}
 }

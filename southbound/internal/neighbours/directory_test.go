@@ -16,8 +16,8 @@ func TestListIsOfferedUntilTheStreamHasRoom(t *testing.T) {
 		directory := New(fsm.New().View, keyring.Keyring{})
 		go directory.Run(t.Context())
 		var offers atomic.Int32
-		directory.Watch(t.Context(), Site{Group: "hub"}, func(*slimcppb.NeighbourList) bool { return offers.Add(1) >= 4 })
-		<-time.After(10 * period)
+		directory.Watch(t.Context(), Audience{Group: "hub"}, func(*slimcppb.NeighbourList) bool { return offers.Add(1) >= 4 })
+		<-time.After(10 * refreshInterval)
 		if got := offers.Load(); got != 4 {
 			t.Errorf("the list was offered %d times, want 4", got)
 		}

@@ -14,52 +14,54 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxHosts bounds what one group adds to the lists of its neighbours.
+// maxHosts bounds the host names of one group in its neighbours' lists.
 const maxHosts = 256
 
-// edition has the lists of one view at one time. It makes each when it is first asked for.
-type edition struct {
-	view *fsm.View
-	at   time.Time
+// listSnapshot has the lists of neighbours for one view at one time. It builds each list on first use.
+type listSnapshot struct {
+	view      *fsm.View
+	createdAt time.Time
 
-	// groups are those with a secret or a node, in order, and graph is the topology over them.
-	groups  []string
-	graph   *topology.Graph
-	keys    map[string]groupKeys
-	evicted []string
-	// segments has the groups of the graph's segments, once a guard has needed them.
+	// groups has the sorted names of the groups with a secret or a node. graph is the topology over them.
+	groups        []string
+	graph         *topology.Graph
+	keysByGroup   map[string]groupKeys
+	evictedGroups []string
+	// segments has the groups of each segment of the graph. It is nil until guardTerms needs it.
 	segments []*slimcppb.GroupList
 
-	entries map[string]*slimcppb.Neighbour
-	lists   map[Site]*slimcppb.NeighbourList
+	entryByGroup map[string]*slimcppb.Neighbour
+	lists        map[Audience]*slimcppb.NeighbourList
 }
 
-// groupKeys are the public keys of a stored secret.
+// groupKeys has the public link keys that are derived from a group's stored secret.
 type groupKeys struct {
 	secret fsm.Secret
-	// A key is nil if this replica cannot decrypt its secret.
+	// current and old are the keys from the group's current and previous secret. A key is nil if this
+	// replica cannot decrypt its secret.
 	current, old []byte
 }
 
-// next returns the edition that follows. It takes over what is costly and unchanged: keys and graph.
-func (e *edition) next(view *fsm.View, ring keyring.Keyring, now time.Time) *edition {
-	next := &edition{
-		view: view, at: now, graph: e.graph, segments: e.segments, keys: make(map[string]groupKeys, len(e.keys)),
-		entries: map[string]*slimcppb.Neighbour{}, lists: map[Site]*slimcppb.NeighbourList{},
+// next returns the snapshot for a newer view or time. It reuses the keys and the graph, which are
+// costly, if they have not changed.
+func (e *listSnapshot) next(view *fsm.View, ring keyring.Keyring, now time.Time) *listSnapshot {
+	next := &listSnapshot{
+		view: view, createdAt: now, graph: e.graph, segments: e.segments, keysByGroup: make(map[string]groupKeys, len(e.keysByGroup)),
+		entryByGroup: map[string]*slimcppb.Neighbour{}, lists: map[Audience]*slimcppb.NeighbourList{},
 	}
 	for secret, ofFile := range view.Secrets() {
 		if ofFile && view.HasAPISecret(secret.Group) {
 			continue
 		}
-		keys, known := e.keys[secret.Group]
+		keys, known := e.keysByGroup[secret.Group]
 		if !known || !bytes.Equal(keys.secret.Value, secret.Value) || keys.secret.Old != secret.Old {
 			keys = deriveKeys(secret, ring)
 		}
-		next.keys[secret.Group] = keys
+		next.keysByGroup[secret.Group] = keys
 	}
-	next.groups = slices.Collect(maps.Keys(next.keys))
+	next.groups = slices.Collect(maps.Keys(next.keysByGroup))
 	for group := range view.Groups() {
-		if _, listed := next.keys[group.Name]; !listed && group.Name != "" {
+		if _, listed := next.keysByGroup[group.Name]; !listed && group.Name != "" {
 			next.groups = append(next.groups, group.Name)
 		}
 	}
@@ -69,7 +71,7 @@ func (e *edition) next(view *fsm.View, ring keyring.Keyring, now time.Time) *edi
 	}
 	for eviction := range view.Evictions() {
 		if eviction.Node == "" {
-			next.evicted = append(next.evicted, eviction.Group)
+			next.evictedGroups = append(next.evictedGroups, eviction.Group)
 		}
 	}
 	return next
@@ -92,7 +94,8 @@ func deriveKeys(secret fsm.Secret, ring keyring.Keyring) groupKeys {
 	return keys
 }
 
-// sameTopology relies on views sharing the records that have not changed.
+// sameTopology reports whether two views have the same topology. It compares pointers, since views
+// share the records that have not changed.
 func sameTopology(a, b *fsm.View) bool {
 	if a.Fleet() != b.Fleet() || a.Rendered() != b.Rendered() {
 		return false
@@ -100,46 +103,47 @@ func sameTopology(a, b *fsm.View) bool {
 	return a.ConfigManaged() || reflect.DeepEqual(a.Segments(), b.Segments())
 }
 
-func (e *edition) list(site Site) *slimcppb.NeighbourList {
-	if list, ok := e.lists[site]; ok {
+func (e *listSnapshot) list(audience Audience) *slimcppb.NeighbourList {
+	if list, ok := e.lists[audience]; ok {
 		return list
 	}
-	list := &slimcppb.NeighbourList{OwnKeys: e.entry(site.Group).GetKeys()}
-	if site.Accepts {
-		// All are named, since a group that has left the topology may still have a connection.
-		list.Evicted = e.evicted
-		list.Guard = e.guardTerms(site.Group)
+	list := &slimcppb.NeighbourList{OwnKeys: e.entry(audience.Group).GetKeys()}
+	if audience.AcceptsLinks {
+		// List all evicted groups, not only neighbours, since a group that has left the topology may
+		// still have a connection.
+		list.Evicted = e.evictedGroups
+		list.Guard = e.guardTerms(audience.Group)
 	}
-	for _, group := range e.graph.Neighbors(site.Group) {
-		if _, hasSecret := e.keys[group]; !hasSecret || e.view.Evicted(group, "") {
+	for _, group := range e.graph.Neighbors(audience.Group) {
+		if _, hasSecret := e.keysByGroup[group]; !hasSecret || e.view.Evicted(group, "") {
 			continue
 		}
-		if entry := e.entry(group); site.Accepts || len(entry.GetHosts()) > 0 {
+		if entry := e.entry(group); audience.AcceptsLinks || len(entry.GetHosts()) > 0 {
 			list.Neighbours = append(list.Neighbours, entry)
 		}
 	}
-	e.lists[site] = list
+	e.lists[audience] = list
 	return list
 }
 
-func (e *edition) entry(group string) *slimcppb.Neighbour {
-	if entry, ok := e.entries[group]; ok {
+func (e *listSnapshot) entry(group string) *slimcppb.Neighbour {
+	if entry, ok := e.entryByGroup[group]; ok {
 		return entry
 	}
-	keys := e.keys[group]
+	keys := e.keysByGroup[group]
 	valid := [][]byte{keys.current}
-	if until := keys.secret.Old.GetUntilUnixNanos(); keys.secret.Old != nil && (until == 0 || e.at.UnixNano() < until) {
+	if until := keys.secret.Old.GetUntilUnixNanos(); keys.secret.Old != nil && (until == 0 || e.createdAt.UnixNano() < until) {
 		valid = append(valid, keys.old)
 	}
 	entry := &slimcppb.Neighbour{Group: group, Hosts: e.hosts(group), Evictions: e.view.EvictionCount(group)}
 	entry.Keys = slices.DeleteFunc(valid, func(key []byte) bool { return key == nil })
 	entry.KeysIncomplete = len(entry.GetKeys()) < len(valid)
-	e.entries[group] = entry
+	e.entryByGroup[group] = entry
 	return entry
 }
 
 // hosts returns the hosts at which the group's sidecars accept links, in order.
-func (e *edition) hosts(group string) (hosts []string) {
+func (e *listSnapshot) hosts(group string) (hosts []string) {
 	if record, ok := e.view.Group(group); !ok || record.Dialable == 0 {
 		return nil
 	}
@@ -156,7 +160,8 @@ func (e *edition) hosts(group string) (hosts []string) {
 	return hosts[:min(len(hosts), maxHosts)]
 }
 
-// sameList runs for every sidecar in every edition, where proto.Equal would be too slow.
+// sameList reports whether two lists are equal. It runs for every sidecar at every rebuild, where
+// proto.Equal would be too slow.
 func sameList(a, b *slimcppb.NeighbourList) bool {
 	if a == b || b == nil {
 		return a == b

@@ -7,9 +7,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// guardTerms returns what the sidecars of a group judge by (protocol G1). A tenant gets nil, since the
-// terms tell of the other tenants.
-func (e *edition) guardTerms(group string) *slimcppb.GuardTerms {
+// guardTerms returns the guard's configuration, by which a group's sidecars authorize tenants' messages
+// (protocol G1). A group that is not trusted gets nil, since the configuration reveals the other
+// tenants.
+func (e *listSnapshot) guardTerms(group string) *slimcppb.GuardTerms {
 	guard := e.view.Guard()
 	if !slices.Contains(guard.GetTrusted(), group) {
 		return nil
@@ -29,7 +30,8 @@ func (e *edition) guardTerms(group string) *slimcppb.GuardTerms {
 	return terms
 }
 
-// sameTerms relies on views and editions sharing what has not changed.
+// sameTerms reports whether two GuardTerms are equal. It compares pointers, since views and snapshots
+// share what has not changed.
 func sameTerms(a, b *slimcppb.GuardTerms) bool {
 	return a.GetGuard() == b.GetGuard() && a.GetNames() == b.GetNames() &&
 		slices.Equal(a.GetSegments(), b.GetSegments()) && maps.Equal(a.GetLinks(), b.GetLinks())

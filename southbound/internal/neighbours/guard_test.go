@@ -55,7 +55,9 @@ func (p platform) announce(group string, name fsm.Name) {
 	}}})
 }
 
-func (p platform) after(e *edition) *edition { return e.next(p.View(), keyring.Keyring{}, time.Now()) }
+func (p platform) after(e *listSnapshot) *listSnapshot {
+	return e.next(p.View(), keyring.Keyring{}, time.Now())
+}
 
 func drawPlatform(t *rapid.T) platform {
 	group := rapid.SampledFrom(everybody)
@@ -92,8 +94,8 @@ func drawPlatform(t *rapid.T) platform {
 	return p
 }
 
-func hashesOf(name fsm.Name) guard.Hashes {
-	return guard.Hashes{fsm.HashComponent(name.C0), fsm.HashComponent(name.C1), fsm.HashComponent(name.C2)}
+func hashesOf(name fsm.Name) guard.NameHashes {
+	return guard.NameHashes{fsm.HashComponent(name.C0), fsm.HashComponent(name.C1), fsm.HashComponent(name.C2)}
 }
 
 // A source with a route back is one that its group may announce. This asks for less: any such source.
@@ -102,7 +104,7 @@ func TestGuardPassesEveryMessageThatHasRoutes(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := drawPlatform(t)
 		view := p.View()
-		policy, err := guard.NewPolicy(p.after(&edition{}).list(Site{Group: "h", Accepts: true}).GetGuard())
+		policy, err := guard.NewPolicy(p.after(&listSnapshot{}).list(Audience{Group: "h", AcceptsLinks: true}).GetGuard())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +112,7 @@ func TestGuardPassesEveryMessageThatHasRoutes(t *testing.T) {
 			for i := 1; i < len(path); i++ {
 				if !slices.Contains(hubs, path[i-1]) && slices.Contains(hubs, path[i]) {
 					judged++
-					if why := policy.Publication(path[i-1], hashesOf(from), hashesOf(to)); why != 0 {
+					if why := policy.PublishVerdict(path[i-1], hashesOf(from), hashesOf(to)); why != 0 {
 						t.Fatalf("from %v to %v over %v: %v at %s", from, to, path, why, path[i])
 					}
 				}
@@ -133,13 +135,13 @@ func TestGuardPassesEveryMessageThatHasRoutes(t *testing.T) {
 
 func TestTermsGoToHubsAloneAndFollowNoName(t *testing.T) {
 	segments := []*slimcppb.Segment{{Name: "$group", Links: []*slimcppb.Adjacency{{Group: "$group", Neighbors: hubs}}}}
-	p, hub := newPlatform(segments), Site{Group: "h", Accepts: true}
-	first := p.after(&edition{})
+	p, hub := newPlatform(segments), Audience{Group: "h", AcceptsLinks: true}
+	first := p.after(&listSnapshot{})
 	link, _ := p.View().LinkBetween("a", "h")
 	if terms := first.list(hub).GetGuard(); len(terms.GetSegments()) != 4 || terms.GetLinks()[link.ID] != "a" {
 		t.Errorf("the hub gets %v", terms)
 	}
-	if terms := first.list(Site{Group: "a", Accepts: true}).GetGuard(); terms != nil {
+	if terms := first.list(Audience{Group: "a", AcceptsLinks: true}).GetGuard(); terms != nil {
 		t.Errorf("a tenant gets %v", terms)
 	}
 	p.announce("a", fsm.Name{C0: "a", C1: "b", C2: "c"})

@@ -61,7 +61,7 @@ func (n *Names) decode(v value) {
 	}
 	_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
 	for _, problem := range problems[:min(len(problems), maxProblems)] {
-		items[problem.Rule].failAt(problem.Key, problem.Err.Error())
+		items[problem.RuleIndex].failAt(problem.Key, problem.Err.Error())
 	}
 }
 
@@ -94,7 +94,7 @@ func ruleGroups(to *[]string) decode {
 }
 
 func checkRuleGroup(name string) error {
-	if !validGroup(name) || strings.ContainsFunc(name, namerules.Unseen) || strings.TrimSpace(name) != name {
+	if !validGroup(name) || strings.ContainsFunc(name, namerules.IsInvisibleOrCurly) || strings.TrimSpace(name) != name {
 		return fmt.Errorf("no group has the name %+.80q: accepted: %s, without curly quotes or characters that cannot be seen", name, acceptedGroup)
 	}
 	return nil

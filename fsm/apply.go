@@ -9,8 +9,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// MaxFailures bounds the failed routes that the state remembers of a node
-// (protocol C8).
+// MaxFailures is the most failed routes that the state stores for one node (protocol C8).
 const MaxFailures = 100
 
 // applier applies one command.
@@ -21,40 +20,42 @@ type applier struct {
 	term     uint64
 	command  *slimcppb.Command
 	random   *rand.PCG
-	// pairsChanged: a group that came or went changed which other groups are
-	// linked.
-	pairsChanged bool
+	// otherPairsChanged is true if the command has added or removed a group, and that has also added or
+	// removed edges between other groups.
+	otherPairsChanged bool
 	// graphBefore is the topology at the start of the command.
 	graphBefore *topology.Graph
-	// bystanders remembers the answers of bystander; looked up only.
-	bystanders map[string]bool
-	// blockedChanges is worked off when the command is.
+	// nonTransitCache caches the result of isNewNonTransitGroup by group. It is never iterated.
+	nonTransitCache map[string]bool
+	// blockedChanges collects what the command did that may make paths start or stop avoiding a pair of
+	// groups. updateBlockedPairs processes it after the command.
 	blockedChanges blockedChanges
-	// loading: a snapshot is being read, nothing is derived yet.
+	// loading is true while a snapshot is being loaded. The graph is not kept up to date then.
 	loading bool
-	// linkBudget is what the links that this entry makes and ends may yet cost.
+	// linkBudget is how much work this log entry may still spend on creating and deleting links. See
+	// entryLinkBudget.
 	linkBudget *int
-	// linksLimited: a pair may have got no link for lack of room.
-	linksLimited bool
-	// known is the newest schema that this binary knows.
-	known uint32
-	// checkpoint: the state after the entry is to be handed out.
-	checkpoint bool
+	// hitLinkLimit is true if the limit on links may have kept a pair of groups from getting a link.
+	hitLinkLimit bool
+	// knownSchema is the newest schema that this binary supports.
+	knownSchema uint32
+	// wantsCheckpoint is true if the state after this entry is to be passed to the checkpoint handler.
+	wantsCheckpoint bool
 }
 
 func (a *applier) index() uint64 { return a.position.Index }
 
-// now is the state's clock, never the machine's.
+// now returns the replicated clock of the state, never the machine's clock.
 func (a *applier) now() time.Time { return a.meta.Clock }
 
-// stamped is the leader's time for this command. Deadlines count from it: the state's clock stays
-// ahead once a leader's has been.
-func (a *applier) stamped() time.Time { return time.Unix(0, a.command.GetTimeUnixNanos()).UTC() }
+// commandTime returns the time with which the leader stamped this command. Deadlines count from it and
+// not from the state's clock, which stays ahead once any leader's clock has been ahead.
+func (a *applier) commandTime() time.Time { return time.Unix(0, a.command.GetTimeUnixNanos()).UTC() }
 
-// pick draws one of n candidates, which must be in order, from the command's
-// seed. The reduction is our own, so that a release of the library cannot change
-// what old entries mean (protocol X5).
-func (a *applier) pick(n int) int {
+// randomIndex returns a pseudo-random index below n, drawn from the command's seed. The list that the
+// caller picks from must be in a deterministic order. The reduction modulo n is done here, so that a
+// new release of math/rand cannot change what old entries mean (protocol X5).
+func (a *applier) randomIndex(n int) int {
 	if a.random == nil {
 		stream := a.position.Index<<16 | uint64(a.position.Command)
 		a.random = rand.NewPCG(a.command.GetSeed(), stream)
@@ -62,13 +63,13 @@ func (a *applier) pick(n int) int {
 	return int(a.random.Uint64() % uint64(n))
 }
 
-// apply runs the fences, then the command. A command that fails changes nothing but
-// the clock, the history and, of a session that it names, the sequence number.
+// apply checks the command's schema, request id, generation and term, and then runs it. A command that
+// fails changes only the clock, the audit history and the sequence number of a session that it names.
 func (a *applier) apply() Result {
 	schema := a.command.GetSchema()
 	switch {
-	case schema > a.known:
-		return Result{Err: schemaError("command", schema, a.known)}
+	case schema > a.knownSchema:
+		return Result{Err: schemaError("command", schema, a.knownSchema)}
 	case a.command.GetPayload() == nil:
 		return Result{Err: ErrUnknownCommand}
 	case schema > a.meta.ActiveSchema:
@@ -76,17 +77,17 @@ func (a *applier) apply() Result {
 	}
 	var result Result
 	if id := a.command.GetRequestId(); id != "" {
-		result = a.once(id, a.fenced)
+		result = a.applyOnce(id, a.applyIfNotStale)
 	} else {
-		result = a.fenced()
+		result = a.applyIfNotStale()
 	}
-	a.noteChange(result)
+	a.recordChange(result)
 	return result
 }
 
-// fenced applies a command unless it was decided under another generation of the
-// state or another leadership (protocol X3, C14).
-func (a *applier) fenced() Result {
+// applyIfNotStale applies a command unless it was proposed under another generation of the state or in
+// another leader's term (protocol X3, C14).
+func (a *applier) applyIfNotStale() Result {
 	if init, ok := a.command.GetPayload().(*slimcppb.Command_InitCluster); ok {
 		return a.initCluster(init.InitCluster)
 	}
@@ -96,33 +97,34 @@ func (a *applier) fenced() Result {
 		return Result{Err: ErrNotInitialised}
 	case a.command.GetGeneration() != a.meta.Generation:
 		return Result{Err: ErrStaleGeneration}
-	case a.command.GetTerm() != a.term && (a.command.GetTerm() != 0 || handler.leadersWork):
+	case a.command.GetTerm() != a.term && (a.command.GetTerm() != 0 || handler.leaderOnly):
 		return Result{Err: ErrStaleTerm}
 	}
-	a.meta.Clock = later(a.meta.Clock, a.stamped())
-	a.linksLimited, a.graphBefore = a.LinksFull(), a.graph
+	a.meta.Clock = laterTime(a.meta.Clock, a.commandTime())
+	a.hitLinkLimit, a.graphBefore = a.LinksFull(), a.graph
 	result := Result{Err: ErrInactiveSchema}
-	if a.meta.ActiveSchema >= handler.schema {
+	if a.meta.ActiveSchema >= handler.minSchema {
 		result = handler.apply(a, payload)
 	}
-	if a.pairsChanged {
-		a.topologyChanged()
+	if a.otherPairsChanged {
+		a.onTopologyChanged()
 	}
-	if a.linksLimited && !a.LinksFull() {
-		a.retryLinks()
+	if a.hitLinkLimit && !a.LinksFull() {
+		a.queueMissingLinks()
 	}
-	a.settleBlocked()
+	a.updateBlockedPairs()
 	return result
 }
 
-// askCheckpoint has the store hand out the state behind this entry.
-func (a *applier) askCheckpoint(*slimcppb.Checkpoint) Result {
-	a.checkpoint = true
+// requestCheckpoint makes the store pass the state after this entry to the checkpoint handler.
+func (a *applier) requestCheckpoint(*slimcppb.Checkpoint) Result {
+	a.wantsCheckpoint = true
 	return Result{}
 }
 
-// note changes nothing, since noteChange records who asked.
-func (a *applier) note(*slimcppb.Note) Result { return Result{} }
+// applyHistoryNote changes nothing. A Note command exists only so that recordChange adds its caller to
+// the audit history.
+func (a *applier) applyHistoryNote(*slimcppb.Note) Result { return Result{} }
 
 func (a *applier) initCluster(command *slimcppb.InitCluster) Result {
 	switch {
@@ -132,30 +134,30 @@ func (a *applier) initCluster(command *slimcppb.InitCluster) Result {
 		return Result{}
 	case a.meta.ClusterID != "":
 		return Result{Err: ErrInitialised}
-	case command.GetActiveSchema() > a.known:
-		return Result{Err: schemaError("cluster", command.GetActiveSchema(), a.known)}
+	case command.GetActiveSchema() > a.knownSchema:
+		return Result{Err: schemaError("cluster", command.GetActiveSchema(), a.knownSchema)}
 	}
-	a.meta.Clock = later(a.meta.Clock, a.stamped())
+	a.meta.Clock = laterTime(a.meta.Clock, a.commandTime())
 	a.meta.ActiveSchema = max(1, command.GetActiveSchema())
 	a.meta.ClusterID, a.meta.Generation = command.GetClusterId(), 1
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }
 
-// leaderStarted begins a leadership and ends what older boots of the leader's
-// replica left behind: their streams ended with their process (protocol S2).
-func (a *applier) leaderStarted(command *slimcppb.LeaderStarted) Result {
+// applyLeaderStarted records a new leader. It ends the node sessions that the leader's replica had
+// before it last restarted, since their streams ended with that process (protocol S2).
+func (a *applier) applyLeaderStarted(command *slimcppb.LeaderStarted) Result {
 	if command.GetTerm() != a.term {
 		return Result{Err: ErrStaleTerm}
 	}
 	replica, boot := command.GetReplicaId(), command.GetBootId()
 	a.meta.LeaderTerm, a.meta.LeaderReplica, a.meta.LeaderBoot = command.GetTerm(), replica, boot
-	a.endSessionsFor(replica, slimcppb.LossReason_LOSS_REASON_ENDED, func(other string) bool { return other != boot })
-	a.expelRestored()
+	a.endReplicaSessions(replica, slimcppb.LossReason_LOSS_REASON_ENDED, func(other string) bool { return other != boot })
+	a.expelEvictedNodes()
 	return Result{}
 }
 
-func (a *applier) forgetEnded(replica string, over func(boot string) bool) {
+func (a *applier) forgetEndedSessions(replica string, over func(boot string) bool) {
 	var forget []endedSession
 	for ended := range scanFrom(a.ended, endedSession{name: SessionName{ReplicaID: replica}}) {
 		if ended.name.ReplicaID != replica {
@@ -166,6 +168,6 @@ func (a *applier) forgetEnded(replica string, over func(boot string) bool) {
 		}
 	}
 	for _, ended := range forget {
-		a.allow(ended)
+		a.removeEndedSession(ended)
 	}
 }

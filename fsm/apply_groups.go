@@ -14,23 +14,25 @@ import (
 )
 
 const (
-	// SharedSecret is the kind of registration authentication that AddGroup serves.
+	// SharedSecret is the kind of registration authentication in which nodes prove their group with its
+	// secret. AddGroup requires it.
 	SharedSecret = "shared_secret"
-	// MinSecretBytes is the shortest registration secret that nodes can use.
+	// MinSecretBytes is the minimum length of a registration secret that nodes can use.
 	MinSecretBytes = 32
 )
 
-// Errors of the commands by which operators change groups. Their texts reach them.
+// Errors of the commands with which operators change groups. Operators see their texts.
 var (
 	ErrNotSharedSecret = errors.New("registration does not use shared secrets")
 	ErrShortSecret     = fmt.Errorf("secret is shorter than %d bytes", MinSecretBytes)
 )
 
-// membershipManaged says whether operators may change who may register.
-// Upstream's calls may not beside a file's topology.
-func (t *tables) membershipManaged(anyTopology bool) error {
+// checkSecretsEditable returns an error unless operators may add and remove the secrets of groups.
+// While a file manages the topology, that is allowed only through slim-cp's own API, whose calls set
+// anyTopology, and not through upstream's API.
+func (t *tables) checkSecretsEditable(anyTopology bool) error {
 	switch {
-	case t.ConfigManaged() && (!anyTopology || !t.witnesses()):
+	case t.ConfigManaged() && (!anyTopology || !t.hasWitnessSchema()):
 		return ErrConfigManaged
 	case t.fleet.GetRegistrationAuth() != SharedSecret:
 		return ErrNotSharedSecret
@@ -38,25 +40,27 @@ func (t *tables) membershipManaged(anyTopology bool) error {
 	return nil
 }
 
-// MaySetSecret returns ErrConfigManaged or ErrNotSharedSecret if AddGroup would. An encrypted
-// secret that the API has set can always be replaced, because its key may be lost.
+// MaySetSecret returns ErrConfigManaged or ErrNotSharedSecret if an AddGroup command for the group
+// would fail with one of these errors. An encrypted secret that was set through the API can always be
+// replaced, because its key may be lost.
 func (t *tables) MaySetSecret(group string) error {
 	if stored, ok := t.secrets.get(&Secret{Group: group}); ok && stored.KeyID != "" {
 		return nil
 	}
-	return t.membershipManaged(false)
+	return t.checkSecretsEditable(false)
 }
 
 func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 	secret := secretFromProto(command.GetSecret(), a.index())
-	if err := a.MaySetSecret(secret.Group); err != nil && a.membershipManaged(command.GetAnyTopology()) != nil {
+	if err := a.MaySetSecret(secret.Group); err != nil && a.checkSecretsEditable(command.GetAnyTopology()) != nil {
 		return Result{Err: err}
 	}
 	return a.setSecret(secret, time.Duration(command.GetKeepOldNanos()))
 }
 
-// setSecret gives a group a secret, and lets the one before live on for a while. Setting B twice
-// after A keeps A both times, so the command can be repeated. But an A that has ended stays so.
+// setSecret sets a group's secret, and keeps the previous secret valid for keepOld. Setting B twice
+// after A keeps A as the old secret both times, so the command can be repeated. An old secret that has
+// expired stays expired.
 func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 	if err := a.checkGroup(secret.Group); err != nil || secret.Group == "" {
 		return Result{Err: fmt.Errorf("%w: group %s", ErrInvalid, unicode15.Quote(secret.Group))}
@@ -65,44 +69,45 @@ func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 		return Result{Err: ErrShortSecret}
 	}
 	secret.Old = nil
-	if before, ok := a.Secret(secret.Group); ok && keepOld > 0 && a.witnesses() {
+	if before, ok := a.Secret(secret.Group); ok && keepOld > 0 && a.hasWitnessSchema() {
 		old := before.Proto()
 		if bytes.Equal(before.Value, secret.Value) {
 			old = before.Old
 		}
-		if until := old.GetUntilUnixNanos(); old != nil && (until == 0 || until > a.stamped().UnixNano()) {
+		if until := old.GetUntilUnixNanos(); old != nil && (until == 0 || until > a.commandTime().UnixNano()) {
 			secret.Old = &slimcppb.GroupSecret{
-				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.stamped().Add(keepOld)),
+				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.commandTime().Add(keepOld)),
 			}
 		}
 	}
 	a.secrets.set(secret)
-	a.secretGiven(secret.Group)
+	a.endSecretEviction(secret.Group)
 	return Result{}
 }
 
-// removeGroup drops a group's secret, whoever gave it, and evicts its nodes: they
-// would not be let in again (protocol D5).
+// removeGroup deletes a group's secret, whether the API or the file set it. It also evicts the group's
+// nodes, which could not register again (protocol D5).
 func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
-	if err := a.membershipManaged(command.GetAnyTopology()); err != nil {
+	if err := a.checkSecretsEditable(command.GetAnyTopology()); err != nil {
 		return Result{Err: err}
 	}
 	group := command.GetGroup()
 	if group == "" {
-		return Result{Err: fmt.Errorf("%w: group is empty", ErrInvalid)} // nodes without a group are in none
+		return Result{Err: fmt.Errorf("%w: group is empty", ErrInvalid)} // "" would select the nodes that have no group
 	}
 	if _, had := a.Secret(group); had {
-		a.secretLost(group)
+		a.evictUntilSecret(group)
 	}
 	a.secrets.delete(&Secret{Group: group})
 	a.dropFileSecret(group)
 	a.revokeInvitations(group)
-	a.expel(group, "")
+	a.expelNodes(group, "")
 	return Result{}
 }
 
-// RemovalDropsLimits reports whether RemoveGroup would also drop the configured limits. Apply
-// must do that under schemas without limits, to agree with the replicas of those versions.
+// RemovalDropsLimits reports whether a RemoveGroup command for the group would also drop the limits of
+// the fleet configuration. Versions older than the limits drop them as an unknown field, so under their
+// schemas Apply must do the same.
 func (t *tables) RemovalDropsLimits(group string) bool {
 	return t.meta.ActiveSchema < SecuritySchema && t.fleet.GetLimits() != nil &&
 		slices.ContainsFunc(t.fleet.GetSecrets(), func(s *slimcppb.GroupSecret) bool { return s.GetGroup() == group })
@@ -113,7 +118,7 @@ func (a *applier) dropFileSecret(group string) {
 	if at < 0 {
 		return
 	}
-	a.fleet = proto.CloneOf(a.fleet) // older views share it
+	a.fleet = proto.CloneOf(a.fleet) // older views share the fleet configuration
 	a.fleet.Secrets = slices.Delete(a.fleet.GetSecrets(), at, at+1)
 	if a.meta.ActiveSchema < SecuritySchema {
 		a.fleet.Limits = nil // older versions drop the fields that they do not know

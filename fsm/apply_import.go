@@ -11,18 +11,18 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ImportSchema is the first with ImportDatabase.
+// ImportSchema is the first schema that has the command ImportDatabase.
 const ImportSchema = 4
 
-// ImportedDatabase returns the hash of the database of upstream that the cluster has
-// imported, "" if it has imported none.
+// ImportedDatabase returns the SHA-256 of the upstream database that the cluster has imported, or "" if
+// it has imported none.
 func (t *tables) ImportedDatabase() string { return t.meta.ImportedDatabase }
 
 // HasAPISecret reports whether a group's secret was set through the API, or imported.
 func (t *tables) HasAPISecret(group string) bool { return t.secrets.has(&Secret{Group: group}) }
 
-// importDatabase adds all of a database or nothing. It replaces nothing that operators
-// have set through the API, since that is newer than the file.
+// importDatabase imports the segments and secrets of an upstream database, all or nothing. It
+// overwrites nothing that operators have set through the API, since that is newer than the database.
 func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 	switch {
 	case a.meta.ImportedDatabase != "":
@@ -37,14 +37,14 @@ func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 	for _, secret := range command.GetSecrets() {
 		if !a.HasAPISecret(secret.GetGroup()) {
 			a.secrets.set(secretFromProto(secret, a.index()))
-			a.secretGiven(secret.GetGroup())
+			a.endSecretEviction(secret.GetGroup())
 		}
 	}
 	for _, segment := range command.GetSegments() {
 		a.importSegment(segment, command.GetGroups())
 	}
 	if len(command.GetSegments()) > 0 {
-		a.topologyChanged()
+		a.onTopologyChanged()
 	}
 	return Result{}
 }
@@ -64,7 +64,7 @@ func (a *applier) importSegment(segment *slimcppb.ImportedSegment, groups []stri
 
 func checkImport(command *slimcppb.ImportDatabase) error {
 	if !isSHA256(command.GetSha256()) {
-		return fmt.Errorf("%s is not a SHA-256", unicode15.Quote(shown(command.GetSha256())))
+		return fmt.Errorf("%s is not a SHA-256", unicode15.Quote(shortenValue(command.GetSha256())))
 	}
 	for _, group := range command.GetGroups() {
 		if err := CheckGroup(group); err != nil {
@@ -82,7 +82,7 @@ func checkImport(command *slimcppb.ImportDatabase) error {
 		if err := CheckSegmentName(name); err != nil {
 			return err
 		}
-		if seen[name] { // each would sort the links again
+		if seen[name] { // each duplicate would sort the segment's edges again
 			return fmt.Errorf("segment %s is there twice", unicode15.Quote(name))
 		}
 		seen[name] = true
@@ -95,10 +95,10 @@ func checkImport(command *slimcppb.ImportDatabase) error {
 	return nil
 }
 
-// CheckSegmentName says what is wrong with the name of a new segment.
+// CheckSegmentName returns an error if name is not valid for a new segment.
 func CheckSegmentName(name string) error {
 	if name == "" || len(name) > maxIDBytes || strings.ContainsFunc(name, unicode15.IsControl) {
-		return fmt.Errorf("segment name %s must have 1 to %d bytes and no control characters", unicode15.Quote(shown(name)), maxIDBytes)
+		return fmt.Errorf("segment name %s must have 1 to %d bytes and no control characters", unicode15.Quote(shortenValue(name)), maxIDBytes)
 	}
 	return nil
 }
@@ -108,12 +108,12 @@ func isSHA256(text string) bool {
 	return err == nil && len(sum) == sha256.Size
 }
 
-func (j *judge) judgeImport() {
-	switch hash := j.meta.ImportedDatabase; {
+func (v *validator) validateImport() {
+	switch hash := v.meta.ImportedDatabase; {
 	case hash == "":
-	case j.meta.ActiveSchema < ImportSchema:
-		j.say("a database was imported, which schema %d does not know", j.meta.ActiveSchema)
+	case v.meta.ActiveSchema < ImportSchema:
+		v.addProblem("a database was imported, which schema %d does not know", v.meta.ActiveSchema)
 	case !isSHA256(hash):
-		j.say("the hash of the imported database, %q, is not a SHA-256", shown(hash))
+		v.addProblem("the hash of the imported database, %q, is not a SHA-256", shortenValue(hash))
 	}
 }

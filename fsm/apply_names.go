@@ -6,21 +6,23 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// announce applies what a session says about its names (protocol S3, N5).
+// announce applies a session's announcements and withdrawals of names (protocol S3, N5).
 func (a *applier) announce(command *slimcppb.Announce) Result {
-	node, session, err := a.sequenced(command.GetSession(), command.GetSequence())
+	node, session, err := a.advanceSessionSequence(command.GetSession(), command.GetSequence())
 	if err != nil {
 		return Result{Err: err}
 	}
-	defer a.resyncIfRoom(node, a.namesFull(node))
+	defer a.resyncIfBelowLimit(node, a.atNameLimit(node))
 	if now, _ := node.CommandSession(); session.Held && now.Continued && now.Epoch > session.Epoch {
-		// The sidecar has left this session, and has sent the same notices elsewhere. A name may have ended since.
-		a.resync(node.ID)
+		// This command is from an older session: the sidecar has opened a newer one, and has sent the
+		// same announcements there. One of these names may have been withdrawn since, so the leader
+		// must read the node's route list.
+		a.requestNodeResync(node.ID)
 	}
 	for _, change := range command.GetChanges() {
 		name, err := nameFromProto(change.GetName())
 		if err != nil {
-			continue // southbound checks names; one bad one must not lose the rest
+			continue // southbound validates names; one bad name must not lose the rest
 		}
 		switch {
 		case !change.GetWithdraw():
@@ -32,9 +34,9 @@ func (a *applier) announce(command *slimcppb.Announce) Result {
 	return Result{}
 }
 
-// sequenced finds the session of an Announce or ClaimLink and takes its
-// sequence number: one counter for both (protocol S3).
-func (a *applier) sequenced(name *slimcppb.SessionName, sequence uint64) (*Node, Session, error) {
+// advanceSessionSequence looks up the session of an Announce or ClaimLink, and stores the command's sequence
+// number if it is higher than the last one. Both commands share one counter (protocol S3).
+func (a *applier) advanceSessionSequence(name *slimcppb.SessionName, sequence uint64) (*Node, Session, error) {
 	wanted := sessionNameFromProto(name)
 	node, ok := a.SessionNode(wanted)
 	if !ok {
@@ -50,29 +52,30 @@ func (a *applier) sequenced(name *slimcppb.SessionName, sequence uint64) (*Node,
 	changed := *node
 	changed.Sessions = slices.Clone(node.Sessions)
 	changed.Sessions[at].Sequence = sequence
-	a.nodes.set(&changed) // no index knows the sequence
+	a.nodes.set(&changed) // the sequence number is in no index, so setNode is not needed
 	return &changed, changed.Sessions[at], nil
 }
 
 func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool) {
-	if record, at, ok := a.announcement(name, node.ID); ok {
+	if record, at, ok := a.findAnnouncer(name, node.ID); ok {
 		a.announceAgain(record, at, epoch, replay)
 		return
 	}
-	if a.namesFull(node) {
+	if a.atNameLimit(node) {
 		a.changes.KeptOut = append(a.changes.KeptOut, node.ID)
 		return
 	}
 	a.tombstones.delete(&Tombstone{Name: name, Announcer: Announcer{NodeID: node.ID}})
-	for range a.tombstonesOf(name) { // The node may still have a route to that former announcer.
-		replay = replay || a.witnesses()
+	for range a.tombstonesOf(name) { // A tombstone means that the node may still have a route to a former announcer of the name.
+		replay = replay || a.hasWitnessSchema()
 		break
 	}
 	a.appendAnnouncer(name, Announcer{NodeID: node.ID, Group: node.Group, First: a.position, Epoch: epoch, SaidAt: a.index(), Replayed: replay})
 }
 
-// announceAgain notes another announcement of what a node announces already. It
-// changes no route; it matters when the name is withdrawn (protocol N7).
+// announceAgain records that a node has announced a name that it already announces. That changes no
+// route, but decides whether a later withdrawal must be checked against the node's route list (protocol
+// N7).
 func (a *applier) announceAgain(record *NameRecord, at int, epoch uint64, replay bool) {
 	changed := record.Announcers[at]
 	switch {
@@ -82,33 +85,35 @@ func (a *applier) announceAgain(record *NameRecord, at int, epoch uint64, replay
 		changed.Repeated = true
 	}
 	changed.SaidAt, changed.DoubtedAt = a.index(), 0
-	a.serviceReturned(record.Name, changed)
+	a.clearLostService(record.Name, changed)
 	a.setAnnouncer(record, at, changed)
 }
 
-// withdraw applies a node's own withdrawal. Of a name that the node never
-// announced it is a hint that the node lost a link (protocol N7).
+// withdraw applies a node's withdrawal of a name. If the node never announced that name, it may have
+// lost a link over which it routed the name, so the leader is made to read its route and connection
+// lists (protocol N7).
 func (a *applier) withdraw(name Name, node *Node, epoch uint64) {
 	a.changes.Forgotten = append(a.changes.Forgotten, NodeName{NodeID: node.ID, Name: name})
-	record, at, ok := a.announcement(name, node.ID)
+	record, at, ok := a.findAnnouncer(name, node.ID)
 	if !ok {
-		a.resync(node.ID)
+		a.requestNodeResync(node.ID)
 		return
 	}
 	if epoch < record.Announcers[at].Epoch {
-		return // an older session knows less (protocol S3)
+		return // an older session cannot withdraw a newer one's name (protocol S3)
 	}
 	if announcer := record.Announcers[at]; announcer.Replayed || announcer.Repeated || len(record.Announcers) > 1 {
-		// Another application of the node may serve the name, or what ended is a
-		// link over which the node routed it: its own table tells.
-		a.doubt(record, at)
+		// The withdrawal may be false: another application on the node may still serve the name, or the
+		// node may only have lost a link over which it routed the name. Its route list decides.
+		a.markWithdrawalUnverified(record, at)
 		return
 	}
 	a.removeAnnouncer(record, at)
 }
 
-// doubt keeps a name until an audit has said whether it was withdrawn.
-func (a *applier) doubt(record *NameRecord, at int) {
+// markWithdrawalUnverified records that a node has withdrawn a name, but keeps the announcement until
+// the leader has checked the withdrawal against the node's route list.
+func (a *applier) markWithdrawalUnverified(record *NameRecord, at int) {
 	changed := record.Announcers[at]
 	changed.DoubtedAt = a.index()
 	a.setAnnouncer(record, at, changed)
@@ -117,20 +122,21 @@ func (a *applier) doubt(record *NameRecord, at int) {
 	}
 }
 
-// audited takes the outcome of an audit (protocol N8). It touches only names
-// about which the node said nothing since its list was asked for.
-func (a *applier) audited(node *Node, audit *slimcppb.Audit) {
+// applyRouteListAudit corrects a node's announcements in the state from the names that the leader has
+// found in the node's route list (protocol N8). It skips names that the node has announced or withdrawn
+// since the list was requested.
+func (a *applier) applyRouteListAudit(node *Node, audit *slimcppb.Audit) {
 	if node.State != NodePresent {
 		return
 	}
-	defer a.resyncIfRoom(node, a.namesFull(node))
+	defer a.resyncIfBelowLimit(node, a.atNameLimit(node))
 	session, _ := node.CommandSession()
 	find := func(message *slimcppb.Name) (*NameRecord, int, bool) {
 		name, err := nameFromProto(message)
 		if err != nil {
 			return nil, 0, false
 		}
-		return a.announcement(name, node.ID)
+		return a.findAnnouncer(name, node.ID)
 	}
 	for _, message := range audit.GetPresent() {
 		name, err := nameFromProto(message)
@@ -157,9 +163,9 @@ func (a *applier) audited(node *Node, audit *slimcppb.Audit) {
 	}
 }
 
-// resync asks the leader to look at a node's lists. A node reports a lost link
-// name by name: one hint a batch is enough.
-func (a *applier) resync(nodeID string) {
+// requestNodeResync makes the leader read a node's route and connection lists. It merges consecutive
+// requests for one node, since a node that loses a link withdraws its names one by one.
+func (a *applier) requestNodeResync(nodeID string) {
 	if n := len(a.changes.Resync); n == 0 || a.changes.Resync[n-1] != nodeID {
 		a.changes.Resync = append(a.changes.Resync, nodeID)
 	}
@@ -169,7 +175,7 @@ func (a *applier) removeAnnouncer(record *NameRecord, at int) {
 	removed := record.Announcers[at]
 	a.tombstones.set(&Tombstone{
 		Name: record.Name,
-		// What matters for a live announcement only is dropped, as the snapshot does.
+		// The tombstone drops the fields that matter only for a live announcement, as a snapshot does.
 		Announcer: Announcer{NodeID: removed.NodeID, Group: removed.Group, First: removed.First, Epoch: removed.Epoch},
 		Revision:  a.index(),
 		RemovedAt: a.now(),
@@ -177,17 +183,17 @@ func (a *applier) removeAnnouncer(record *NameRecord, at int) {
 	a.dropAnnouncer(record, at)
 }
 
-// withdrawAll ends everything that a departing node announces.
-func (a *applier) withdrawAll(nodeID string) {
+// withdrawAllNames withdraws all names of a departing node.
+func (a *applier) withdrawAllNames(nodeID string) {
 	for _, name := range slices.Collect(a.NamesOf(nodeID)) {
-		if record, at, ok := a.announcement(name, nodeID); ok {
+		if record, at, ok := a.findAnnouncer(name, nodeID); ok {
 			a.removeAnnouncer(record, at)
 		}
 	}
 }
 
-// announcement finds a node among the announcers of a name.
-func (t *tables) announcement(name Name, nodeID string) (record *NameRecord, at int, ok bool) {
+// findAnnouncer returns the record of a name, and the position of a node among its announcers.
+func (t *tables) findAnnouncer(name Name, nodeID string) (record *NameRecord, at int, ok bool) {
 	if record, ok = t.NameRecord(name); !ok {
 		return nil, 0, false
 	}
@@ -195,7 +201,8 @@ func (t *tables) announcement(name Name, nodeID string) (record *NameRecord, at 
 	return record, at, at >= 0
 }
 
-// purgeTombstones drops what the leader found confirmed and old enough.
+// purgeTombstones removes the tombstones and deleted links that the leader lists in the command: they
+// are old enough, and the nodes have confirmed the removal of their routes or connections.
 func (a *applier) purgeTombstones(command *slimcppb.PurgeTombstones) Result {
 	for _, key := range command.GetKeys() {
 		name, err := nameFromProto(key.GetName())

@@ -8,11 +8,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxEnded bounds the names of sessions that ended before they were registered.
-const maxEnded = 10_000
+// maxEndedSessions is how many ended sessions the state remembers, in order to refuse a RegisterNode
+// command that arrives after its session has ended.
+const maxEndedSessions = 10_000
 
-// registerNode opens a session, checks the node's links against its report and
-// makes the links that its group lacks (protocol S2, A9).
+// registerNode opens a session, compares the node's links with the connections that it reports, and
+// creates the links that its group lacks (protocol S2, A9).
 func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	name := sessionNameFromProto(command.GetSession())
 	if node, ok := a.SessionNode(name); ok {
@@ -25,7 +26,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		return Result{Err: fmt.Errorf("%w: no session name", ErrInvalid)}
 	}
 	if a.ReplicaRemoved(name.ReplicaID) {
-		return Result{Err: ErrReplicaRemoved} // nobody would end the session
+		return Result{Err: ErrReplicaRemoved} // a removed replica would never report the end of this session
 	}
 	if err := a.checkNodeID(command.GetGroup(), command.GetNode()); err != nil {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
@@ -37,21 +38,21 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	if limit := a.RegistrationLimit(command.GetGroup(), command.GetNode()); limit != "" && !resumed {
 		return Result{Err: fmt.Errorf("%w: limits.%s", ErrOverLimit, limit)}
 	}
-	if err := a.authenticate(name, command); err != nil {
+	if err := a.checkSecretAndToken(name, command); err != nil {
 		return Result{Err: err}
 	}
 	session := Session{
 		Name:         name,
 		Epoch:        cmp.Or(command.GetProvisionalEpoch(), a.index()),
-		Details:      a.details(command),
+		Details:      a.connectionDetails(command),
 		PeerAddress:  command.GetPeerAddress(),
 		Resumed:      resumed,
 		RegisteredAt: a.now(),
-		Held:         command.GetHeld() && a.witnesses(),
-		Continued:    command.GetContinued() && a.witnesses(),
+		Held:         command.GetHeld() && a.hasWitnessSchema(),
+		Continued:    command.GetContinued() && a.hasWitnessSchema(),
 		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= LinkKeySchema,
 	}
-	if a.witnesses() {
+	if a.hasWitnessSchema() {
 		session.Credential = command.GetCredential()
 	}
 	node, detailsBefore := a.openSession(command, session)
@@ -60,19 +61,19 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	}
 	if newest, _ := node.CommandSession(); newest.Name == name {
 		if !command.GetResumed() && !session.Continued {
-			a.syncLinks(node, command.GetLinks())
+			a.syncReportedLinks(node, command.GetLinks())
 		}
 		if !slices.Equal(detailsBefore, node.Details) {
-			a.refreshEndpoint(node)
+			a.updateLinksToEndpoint(node)
 		}
 	}
-	a.trustLinks(node)
+	a.stopAvoidingLinks(node)
 	a.ensureLinks(node.Group, node.ID)
 	return Result{NodeID: node.ID, Epoch: session.Epoch}
 }
 
-// details returns what a registration says of how the node can be reached.
-func (a *applier) details(command *slimcppb.RegisterNode) []ConnectionDetail {
+// connectionDetails returns the endpoints in a registration, without the fields that the active schema lacks.
+func (a *applier) connectionDetails(command *slimcppb.RegisterNode) []ConnectionDetail {
 	details := detailsFromProto(command.GetDetails())
 	for i := range details {
 		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= HistorySchema
@@ -81,15 +82,15 @@ func (a *applier) details(command *slimcppb.RegisterNode) []ConnectionDetail {
 	return details
 }
 
-// openSession stores the node with its new session and returns it, with the
-// details that it had before.
+// openSession stores the node with its new session. It returns the node and the node's previous
+// connection details.
 func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (*Node, []ConnectionDetail) {
 	id := NodeID(command.GetGroup(), command.GetNode())
 	old, known := a.Node(id)
 	node := &Node{ID: id, Group: command.GetGroup(), LocalID: command.GetNode(), CreatedAt: a.now()}
 	if known && old.State == NodeLeaving {
-		// The node is back before its old streams have ended: it is judged afresh
-		// (protocol D5).
+		// A leaving node has registered again before its old streams have ended. It is treated as a new
+		// node (protocol D5).
 		a.removeNode(old)
 		known, node.DrainedAt, node.DrainedIndex = false, old.DrainedAt, old.DrainedIndex
 	}
@@ -105,62 +106,61 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	node.State = NodePresent
 	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
-		newCommandSession(node, newest)
+		setCommandSession(node, newest)
 		if known {
-			node.Aside = a.asideAfter(session, old)
+			node.Aside = a.asideAfterRegistration(session, old)
 		} else {
-			node.Aside = a.asideOfNewcomer(node.Group)
+			node.Aside = a.asideOfNewNode(node.Group)
 		}
-		if a.holdsDown() && (!known || !session.Continued && !session.Resumed) {
+		if a.hasHoldDownSchema() && (!known || !session.Continued && !session.Resumed) {
 			node.StartedAt = a.now()
 		}
 	}
 	a.setNode(node)
-	a.nodeChanged(id)
+	a.addNodeToFeed(id)
 	return node, detailsBefore
 }
 
-// newCommandSession makes a session the one that is pushed to: what an older one
-// confirmed does not count for it (protocol S4).
-func newCommandSession(node *Node, session Session) {
+// setCommandSession makes a session the one that receives the node's commands. It clears the index that
+// earlier sessions have confirmed and the routes that they have refused (protocol S4).
+func setCommandSession(node *Node, session Session) {
 	node.Details = session.Details
 	node.Acked, node.Wait = 0, RouteWait{}
 	node.Failures, node.StaleLinks = nil, nil
 	node.Silent = false
 }
 
-// sessionLost ends a session and bars its name, since a registration of it may
-// still be under way (protocol S2).
-func (a *applier) sessionLost(command *slimcppb.SessionLost) Result {
+// applySessionLost ends a session, and refuses any later registration under that session's name, since
+// its RegisterNode command may still be in flight (protocol S2).
+func (a *applier) applySessionLost(command *slimcppb.SessionLost) Result {
 	name := sessionNameFromProto(command.GetSession())
 	if name.IsZero() {
 		return Result{Err: fmt.Errorf("%w: no session name", ErrInvalid)}
 	}
-	a.nodeGone(command.GetGoneNodeId(), name)
+	a.applyNodeGone(command.GetGoneNodeId(), name)
 	a.endSession(name, command.GetReason())
 	if command.GetGoodbye() {
-		a.takeGoodbye(command.GetGoneNodeId(), name)
+		a.applyGoodbye(command.GetGoneNodeId(), name)
 	}
-	a.deny(endedSession{name: name, index: a.index()})
+	a.addEndedSession(endedSession{name: name, index: a.index()})
 	return Result{}
 }
 
-// deny remembers that a session is over, so that a registration of its name that
-// comes behind does not revive it. The oldest are forgotten: a proposal is not
-// under way for ever.
-func (a *applier) deny(ended endedSession) {
+// addEndedSession records that a session has ended, so that a late RegisterNode with its name does not
+// revive it. The oldest records are evicted, since no proposal stays in flight for ever.
+func (a *applier) addEndedSession(ended endedSession) {
 	if a.ended.has(ended) {
 		return
 	}
-	if a.ended.len() >= maxEnded {
+	if a.ended.len() >= maxEndedSessions {
 		oldest, _ := a.endedOrder.first()
-		a.allow(oldest)
+		a.removeEndedSession(oldest)
 	}
 	a.ended.set(ended)
 	a.endedOrder.set(ended)
 }
 
-func (a *applier) allow(ended endedSession) {
+func (a *applier) removeEndedSession(ended endedSession) {
 	a.ended.delete(ended)
 	a.endedOrder.delete(ended)
 }
@@ -177,27 +177,27 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
 		node.Silent = false
 	} else if newest.Name != before.Name {
-		newCommandSession(&node, newest)
-		node.Aside = a.asideAfterDuplicate(old)
+		setCommandSession(&node, newest)
+		node.Aside = a.asideAfterSessionSwitch(old)
 	}
 	a.setNode(&node)
-	a.nodeChanged(node.ID)
+	a.addNodeToFeed(node.ID)
 	if !node.Connected() {
-		a.confirmDeleted(node.ID)
+		a.markDeletedLinksGone(node.ID)
 	}
 	if node.State == NodePresent && !slices.Equal(old.Details, node.Details) {
-		a.refreshEndpoint(&node)
+		a.updateLinksToEndpoint(&node)
 	}
 	switch {
 	case !old.Silent || node.Silent:
 	case node.Connected():
-		a.answersAgain(&node) // by an older session
+		a.clearHungDials(&node) // an older session has taken over from the silent one
 	default:
 		a.ensureLinks(node.Group, node.ID)
 	}
 }
 
-// deregisterNode begins the end of a node that says goodbye (protocol D5).
+// deregisterNode marks a node that has deregistered as leaving, and takes its links and names away (protocol D5).
 func (a *applier) deregisterNode(command *slimcppb.DeregisterNode) Result {
 	node, ok := a.SessionNode(sessionNameFromProto(command.GetSession()))
 	if !ok {
@@ -209,7 +209,7 @@ func (a *applier) deregisterNode(command *slimcppb.DeregisterNode) Result {
 	return Result{NodeID: node.ID}
 }
 
-// departNode gives up a node that did not come back (protocol D1).
+// departNode marks a node as departed because it has not reconnected in time (protocol D1).
 func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 	node, ok := a.Node(command.GetNodeId())
 	switch {
@@ -224,20 +224,20 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 	return Result{NodeID: node.ID}
 }
 
-// depart takes a node's links and names away from it.
+// depart sets a node's state to departed or leaving, reassigns its links and withdraws its names.
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
-	node.State, node.SiblingFaults, node.LastNames = state, nil, a.lastNames(node.ID)
-	node.Lost = a.lostWith(&node)
+	node.State, node.SiblingFaults, node.LastNames = state, nil, a.summarizeLastNames(node.ID)
+	node.Lost = a.servicesLostWith(&node)
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
-	a.nodeChanged(node.ID)
-	a.departLinks(&node)
-	a.withdrawAll(node.ID)
+	a.addNodeToFeed(node.ID)
+	a.reassignLinks(&node)
+	a.withdrawAllNames(node.ID)
 }
 
-// nodeLeft removes a node whose streams have ended.
-func (a *applier) nodeLeft(command *slimcppb.NodeLeft) Result {
+// removeLeavingNode removes a leaving node whose streams have ended. A drained node keeps its record.
+func (a *applier) removeLeavingNode(command *slimcppb.NodeLeft) Result {
 	node, ok := a.Node(command.GetNodeId())
 	if !ok {
 		return Result{}
@@ -246,45 +246,47 @@ func (a *applier) nodeLeft(command *slimcppb.NodeLeft) Result {
 		return Result{Err: ErrStale}
 	}
 	if node.Drained() {
-		a.keepDeparted(node)
+		a.keepAsDeparted(node)
 	} else {
 		a.dropNode(node)
 	}
 	return Result{}
 }
 
-// nodeReconciled takes the outcome of a push (protocol C8).
-func (a *applier) nodeReconciled(command *slimcppb.NodeReconciled) Result {
-	old, err := a.commandSession(command.GetNodeId(), command.GetSession())
+// applyNodeReconciled records a node's answers to the leader's commands: the results of dials, the
+// refused routes, and the log index up to which the node has confirmed its routes (protocol C8).
+func (a *applier) applyNodeReconciled(command *slimcppb.NodeReconciled) Result {
+	old, err := a.nodeOfCommandSession(command.GetNodeId(), command.GetSession())
 	if err != nil {
 		return Result{Err: err}
 	}
 	for _, ack := range command.GetLinks() {
-		a.linkAcked(old, ack)
+		a.applyLinkAck(old, ack)
 	}
-	old, _ = a.Node(old.ID) // A failed dial may have marked the node as releasing.
+	old, _ = a.Node(old.ID) // Reload the node: a failed dial may have set its Releasing field.
 	node := *old
 	node.Acked = max(node.Acked, min(command.GetIndex(), a.index()))
-	node.Failures = a.failures(old, command.GetFailures())
-	if a.flows() {
+	node.Failures = a.mergeRouteFailures(old, command.GetFailures())
+	if a.hasFlowSchema() {
 		stale := command.GetStaleLinks()
 		node.StaleLinks = slices.Sorted(slices.Values(stale[:min(len(stale), MaxFailures)]))
-		a.linksTested(old, command.GetTestedLinks())
+		a.markLinksTested(old, command.GetTestedLinks())
 	}
-	if a.witnesses() {
+	if a.hasWitnessSchema() {
 		node.Wait = routeWaitFromProto(command.GetWait())
 	}
-	a.nodes.set(&node) // no index knows these fields
+	a.nodes.set(&node) // these fields are in no index, so setNode is not needed
 	for _, id := range command.GetGoneLinks() {
 		if link, ok := a.Link(id); ok && !link.Live() && !link.Gone && link.SourceNode == node.ID {
-			a.markGone(link)
+			a.markLinkGone(link)
 		}
 	}
 	return Result{NodeID: node.ID}
 }
 
-// commandSession returns the node if the session is the one pushed to.
-func (a *applier) commandSession(nodeID string, session *slimcppb.SessionName) (*Node, error) {
+// nodeOfCommandSession returns the node with the given id if session is the one that receives its
+// commands, and an error otherwise.
+func (a *applier) nodeOfCommandSession(nodeID string, session *slimcppb.SessionName) (*Node, error) {
 	node, ok := a.Node(nodeID)
 	if !ok {
 		return nil, ErrUnknownNode
@@ -295,9 +297,9 @@ func (a *applier) commandSession(nodeID string, session *slimcppb.SessionName) (
 	return node, nil
 }
 
-// failures are all that the node has now; a failure keeps its time while its
-// text stays the same.
-func (a *applier) failures(node *Node, reported []*slimcppb.RouteFailure) []RouteFailure {
+// mergeRouteFailures converts a report of all of a node's failed routes to its new list of failures. A
+// failure that was already known with the same error text keeps its time.
+func (a *applier) mergeRouteFailures(node *Node, reported []*slimcppb.RouteFailure) []RouteFailure {
 	var failures []RouteFailure
 	for _, report := range reported {
 		name, err := nameFromProto(report.GetName())
@@ -323,9 +325,10 @@ func compareFailures(a, b RouteFailure) int {
 	return cmp.Or(cmp.Compare(a.LinkID, b.LinkID), a.Name.Compare(b.Name))
 }
 
-// observed takes what the leader read from a node's lists.
-func (a *applier) observed(command *slimcppb.Observed) Result {
-	node, err := a.commandSession(command.GetNodeId(), command.GetSession())
+// applyNodeObservation records what the leader has observed of a node: whether it is silent, which links are
+// up or down, and which names it serves.
+func (a *applier) applyNodeObservation(command *slimcppb.Observed) Result {
+	node, err := a.nodeOfCommandSession(command.GetNodeId(), command.GetSession())
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -333,24 +336,25 @@ func (a *applier) observed(command *slimcppb.Observed) Result {
 		changed := *node
 		changed.Silent = command.GetSilent()
 		a.setNode(&changed)
-		a.nodeChanged(changed.ID)
+		a.addNodeToFeed(changed.ID)
 		if changed.Silent {
-			a.moveUnmadeLinks(&changed, command.GetHungLinks())
+			a.moveUnconnectedLinks(&changed, command.GetHungLinks())
 		} else {
-			a.answersAgain(&changed)
+			a.clearHungDials(&changed)
 		}
 	}
 	for _, seen := range command.GetLinks() {
-		a.linkObserved(node, seen)
+		a.applyLinkObservation(node, seen)
 	}
 	for _, id := range command.GetDriftedLinks() {
-		// The routes are pending again until they are repaired (protocol C15).
+		// The node's routes over this link have drifted from the state. A new revision makes them
+		// pending until they are repaired (protocol C15).
 		if link, ok := a.Link(id); ok && link.Live() && (link.SourceNode == node.ID || link.DestNode == node.ID) {
-			a.changeLink(link, a.bumpRevision)
+			a.changeLink(link, a.bumpLinkRevision)
 		}
 	}
 	if audit := command.GetAudit(); audit != nil {
-		a.audited(node, audit)
+		a.applyRouteListAudit(node, audit)
 	}
 	return Result{NodeID: node.ID}
 }
@@ -358,12 +362,12 @@ func (a *applier) observed(command *slimcppb.Observed) Result {
 // dropNode removes a node's record.
 func (a *applier) dropNode(node *Node) {
 	a.removeNode(node)
-	a.nodeChanged(node.ID)
-	a.confirmDeleted(node.ID)
+	a.addNodeToFeed(node.ID)
+	a.markDeletedLinksGone(node.ID)
 }
 
-// expireNodes removes records of nodes that the leader found departed for the
-// retention, or replaced.
+// expireNodes removes the nodes that the leader lists in the command: they have been departed for
+// longer than node_retention, or another pod has replaced them.
 func (a *applier) expireNodes(command *slimcppb.ExpireNodes) Result {
 	for _, id := range command.GetNodeIds() {
 		if node, ok := a.Node(id); ok && node.State == NodeDeparted && !node.Connected() && !node.Drained() {

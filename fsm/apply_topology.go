@@ -13,28 +13,27 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Errors of the commands by which operators change the topology. Their texts reach
-// them.
+// Errors of the commands with which operators change the topology. Operators see their texts.
 var (
 	ErrConfigManaged  = errors.New("topology is config-managed; change the config file and run \"slim-cp topology apply --config FILE\"")
 	ErrUnknownSegment = errors.New("no such segment")
 	ErrDefaultSegment = errors.New("the default segment cannot be removed; remove its links instead")
 	ErrUnknownEdge    = errors.New("no such link in the segment")
-	// ErrFleetChanged refuses a change that was made to an older fleet configuration.
+	// ErrFleetChanged refuses a change that is based on an older revision of the fleet configuration.
 	ErrFleetChanged = errors.New("the fleet configuration has changed since that index: read it again, and repeat your change")
 )
 
-// setFleetConfig replaces the fleet configuration, and notes what the file of the
-// replica that presents it says (protocol T1, T2).
+// setFleetConfig replaces the fleet configuration. If a replica has submitted it from its configuration
+// file, that file's fingerprint is stored with the replica (protocol T1, T2).
 func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
-	if read := command.GetIfIndex(); a.witnesses() && read != 0 && read != a.meta.FleetRevision {
+	if read := command.GetIfIndex(); a.hasWitnessSchema() && read != 0 && read != a.meta.FleetRevision {
 		return Result{Err: ErrFleetChanged}
 	}
-	if err := a.acceptRendered(command.GetConfig(), command.GetRendered()); err != nil {
+	if err := a.validateTemplateOutput(command.GetConfig(), command.GetRendered()); err != nil {
 		return Result{Err: err}
 	}
 	if id := command.GetReplicaId(); id != "" {
-		// The fingerprint says what the replica's file presented (protocol T2).
+		// The fingerprint identifies the file that the replica has submitted (protocol T2).
 		if err := a.changeReplica(id, func(r *Replica) { r.Fingerprint = bytes.Clone(command.GetFingerprint()) }); err != nil {
 			return Result{Err: err}
 		}
@@ -43,52 +42,54 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 		return Result{}
 	}
 	if !proto.Equal(a.fleet.GetLimits(), command.GetConfig().GetLimits()) {
-		a.resyncFullNodes()
+		a.resyncNodesAtNameLimit()
 	}
-	before, rendered, enforcers := a.fleet, a.rendered, a.enforcers()
+	before, rendered, enforcers := a.fleet, a.rendered, a.guardEnforcingGroups()
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
 	a.changes.Fleet = true
 	if !proto.Equal(before.GetNames(), a.fleet.GetNames()) {
-		a.rulesChanged()
+		a.onNameRulesChanged()
 	}
-	if !slices.Equal(enforcers, a.enforcers()) {
-		a.guardChanged()
+	if !slices.Equal(enforcers, a.guardEnforcingGroups()) {
+		a.onGuardChanged()
 	} else if !proto.Equal(before.GetTopology(), a.fleet.GetTopology()) || !sameSegments(rendered, a.rendered) {
-		a.topologyChanged() // anything else leaves the paths as they are
+		a.onTopologyChanged() // other changes of the configuration affect no path
 	}
-	a.followSecrets(before)
+	a.updateSecretEvictions(before)
 	return Result{}
 }
 
-// rulesChanged gives the trees a new revision if routes may follow other rules now.
-func (a *applier) rulesChanged() {
+// onNameRulesChanged compiles the rules for names again. If the old or the new rules are enforced,
+// routes may change, so it raises TreesRevision.
+func (a *applier) onNameRulesChanged() {
 	enforced := a.rules.Enforced()
 	a.compileRules()
 	if enforced || a.rules.Enforced() {
-		a.treesChanged()
+		a.bumpTreesRevision()
 	}
 }
 
-// topologyChanged ends the links that the topology no longer allows and makes
-// those that it asks for.
-func (a *applier) topologyChanged() {
+// onTopologyChanged rebuilds the graph, deletes the links that the topology no longer allows, and creates
+// those that it requires.
+func (a *applier) onTopologyChanged() {
 	before := a.graph
-	a.graph = a.expand(a.presentGroups())
-	if a.flows() && !a.pairsChanged && len(a.graph.Bypassed()) == 0 { // A leaf can end a bypass: see KeepsPaths.
+	a.graph = a.buildGraph(a.presentGroups())
+	if a.hasFlowSchema() && !a.otherPairsChanged && len(a.graph.Bypassed()) == 0 { // With a bypassed (drained or aside) group, even a new leaf can change paths, by making the detour too long: see KeepsPaths.
 		if leaves, ok := a.graph.NewLeaves(before); ok && a.attachLeaves(leaves) {
 			return
 		}
 	}
-	a.compareAllLinks()
+	a.syncAllLinksWithTopology()
 }
 
-// compareAllLinks follows a new graph, whatever has changed in it.
-func (a *applier) compareAllLinks() {
-	a.pathsChanged()
+// syncAllLinksWithTopology deletes and creates links until those of all groups match a new graph. It
+// raises TreesRevision, since any path may have changed.
+func (a *applier) syncAllLinksWithTopology() {
+	a.invalidatePaths()
 	if a.meta.ActiveSchema >= HistorySchema {
 		for _, group := range a.presentGroups() {
-			a.compareLinks(UnlinkedGroup{Group: group}, "")
+			a.syncGroupWithTopology(UnlinkedGroup{Group: group}, "")
 		}
 		return
 	}
@@ -99,18 +100,18 @@ func (a *applier) compareAllLinks() {
 		}
 	}
 	for _, link := range forbidden {
-		a.deleteLink(link, notAllowed)
+		a.deleteLink(link, reasonNotAllowed)
 	}
 	for _, group := range a.presentGroups() {
 		a.ensureLinks(group, "")
 	}
 }
 
-// attachLeaves follows a topology that only gives some groups their first edge, as when a hub gets
-// a tenant. The other groups keep their links and paths, so their nodes need not confirm all routes
-// again. It returns false, and does nothing, if other routes may change after all.
+// attachLeaves is the cheap path for a topology change that only gives the groups in leaves their first
+// edge, as when a hub gets a tenant. The other groups keep their links and paths, so their nodes need
+// not confirm all routes again. It does nothing and returns false if other routes may change after all.
 func (a *applier) attachLeaves(leaves []string) bool {
-	if slices.ContainsFunc(leaves, func(group string) bool { return a.drawsRoutes(a.graph, group) }) {
+	if slices.ContainsFunc(leaves, func(group string) bool { return a.groupChangesOtherRoutes(a.graph, group) }) {
 		return false
 	}
 	var records []*NameRecord
@@ -119,52 +120,55 @@ func (a *applier) attachLeaves(leaves []string) bool {
 			for name := range a.NamesOf(id) {
 				record, _ := a.NameRecord(name)
 				records = append(records, record)
-				if s := a.serviceOf(&name); s != nil && (a.prefersNearest(name) || a.graph.HasRing() || a.mayStrand(s)) {
-					return false // the paths of its other instances may change
+				if s := a.serviceOf(&name); s != nil && (a.prefersNearest(name) || a.graph.HasRing() || a.mayHaveDeadEnd(s)) {
+					return false // the paths to the service's other instances may change
 				}
 			}
 		}
 	}
 	for tombstone := range a.Tombstones() {
 		if slices.Contains(leaves, tombstone.Announcer.Group) {
-			return false // further nodes have to confirm the withdrawal now
+			return false // with the new edge, more nodes would have to confirm that this name's routes are deleted
 		}
 	}
 	for _, record := range records {
-		a.setAnnouncers(record.Name, record.Announcers) // with a new revision
+		a.setAnnouncers(record.Name, record.Announcers) // gives the name a new revision
 	}
 	ends := slices.Clone(leaves)
 	for _, group := range leaves {
 		a.blockedChanges.groups = append(a.blockedChanges.groups, group)
-		a.blockedChanges.moved = append(a.blockedChanges.moved, movedGroup{group: group})
-		// After any other change of the topology the first group by name dials. A template links
-		// a group because it has come, so that one dials.
+		a.blockedChanges.addedOrRemoved = append(a.blockedChanges.addedOrRemoved, addedOrRemovedGroup{group: group})
+		// The links of the leaf's neighbours are synced too, in order of name, so that the group with
+		// the smaller name dials, as after any other topology change. The exception is an edge from a
+		// rendered template: it exists because the leaf has just appeared, so the leaf dials.
 		if a.command.GetSetRenderedSegments() == nil {
 			ends = append(ends, a.graph.Neighbors(group)...)
 		}
 		for id := range a.Members(group) {
-			a.nodeChanged(id) // for the leader it is as if the group had just come
+			a.addNodeToFeed(id) // the leader treats the node as if its group had just appeared
 		}
 	}
 	slices.Sort(ends)
 	for _, group := range slices.Compact(ends) {
-		a.compareLinks(UnlinkedGroup{Group: group}, "")
+		a.syncGroupWithTopology(UnlinkedGroup{Group: group}, "")
 	}
 	return true
 }
 
-// pathsChanged has all blocked pairs found anew, and gives the trees a new revision.
-func (a *applier) pathsChanged() {
-	a.blockedChanges.all = true
-	a.treesChanged()
+// invalidatePaths records that any path between groups may have changed. It raises TreesRevision, and
+// has the pairs of groups that paths avoid recomputed after the command.
+func (a *applier) invalidatePaths() {
+	a.blockedChanges.recomputeAll = true
+	a.bumpTreesRevision()
 }
 
-// presentGroups returns the groups that the topology is expanded for, in order.
+// presentGroups returns the sorted names of the groups that have a node which is neither departed nor
+// leaving. These are the groups of the topology's graph.
 func (t *tables) presentGroups() []string {
 	return t.groupsWhere(func(group *Group) bool { return group.Present > 0 && group.Name != "" })
 }
 
-func (a *applier) treesChanged() {
+func (a *applier) bumpTreesRevision() {
 	a.meta.TreesRevision = a.index()
 	if a.meta.ActiveSchema >= diagnosisSchema {
 		a.meta.TreesChangedAt = a.now()
@@ -172,22 +176,22 @@ func (a *applier) treesChanged() {
 	a.changes.Trees = true
 }
 
-// regroup follows a group that came (or went) with its first (or last) present
-// node.
-func (a *applier) regroup(group string, came bool) {
+// updateGraphForGroup adds a group to the graph (came is true) when it gets its first present node, one
+// that is neither departed nor leaving. It removes the group when that loses its last such node.
+func (a *applier) updateGraphForGroup(group string, came bool) {
 	if group == "" || a.loading {
 		return
 	}
-	moved := movedGroup{group: group}
+	moved := addedOrRemovedGroup{group: group}
 	if !came {
-		moved.before = a.graph
+		moved.graphBefore = a.graph
 	}
 	after, othersChanged := a.graph.Regroup(group, came)
-	a.graph, a.pairsChanged = after, a.pairsChanged || othersChanged
+	a.graph, a.otherPairsChanged = after, a.otherPairsChanged || othersChanged
 	a.blockedChanges.groups = append(a.blockedChanges.groups, group)
-	a.blockedChanges.moved = append(a.blockedChanges.moved, moved)
-	if a.drawsRoutes(cmp.Or(moved.before, after), group) {
-		a.treesChanged()
+	a.blockedChanges.addedOrRemoved = append(a.blockedChanges.addedOrRemoved, moved)
+	if a.groupChangesOtherRoutes(cmp.Or(moved.graphBefore, after), group) {
+		a.bumpTreesRevision()
 	}
 }
 
@@ -198,7 +202,7 @@ func (a *applier) addSegment(command *slimcppb.AddSegment) Result {
 	case name == "":
 		return Result{Err: fmt.Errorf("%w: segment name is empty", ErrInvalid)}
 	case !a.HasSegment(name):
-		a.segments.set(&Segment{Name: name}) // which links nobody yet
+		a.segments.set(&Segment{Name: name}) // it has no edges yet, so the graph stays
 	}
 	return Result{}
 }
@@ -216,13 +220,14 @@ func (a *applier) removeSegment(command *slimcppb.RemoveSegment) Result {
 	removed, _ := a.managedSegment(name)
 	a.segments.delete(removed)
 	if len(removed.Edges) > 0 || a.meta.ActiveSchema < HistorySchema {
-		a.topologyChanged()
+		a.onTopologyChanged()
 	}
 	return Result{}
 }
 
-// edgeOf returns the segment of a command about an edge, and the edge in order.
-func (a *applier) edgeOf(name, groupA, groupB string) (*Segment, [2]string, error) {
+// resolveEdge looks up the segment of a command that adds or removes an edge through the API. It also
+// returns the edge, with its two groups sorted.
+func (a *applier) resolveEdge(name, groupA, groupB string) (*Segment, [2]string, error) {
 	edge := [2]string{min(groupA, groupB), max(groupA, groupB)}
 	if a.ConfigManaged() {
 		return nil, edge, ErrConfigManaged
@@ -237,7 +242,7 @@ func (a *applier) edgeOf(name, groupA, groupB string) (*Segment, [2]string, erro
 func compareEdges(a, b [2]string) int { return slices.Compare(a[:], b[:]) }
 
 func (a *applier) addEdge(command *slimcppb.AddEdge) Result {
-	segment, edge, err := a.edgeOf(command.GetSegment(), command.GetGroupA(), command.GetGroupB())
+	segment, edge, err := a.resolveEdge(command.GetSegment(), command.GetGroupA(), command.GetGroupB())
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -256,17 +261,17 @@ func (a *applier) addEdge(command *slimcppb.AddEdge) Result {
 	segment = &Segment{Name: segment.Name, Edges: slices.Insert(slices.Clone(segment.Edges), at, edge)}
 	a.segments.set(segment)
 	before := a.graph
-	a.graph = before.WithEdge(segment.asInFile(), edge[0], edge[1])
+	a.graph = before.WithEdge(segment.toFileForm(), edge[0], edge[1])
 	leaves := a.graph.NewEnds(before, edge[:]...)
-	// An edge to a group that is not there changes nothing yet.
-	if !a.flows() || len(leaves) == 0 && a.graph.Allowed(edge[0], edge[1]) || !a.attachLeaves(leaves) {
-		a.compareAllLinks()
+	// An edge to a group that has no present node changes no link or path yet.
+	if !a.hasFlowSchema() || len(leaves) == 0 && a.graph.Allowed(edge[0], edge[1]) || !a.attachLeaves(leaves) {
+		a.syncAllLinksWithTopology()
 	}
 	return Result{}
 }
 
 func (a *applier) removeEdge(command *slimcppb.RemoveEdge) Result {
-	segment, edge, err := a.edgeOf(command.GetSegment(), command.GetGroupA(), command.GetGroupB())
+	segment, edge, err := a.resolveEdge(command.GetSegment(), command.GetGroupA(), command.GetGroupB())
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -275,6 +280,6 @@ func (a *applier) removeEdge(command *slimcppb.RemoveEdge) Result {
 		return Result{Err: ErrUnknownEdge}
 	}
 	a.segments.set(&Segment{Name: segment.Name, Edges: slices.Delete(slices.Clone(segment.Edges), at, at+1)})
-	a.topologyChanged()
+	a.onTopologyChanged()
 	return Result{}
 }

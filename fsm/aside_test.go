@@ -147,7 +147,7 @@ func (h *history) holdAndLose(group string) time.Time {
 }
 
 func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
-	for schema, lasts := range map[uint32]bool{lastingHoldSchema - 1: false, lastingHoldSchema: true} {
+	for schema, lasts := range map[uint32]bool{lastingHoldDownSchema - 1: false, lastingHoldDownSchema: true} {
 		for _, successor := range []string{"n", "next"} {
 			h := newHistoryOf(t, schema)
 			until := h.holdAndLose("a")
@@ -166,7 +166,7 @@ func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
 
 func TestHoldThatEndsDuringAnOutageIsNotTakenOver(t *testing.T) {
 	for _, successor := range []string{"n", "next"} {
-		h := newHistoryOf(t, lastingHoldSchema)
+		h := newHistoryOf(t, lastingHoldDownSchema)
 		h.clock = h.holdAndLose("a")
 		h.registerHeld("a", successor, false)
 		back, _ := h.view().Node("a/" + successor)

@@ -6,24 +6,27 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// From FlowSchema on, paths follow the links that stand (protocol N4). A link is avoided before
-// it first stands, from a failed dial on, and while the leader takes a node at its end for dead.
-// Each such mark moves routes in the whole fleet, so it is not set where it can change no path.
+// From schema 5 (FlowSchema) on, paths prefer links that are up (protocol N4). A link is avoided until
+// it is first up, after a failed dial, and while the leader considers a node at its end dead. Avoiding
+// a link moves routes in the whole fleet, so the flag is not set where it can change no path.
 
-// Avoidable reports whether a path could lead around the link of two groups.
+// Avoidable reports whether a detour around the link of two groups may exist: each of them has more
+// than one edge.
 func (t *tables) Avoidable(a, b string) bool {
-	return t.flows() && t.graph.Branches(a) && t.graph.Branches(b)
+	return t.hasFlowSchema() && t.graph.Branches(a) && t.graph.Branches(b)
 }
 
-// failureMovesRoutes reports whether a link is avoided once a dial has failed. No path leads around
-// the only link of a spoke, but from WitnessSchema on the callers of a service in that spoke turn to
-// its other instances (protocol N10, N11).
-func (t *tables) failureMovesRoutes(link *Link) bool {
-	return t.Avoidable(link.SourceGroup, link.DestGroup) || t.witnesses() && t.services.len() > 0
+// avoidsAfterFailedDial reports whether paths are to avoid a link once its dial has failed. They are if
+// a detour may exist. From schema 6 on they also are if some service has several instances: a spoke's
+// only link has no detour, but avoiding it sends the callers of a service in that spoke to other
+// instances (protocol N10, N11).
+func (t *tables) avoidsAfterFailedDial(link *Link) bool {
+	return t.Avoidable(link.SourceGroup, link.DestGroup) || t.hasWitnessSchema() && t.services.len() > 0
 }
 
-// startsAvoided reports whether a new link of a pair is avoided until it stands. A link that
-// replaces another leaves the pair as it was, so that no route moves for the time of one dial.
+// startsAvoided reports whether paths avoid a new link of two groups until it is up. A link that
+// replaces another is avoided only if paths already avoid that pair of groups, so that no route moves
+// just for the duration of one dial.
 func (a *applier) startsAvoided(x, y string) bool {
 	switch {
 	case !a.Avoidable(x, y):
@@ -31,19 +34,19 @@ func (a *applier) startsAvoided(x, y string) bool {
 	case a.Blocked(x, y):
 		return true
 	}
-	return !a.graphBefore.Allowed(x, y) && !a.bystander(x) && !a.bystander(y)
+	return !a.graphBefore.Allowed(x, y) && !a.isNewNonTransitGroup(x) && !a.isNewNonTransitGroup(y)
 }
 
-// bystander reports whether a group has come with this command and lies on no path of others,
-// as in a mesh. No message has a path yet that the group's links would take away.
-func (a *applier) bystander(group string) bool {
-	if !slices.Contains(a.blockedChanges.moved, movedGroup{group: group}) {
+// isNewNonTransitGroup reports whether this command has added the group, and no path between other
+// groups passes it, as in a mesh. No existing path then moves to the group's links before they are up.
+func (a *applier) isNewNonTransitGroup(group string) bool {
+	if !slices.Contains(a.blockedChanges.addedOrRemoved, addedOrRemovedGroup{group: group}) {
 		return false
 	}
-	is, known := a.bystanders[group]
+	is, known := a.nonTransitCache[group]
 	if !known {
 		is = a.graph.KeepsPaths(group)
-		a.bystanders = map[string]bool{group: is} // one command brings one group
+		a.nonTransitCache = map[string]bool{group: is} // a command adds at most one group, so one entry is enough
 	}
 	return is
 }
@@ -51,7 +54,7 @@ func (a *applier) bystander(group string) bool {
 // Transit reports whether paths between other groups may lead through a group.
 func (v *View) Transit(group string) bool { return !v.graph.KeepsPaths(group) }
 
-// avoidLinks leads names around links of a node that is away.
+// avoidLinks marks links of a disconnected node as avoided, so that paths take a detour around them.
 func (a *applier) avoidLinks(command *slimcppb.AvoidLinks) Result {
 	node, ok := a.Node(command.GetNodeId())
 	switch {
@@ -68,8 +71,9 @@ func (a *applier) avoidLinks(command *slimcppb.AvoidLinks) Result {
 	return Result{NodeID: node.ID}
 }
 
-// trustLinks lets names take those links of a node again that have stood while it was away.
-func (a *applier) trustLinks(node *Node) {
+// stopAvoidingLinks clears Avoided on the links of a reconnected node that have stayed up, if their
+// other end is connected too.
+func (a *applier) stopAvoidingLinks(node *Node) {
 	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
 		if !link.Avoided || link.Status != LinkApplied {
 			continue

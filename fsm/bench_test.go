@@ -265,7 +265,7 @@ func BenchmarkExpand(b *testing.B) {
 				}
 				b.ReportAllocs()
 				for b.Loop() {
-					state.expand(groups)
+					state.buildGraph(groups)
 				}
 			})
 		}
@@ -286,7 +286,7 @@ func TestSegmentsShareTheGroups(t *testing.T) {
 	}
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	graph := state.expand(groups)
+	graph := state.buildGraph(groups)
 	runtime.ReadMemStats(&after)
 	if used := (after.TotalAlloc - before.TotalAlloc) / n; len(graph.Segments()) != n || used > most {
 		t.Errorf("%d segments, %d bytes for each, want %d and at most %d", len(graph.Segments()), used, n, most)

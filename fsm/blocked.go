@@ -7,41 +7,41 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// A pair of groups that the topology links is blocked while no message can pass
-// between them, and for longer than a reconnect takes: they have no link and cannot get
-// one, or their link is avoided or exhausted. Names are led
-// around it where another path exists (protocol N4), for it would swallow all
-// that lies behind it. The pair stays allowed: its link goes on being tried.
+// A pair of groups that the topology links is blocked while no message can pass between them for longer
+// than a reconnect takes: they have no link and cannot get one, or their link is marked as Avoided or
+// Exhausted. Paths avoid a blocked pair where a detour exists (protocol N4), since it would lose all
+// messages for the groups behind it. The pair stays in the topology, and its link is still dialled.
 
-// Blocked reports whether names are led around two groups that the topology links.
+// Blocked reports whether paths avoid the edge between two groups because no message can pass it.
 func (t *tables) Blocked(a, b string) bool { return t.blocked.Has(a, b) }
 
-// unusable reports whether two groups that the topology links are blocked. Before FlowSchema
-// a group counts as long as a node that has not departed has an external endpoint.
-func (t *tables) unusable(a, b string) bool {
+// shouldBlockPair reports whether paths should avoid the edge of two groups: their link is marked as
+// Avoided or Exhausted, or they have no link and cannot get one. Before schema 5, they count as able to
+// get one if a present node of either group has an external endpoint.
+func (t *tables) shouldBlockPair(a, b string) bool {
 	if link, ok := t.LinkBetween(a, b); ok {
-		return link.shunned()
+		return link.blocksPair()
 	}
-	if t.flows() {
-		return !t.mayLink(a, b)
+	if t.hasFlowSchema() {
+		return !t.canCreateLink(a, b)
 	}
-	return !t.dialable(a) && !t.dialable(b)
+	return !t.hasDialableNode(a) && !t.hasDialableNode(b)
 }
 
-// shunned reports whether a live link blocks its pair.
-func (l *Link) shunned() bool { return l.Avoided || l.Exhausted }
+// blocksPair reports whether a live link makes paths avoid its pair of groups.
+func (l *Link) blocksPair() bool { return l.Avoided || l.Exhausted }
 
-func (t *tables) dialable(group string) bool {
+func (t *tables) hasDialableNode(group string) bool {
 	record, ok := t.Group(group)
 	return ok && record.Dialable > 0
 }
 
-// allBlocked finds the blocked pairs of the present topology. It costs the links
-// and what is allowed to groups that nobody can dial or that have no connected node.
-func (t *tables) allBlocked() topology.Pairs {
+// computeBlockedPairs computes all pairs of groups whose edge paths should avoid. It visits every link,
+// and every edge of the groups that cannot be dialled or have no connected node.
+func (t *tables) computeBlockedPairs() topology.Pairs {
 	found := topology.NewPairs()
 	for pair := range scan(t.pairs) {
-		if link, ok := t.Link(pair.linkID); ok && link.shunned() && t.graph.Allowed(pair.a, pair.b) {
+		if link, ok := t.Link(pair.linkID); ok && link.blocksPair() && t.graph.Allowed(pair.a, pair.b) {
 			found.Put(pair.a, pair.b, true)
 		}
 	}
@@ -50,7 +50,7 @@ func (t *tables) allBlocked() topology.Pairs {
 			continue
 		}
 		for _, peer := range t.graph.Neighbors(group.Name) {
-			if t.unusable(group.Name, peer) {
+			if t.shouldBlockPair(group.Name, peer) {
 				found.Put(group.Name, peer, true)
 			}
 		}
@@ -58,48 +58,49 @@ func (t *tables) allBlocked() topology.Pairs {
 	return found
 }
 
-// blockedChanges collects what a command did that may block pairs or free them.
+// blockedChanges collects the changes of one command that may block a pair of groups, so that paths
+// avoid its edge, or unblock it.
 type blockedChanges struct {
-	all    bool     // the topology changed
-	groups []string // came, went, or can be linked now or no longer
-	pairs  []pairKey
-	moved  []movedGroup
+	recomputeAll   bool     // the topology changed
+	groups         []string // groups that were added or removed, or whose ability to get links changed
+	pairs          []pairKey
+	addedOrRemoved []addedOrRemovedGroup
 }
 
-// movedGroup is a group that came or went. before is the topology that it was
-// part of, nil if it came.
-type movedGroup struct {
-	group  string
-	before *topology.Graph
+// addedOrRemovedGroup is a group that a command has added to the graph or removed from it. graphBefore is the
+// graph from which it was removed, or nil if it was added.
+type addedOrRemovedGroup struct {
+	group       string
+	graphBefore *topology.Graph
 }
 
-// settleBlocked brings the blocked pairs up to date after a command, and finds
-// out whether a path between two groups that were there before may differ.
-func (a *applier) settleBlocked() {
+// updateBlockedPairs updates, after a command, the set of pairs of groups whose edge paths avoid. It
+// raises TreesRevision if a path between two existing groups may have changed.
+func (a *applier) updateBlockedPairs() {
 	changes := a.blockedChanges
 	switch {
-	case changes.all:
-		a.blocked = a.allBlocked()
+	case changes.recomputeAll:
+		a.blocked = a.computeBlockedPairs()
 		a.graph = a.graph.Avoiding(a.blocked)
-		return // topologyChanged gave the trees a new revision
-	case len(changes.groups)+len(changes.pairs)+len(changes.moved) == 0:
+		return // invalidatePaths has already raised TreesRevision
+	case len(changes.groups)+len(changes.pairs)+len(changes.addedOrRemoved) == 0:
 		return
 	}
-	changed := a.blockedBeside(changes)
+	changed := a.updateAffectedPairs(changes)
 	if len(changed) > 0 {
 		a.graph = a.graph.Avoiding(a.blocked)
 	}
-	if a.pathsDiffer(changed, changes.moved) {
-		a.treesChanged()
+	if a.pathsDiffer(changed, changes.addedOrRemoved) {
+		a.bumpTreesRevision()
 	}
 }
 
-// blockedBeside updates the pairs that changes concern and returns those that
-// are blocked now and were not, or the other way round.
-func (a *applier) blockedBeside(changes blockedChanges) []pairKey {
+// updateAffectedPairs decides again, for each pair of groups that the changes affect, whether paths
+// avoid its edge. It returns the pairs that have become blocked or unblocked.
+func (a *applier) updateAffectedPairs(changes blockedChanges) []pairKey {
 	var changed []pairKey
 	update := func(x, y string) {
-		blocked := a.unusable(x, y) && a.graph.Allowed(x, y)
+		blocked := a.shouldBlockPair(x, y) && a.graph.Allowed(x, y)
 		if a.blocked.Has(x, y) == blocked {
 			return
 		}
@@ -111,7 +112,7 @@ func (a *applier) blockedBeside(changes blockedChanges) []pairKey {
 	}
 	for _, group := range changes.groups {
 		peers := slices.Collect(a.blocked.Of(group))
-		if a.flows() || !a.dialable(group) {
+		if a.hasFlowSchema() || !a.hasDialableNode(group) {
 			peers = append(peers, a.graph.Neighbors(group)...)
 		}
 		for _, peer := range peers {
@@ -124,20 +125,20 @@ func (a *applier) blockedBeside(changes blockedChanges) []pairKey {
 	return changed
 }
 
-// pathsDiffer reports whether a path may differ between two groups that are
-// there before and after. A pair of a group that came or went is no matter of
-// others if no path of theirs leads through the group.
-func (a *applier) pathsDiffer(changed []pairKey, moved []movedGroup) bool {
-	came := map[string]bool{} // or went; looked up only
+// pathsDiffer reports whether the command may have changed a path between two groups that exist both
+// before and after it. changed are the pairs that it has blocked or unblocked. Pairs with an added or
+// removed group are ignored if no path between other groups passes that group.
+func (a *applier) pathsDiffer(changed []pairKey, moved []addedOrRemovedGroup) bool {
+	came := map[string]bool{} // groups that were added or removed; never iterated
 	for _, m := range moved {
 		came[m.group] = true
-		if !cmp.Or(m.before, a.graph).KeepsPaths(m.group) {
+		if !cmp.Or(m.graphBefore, a.graph).KeepsPaths(m.group) {
 			return true
 		}
 	}
 	return slices.ContainsFunc(changed, func(pair pairKey) bool { return !came[pair.a] && !came[pair.b] })
 }
 
-// WayAround reports whether, in every segment that links two groups, a path of
-// other pairs joins them of which none is blocked.
+// WayAround reports whether the link of two groups has a detour: in every segment that links them,
+// another path without blocked pairs joins them.
 func (v *View) WayAround(a, b string) bool { return v.graph.WayAround(a, b) }

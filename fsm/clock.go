@@ -12,52 +12,54 @@ import (
 )
 
 const (
-	// clockBatch is how many records of each kind one SetClockBack looks at.
-	clockBatch = 1000
-	// longestKeep is the longest time for which an operator can keep an old secret valid.
-	longestKeep = 366 * 24 * time.Hour
+	// clockBatchRecords is how many records of each kind one SetClockBack command visits.
+	clockBatchRecords = 1000
+	// maxOldSecretValidity is the longest time for which an operator can keep an old secret valid.
+	maxOldSecretValidity = 366 * 24 * time.Hour
 )
 
-// setClockBack undoes what a leader with a wrong clock did to the times of the state (protocol D6).
+// setClockBack repairs the times in the state after a leader's clock was ahead (protocol D6).
 //
-// Say that a leader ran for a second in 2036. The state's clock stands there, and so does the time of
-// every record that has changed since: no departed node expires. The first command sets the clock back,
-// and the leader repeats it until TimeAhead finds no such record.
+// Say that a leader ran for a second in 2036. The state's clock stays in 2036, and so does the time of
+// every record that has changed since, so no departed node expires. The first command sets the clock
+// back, and the leader repeats it until TimeAhead finds no such record.
 func (a *applier) setClockBack(command *slimcppb.SetClockBack) Result {
-	if a.meta.Clock.Sub(a.stamped()) > ClockTolerance { // Nobody knows by which clock they expire.
+	if a.meta.Clock.Sub(a.commandTime()) > ClockTolerance { // Invitations become void, since the wrong clock may have set their expiry.
 		a.invitations = a.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	}
-	a.meta.Clock = a.stamped()
+	a.meta.Clock = a.commandTime()
 	if a.meta.TreesChangedAt.After(a.meta.Clock) {
 		a.meta.TreesChangedAt = a.meta.Clock
 	}
-	a.setTimesBack(int(min(command.GetPosition(), math.MaxInt32-clockBatch)), clockBatch)
+	a.setTimesBack(int(min(command.GetPosition(), math.MaxInt32-clockBatchRecords)), clockBatchRecords)
 	return Result{}
 }
 
 // ClockTolerance is by how much two clocks may differ and still agree.
 const ClockTolerance = time.Minute
 
-// TimeAhead returns the position of a record that has a time after the state's clock. It costs a pass
-// over the state.
+// TimeAhead returns the position, within its table, of a record that has a time after the state's
+// clock. It scans the whole state.
 func (t *tables) TimeAhead() (position uint64, found bool) {
-	for at := range t.timesAhead(0, math.MaxInt32) {
+	for at := range t.recordsAheadOfClock(0, math.MaxInt32) {
 		return uint64(at), true
 	}
 	return 0, false
 }
 
-// setTimesBack leaves no time after the state's clock in a range of the records of each kind.
+// setTimesBack lowers to the state's clock all later times in a range of each table: count records,
+// starting at position from. It drops the lockouts with such a time.
 func (t *tables) setTimesBack(from, count int) {
-	for _, mend := range t.timesAhead(from, count) {
+	for _, mend := range t.recordsAheadOfClock(from, count) {
 		mend()
 	}
 	t.lockouts = slices.DeleteFunc(slices.Clone(t.lockouts), func(l *slimcppb.Lockout) bool { return l.GetUnixNanos() > timeToProto(t.meta.Clock) })
 }
 
-// timesAhead yields the position of each record in a range that has a time after the state's clock, and
-// a function that mends the record. The history keeps its times, since it is evidence.
-func (t *tables) timesAhead(from, count int) iter.Seq2[int, func()] {
+// recordsAheadOfClock yields the position of each record in a range that has a time after the state's
+// clock, and a function that repairs the record. The audit history keeps its times, since it is
+// evidence.
+func (t *tables) recordsAheadOfClock(from, count int) iter.Seq2[int, func()] {
 	limit := func(times ...*time.Time) (changed bool) {
 		for _, at := range times {
 			if at.After(t.meta.Clock) {
@@ -67,7 +69,7 @@ func (t *tables) timesAhead(from, count int) iter.Seq2[int, func()] {
 		return changed
 	}
 	return func(yield func(int, func()) bool) {
-		_ = mendEach(t.nodes, from, count, yield, func(old *Node) (*Node, bool) {
+		_ = yieldRepairs(t.nodes, from, count, yield, func(old *Node) (*Node, bool) {
 			node := *old
 			node.Sessions, node.Failures = slices.Clone(old.Sessions), slices.Clone(old.Failures)
 			times := []*time.Time{&node.CreatedAt, &node.StartedAt, &node.DrainedAt, &node.LastSession.At, &node.Lost.At}
@@ -78,20 +80,20 @@ func (t *tables) timesAhead(from, count int) iter.Seq2[int, func()] {
 				times = append(times, &node.Failures[i].UpdatedAt)
 			}
 			return &node, limit(times...)
-		}) && mendEach(t.links, from, count, yield, func(old *Link) (*Link, bool) {
+		}) && yieldRepairs(t.links, from, count, yield, func(old *Link) (*Link, bool) {
 			link := *old
 			return &link, limit(&link.CreatedAt, &link.UpdatedAt, &link.ReachedAt, &link.Losses.Last)
-		}) && mendEach(t.names, from, count, yield, func(old *NameRecord) (*NameRecord, bool) {
+		}) && yieldRepairs(t.names, from, count, yield, func(old *NameRecord) (*NameRecord, bool) {
 			record := *old
 			return &record, limit(&record.UpdatedAt)
-		}) && mendEach(t.tombstones, from, count, yield, func(old *Tombstone) (*Tombstone, bool) {
+		}) && yieldRepairs(t.tombstones, from, count, yield, func(old *Tombstone) (*Tombstone, bool) {
 			tombstone := *old
 			return &tombstone, limit(&tombstone.RemovedAt)
-		}) && mendEach(t.evictions, from, count, yield, func(eviction Eviction) (Eviction, bool) {
+		}) && yieldRepairs(t.evictions, from, count, yield, func(eviction Eviction) (Eviction, bool) {
 			changed := limit(&eviction.At)
 			return eviction, changed
-		}) && mendEach(t.secrets, from, count, yield, func(old *Secret) (*Secret, bool) {
-			if old.Old.GetUntilUnixNanos() <= timeToProto(t.meta.Clock.Add(longestKeep)) {
+		}) && yieldRepairs(t.secrets, from, count, yield, func(old *Secret) (*Secret, bool) {
+			if old.Old.GetUntilUnixNanos() <= timeToProto(t.meta.Clock.Add(maxOldSecretValidity)) {
 				return old, false
 			}
 			secret := *old
@@ -102,8 +104,10 @@ func (t *tables) timesAhead(from, count int) iter.Seq2[int, func()] {
 	}
 }
 
-// mendEach is timesAhead for one kind. The function mend returns a copy of a record, and whether it differs.
-func mendEach[T any](records table[T], from, count int, yield func(int, func()) bool, mend func(T) (T, bool)) bool {
+// yieldRepairs yields, for each record in a range of one table that needs a repair, its position and a
+// function that stores the repaired record. mend returns a repaired copy of a record, and whether the
+// copy differs.
+func yieldRepairs[T any](records table[T], from, count int, yield func(int, func()) bool, mend func(T) (T, bool)) bool {
 	for at := from; at < min(records.len(), from+count); at++ {
 		old, _ := records.tree.GetAt(at)
 		if mended, changed := mend(old); changed && !yield(at, func() { records.set(mended) }) {

@@ -61,10 +61,10 @@ func TestTimesRecoverFromAClockThatWasAhead(t *testing.T) {
 func noTimeAhead(t *testing.T, state tables) {
 	t.Helper()
 	state.meta.ActiveSchema = FlowSchema
-	j := &judge{tables: &state}
-	j.judgeNodes()
-	j.judgeLinks()
-	j.judgeNames()
+	j := &validator{tables: &state}
+	j.validateNodes()
+	j.validateLinks()
+	j.validateNames()
 	if err := j.err(); err != nil && bytes.Contains([]byte(fmt.Sprint(j.problems)), []byte("the state's clock is")) {
 		t.Error(j.problems)
 	}

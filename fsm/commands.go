@@ -11,91 +11,91 @@ import (
 
 const anySchema = 0
 
-// handlers has a row for each command of an initialised cluster: who may decide it, the
-// schema before which it is refused, and what applies it.
+// handlers has an entry for each command of an initialised cluster: who may propose it, the oldest
+// schema in which it is accepted, and the method that applies it.
 var handlers = []handler{
-	byAnybody(anySchema, (*applier).registerNode),
-	byAnybody(anySchema, (*applier).sessionLost),
-	byAnybody(WitnessSchema, (*applier).holdSession),
-	byAnybody(anySchema, (*applier).deregisterNode),
-	byLeader(anySchema, (*applier).departNode),
-	byLeader(FlowSchema, (*applier).avoidLinks),
-	byLeader(WitnessSchema, (*applier).markAway),
-	byAnybody(FlowSchema, (*applier).drainNode),
-	byLeader(FlowSchema, (*applier).moveLink),
-	byAnybody(BypassSchema, (*applier).stepAside),
-	byLeader(BypassSchema, (*applier).setAside),
-	byLeader(DuplicateSchema, (*applier).markSessions),
-	byLeader(DuplicateSchema, (*applier).passCommands),
-	byLeader(WitnessSchema, (*applier).setSiblingFaults),
-	byLeader(WitnessSchema, (*applier).released),
-	byAnybody(anySchema, (*applier).forgetNode),
-	byAnybody(anySchema, (*applier).forgetGroup),
-	byLeader(FlowSchema, (*applier).markReplica),
-	byLeader(anySchema, (*applier).nodeLeft),
-	byAnybody(anySchema, (*applier).announce),
-	byAnybody(anySchema, (*applier).claimLink),
-	byLeader(anySchema, (*applier).nodeReconciled),
-	byLeader(anySchema, (*applier).observed),
-	byLeader(anySchema, (*applier).replaceLink),
-	byLeader(anySchema, (*applier).purgeTombstones),
-	byAnybody(anySchema, (*applier).leaderStarted),
-	byAnybody(anySchema, (*applier).setFleetConfig),
-	byLeader(anySchema, (*applier).setRenderedSegments),
-	byAnybody(anySchema, (*applier).addSegment),
-	byAnybody(anySchema, (*applier).removeSegment),
-	byAnybody(anySchema, (*applier).addEdge),
-	byAnybody(anySchema, (*applier).removeEdge),
-	byAnybody(anySchema, (*applier).addGroup),
-	byAnybody(anySchema, (*applier).removeGroup),
-	byAnybody(WitnessSchema, (*applier).evict),
-	byAnybody(anySchema, (*applier).endEviction),
-	byAnybody(anySchema, (*applier).invite),
-	byAnybody(anySchema, (*applier).revoke),
-	byAnybody(anySchema, (*applier).redeem),
-	byAnybody(WitnessSchema, (*applier).noteLockouts),
-	byAnybody(ImportSchema, (*applier).importDatabase),
-	byLeader(anySchema, (*applier).expireNodes),
-	byAnybody(anySchema, (*applier).recordReplica),
-	byLeader(anySchema, (*applier).removeReplica),
-	byAnybody(anySchema, (*applier).allowReplica),
-	byLeader(anySchema, (*applier).encryptSecrets),
-	byLeader(anySchema, (*applier).holdReplica),
-	byAnybody(anySchema, (*applier).finalizeUpgrade),
-	byLeader(anySchema, (*applier).probe),
-	byLeader(WitnessSchema, (*applier).setClockBack),
-	byLeader(WitnessSchema, (*applier).setNameLimit),
-	byLeader(anySchema, (*applier).makeLinks),
-	byLeader(anySchema, (*applier).askCheckpoint),
-	byAnybody(anySchema, (*applier).note),
+	anyReplicaHandler(anySchema, (*applier).registerNode),
+	anyReplicaHandler(anySchema, (*applier).applySessionLost),
+	anyReplicaHandler(WitnessSchema, (*applier).markSessionHasSidecar),
+	anyReplicaHandler(anySchema, (*applier).deregisterNode),
+	leaderOnlyHandler(anySchema, (*applier).departNode),
+	leaderOnlyHandler(FlowSchema, (*applier).avoidLinks),
+	leaderOnlyHandler(WitnessSchema, (*applier).markAway),
+	anyReplicaHandler(FlowSchema, (*applier).drainNode),
+	leaderOnlyHandler(FlowSchema, (*applier).moveLink),
+	anyReplicaHandler(BypassSchema, (*applier).stepAside),
+	leaderOnlyHandler(BypassSchema, (*applier).setAside),
+	leaderOnlyHandler(DuplicateSchema, (*applier).markProbedSessions),
+	leaderOnlyHandler(DuplicateSchema, (*applier).switchCommandSession),
+	leaderOnlyHandler(WitnessSchema, (*applier).setSiblingFaults),
+	leaderOnlyHandler(WitnessSchema, (*applier).clearReleasing),
+	anyReplicaHandler(anySchema, (*applier).forgetNode),
+	anyReplicaHandler(anySchema, (*applier).forgetGroup),
+	leaderOnlyHandler(FlowSchema, (*applier).setReplicaFailure),
+	leaderOnlyHandler(anySchema, (*applier).removeLeavingNode),
+	anyReplicaHandler(anySchema, (*applier).announce),
+	anyReplicaHandler(anySchema, (*applier).claimLink),
+	leaderOnlyHandler(anySchema, (*applier).applyNodeReconciled),
+	leaderOnlyHandler(anySchema, (*applier).applyNodeObservation),
+	leaderOnlyHandler(anySchema, (*applier).replaceLink),
+	leaderOnlyHandler(anySchema, (*applier).purgeTombstones),
+	anyReplicaHandler(anySchema, (*applier).applyLeaderStarted),
+	anyReplicaHandler(anySchema, (*applier).setFleetConfig),
+	leaderOnlyHandler(anySchema, (*applier).setRenderedSegments),
+	anyReplicaHandler(anySchema, (*applier).addSegment),
+	anyReplicaHandler(anySchema, (*applier).removeSegment),
+	anyReplicaHandler(anySchema, (*applier).addEdge),
+	anyReplicaHandler(anySchema, (*applier).removeEdge),
+	anyReplicaHandler(anySchema, (*applier).addGroup),
+	anyReplicaHandler(anySchema, (*applier).removeGroup),
+	anyReplicaHandler(WitnessSchema, (*applier).evict),
+	anyReplicaHandler(anySchema, (*applier).endEviction),
+	anyReplicaHandler(anySchema, (*applier).invite),
+	anyReplicaHandler(anySchema, (*applier).revoke),
+	anyReplicaHandler(anySchema, (*applier).redeem),
+	anyReplicaHandler(WitnessSchema, (*applier).recordLockouts),
+	anyReplicaHandler(ImportSchema, (*applier).importDatabase),
+	leaderOnlyHandler(anySchema, (*applier).expireNodes),
+	anyReplicaHandler(anySchema, (*applier).recordReplica),
+	leaderOnlyHandler(anySchema, (*applier).removeReplica),
+	anyReplicaHandler(anySchema, (*applier).allowReplica),
+	leaderOnlyHandler(anySchema, (*applier).encryptSecrets),
+	leaderOnlyHandler(anySchema, (*applier).setReplicaDemoted),
+	anyReplicaHandler(anySchema, (*applier).finalizeUpgrade),
+	leaderOnlyHandler(anySchema, (*applier).applyProbe),
+	leaderOnlyHandler(WitnessSchema, (*applier).setClockBack),
+	leaderOnlyHandler(WitnessSchema, (*applier).setNameLimit),
+	leaderOnlyHandler(anySchema, (*applier).makeLinks),
+	leaderOnlyHandler(anySchema, (*applier).requestCheckpoint),
+	anyReplicaHandler(anySchema, (*applier).applyHistoryNote),
 }
 
 type handler struct {
-	payload reflect.Type
-	schema  uint32
-	// leadersWork is set if only a leadership may decide the command, so that it must
-	// carry a term (protocol C14).
-	leadersWork bool
-	apply       func(*applier, proto.Message) Result
+	payloadType reflect.Type
+	minSchema   uint32
+	// leaderOnly is true if only the leader may propose the command, which must then carry the leader's
+	// term (protocol C14).
+	leaderOnly bool
+	apply      func(*applier, proto.Message) Result
 }
 
-func byAnybody[P proto.Message](schema uint32, apply func(*applier, P) Result) handler {
-	return handler{payload: reflect.TypeFor[P](), schema: schema, apply: func(a *applier, payload proto.Message) Result {
+func anyReplicaHandler[P proto.Message](schema uint32, apply func(*applier, P) Result) handler {
+	return handler{payloadType: reflect.TypeFor[P](), minSchema: schema, apply: func(a *applier, payload proto.Message) Result {
 		return apply(a, payload.(P))
 	}}
 }
 
-func byLeader[P proto.Message](schema uint32, apply func(*applier, P) Result) handler {
-	h := byAnybody(schema, apply)
-	h.leadersWork = true
+func leaderOnlyHandler[P proto.Message](schema uint32, apply func(*applier, P) Result) handler {
+	h := anyReplicaHandler(schema, apply)
+	h.leaderOnly = true
 	return h
 }
 
-// handlerOf returns the row of a command, and the command's payload.
+// handlerOf returns the handler of a command, and the command's payload.
 func handlerOf(command *slimcppb.Command) (handler, proto.Message) {
 	message := command.ProtoReflect()
 	payload := message.Get(message.WhichOneof(message.Descriptor().Oneofs().ByName("payload"))).Message().Interface()
-	if at := slices.IndexFunc(handlers, func(h handler) bool { return h.payload == reflect.TypeOf(payload) }); at >= 0 {
+	if at := slices.IndexFunc(handlers, func(h handler) bool { return h.payloadType == reflect.TypeOf(payload) }); at >= 0 {
 		return handlers[at], payload
 	}
 	return handler{apply: func(*applier, proto.Message) Result { return Result{Err: ErrUnknownCommand} }}, payload

@@ -12,27 +12,27 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ConnectionSettings returns what enforce_node_connection says of the link of two groups; nil if it
-// says nothing. The caller must not change it.
+// ConnectionSettings returns the settings of enforce_node_connection for the link of two groups, or nil
+// if there are none. The caller must not change them.
 //
-// Each key is decided by itself. A group's value replaces the fleet's. Of two groups' values the more
-// patient one counts, since the line between them is as slow as its slower end.
+// Each key is resolved separately. A group's value overrides the fleet's. If both groups set a key, the
+// more tolerant value wins, since the network between them is as slow as its slower end.
 func (t *tables) ConnectionSettings(group, peer string) *slimcppb.EnforcedConnection {
 	fleet := t.fleet.GetEnforcedConnection()
-	if len(t.fleet.GetGroupConnections()) == 0 || !t.witnesses() {
+	if len(t.fleet.GetGroupConnections()) == 0 || !t.hasWitnessSchema() {
 		return fleet
 	}
 	fleet = cmp.Or(fleet, &slimcppb.EnforcedConnection{})
 	a, b := t.groupConnection(min(group, peer)), t.groupConnection(max(group, peer))
 	pings := fleet
-	if patience(a) >= 0 || patience(b) >= 0 {
-		if pings = a; patience(b) > patience(a) {
+	if maxLinkSilenceMs(a) >= 0 || maxLinkSilenceMs(b) >= 0 {
+		if pings = a; maxLinkSilenceMs(b) > maxLinkSilenceMs(a) {
 			pings = b
 		}
 	}
 	return &slimcppb.EnforcedConnection{
-		TimeoutMs:   cmp.Or(longer(a.TimeoutMs, b.TimeoutMs), fleet.TimeoutMs),
-		BackoffMs:   cmp.Or(longer(a.BackoffMs, b.BackoffMs), fleet.BackoffMs),
+		TimeoutMs:   cmp.Or(maxOptional(a.TimeoutMs, b.TimeoutMs), fleet.TimeoutMs),
+		BackoffMs:   cmp.Or(maxOptional(a.BackoffMs, b.BackoffMs), fleet.BackoffMs),
 		Keepalive:   pings.GetKeepalive(),
 		NoKeepalive: pings.GetNoKeepalive(),
 		NoTestDials: fleet.GetNoTestDials() || a.GetNoTestDials() || b.GetNoTestDials(),
@@ -51,8 +51,9 @@ func (t *tables) groupConnection(group string) *slimcppb.EnforcedConnection {
 	return groups[at].GetSettings()
 }
 
-// patience is how many milliseconds the settings give a silent link; -1 if they do not say.
-func patience(settings *slimcppb.EnforcedConnection) float64 {
+// maxLinkSilenceMs returns for how many milliseconds the settings let a link be silent before it is
+// closed. It is infinite without a keepalive, and -1 if the settings do not specify it.
+func maxLinkSilenceMs(settings *slimcppb.EnforcedConnection) float64 {
 	switch keepalive := settings.GetKeepalive(); {
 	case keepalive != nil:
 		return float64(keepalive.GetHttp2KeepaliveMs()) + float64(keepalive.GetTimeoutMs())
@@ -62,14 +63,15 @@ func patience(settings *slimcppb.EnforcedConnection) float64 {
 	return -1
 }
 
-func longer(a, b *uint32) *uint32 {
+func maxOptional(a, b *uint32) *uint32 {
 	if a == nil || b != nil && *b > *a {
 		return b
 	}
 	return a
 }
 
-// groupConnectionProblems says what is wrong with the settings of single groups, a line each.
+// groupConnectionProblems validates the connection settings of single groups, and returns one line for
+// each problem.
 func groupConnectionProblems(groups []*slimcppb.GroupConnection) (problems []string) {
 	for i, own := range groups {
 		err := CheckGroup(own.GetGroup())

@@ -7,7 +7,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// endpoint is what a source dials; a link is replaced when it changes.
+// endpoint is the address and the security settings that a link's source dials. A link is replaced when
+// its endpoint changes.
 type endpoint struct {
 	address     string
 	tlsRequired bool
@@ -19,8 +20,8 @@ func (l *Link) endpoint() endpoint {
 	return endpoint{address: l.Endpoint, tlsRequired: l.TLSRequired, authMethod: l.AuthMethod, trustDomain: l.TrustDomain}
 }
 
-// renderEndpoint returns what others dial to reach a node.
-func renderEndpoint(node *Node) (endpoint, bool) {
+// externalEndpointOf returns the endpoint that other groups dial to reach a node, or false if it has none.
+func externalEndpointOf(node *Node) (endpoint, bool) {
 	detail, ok := node.ExternalDetail()
 	if !ok {
 		return endpoint{}, false
@@ -32,14 +33,15 @@ func renderEndpoint(node *Node) (endpoint, bool) {
 	return rendered, true
 }
 
-// ensureLinks makes the links that the topology asks for and a group lacks. The
-// preferred node, if any, dials; it is the one that just registered.
+// ensureLinks creates the links that the topology requires and a group lacks. prefer, which may be
+// empty, is the id of the node that should dial them if it can, usually a node that has just
+// registered.
 func (a *applier) ensureLinks(group, prefer string) {
 	if record, ok := a.Group(group); group == "" || !ok || record.Connected == 0 {
 		return
 	}
 	if a.meta.ActiveSchema >= HistorySchema {
-		a.compareLinks(UnlinkedGroup{Group: group}, prefer)
+		a.syncGroupWithTopology(UnlinkedGroup{Group: group}, prefer)
 		return
 	}
 	for _, peer := range a.graph.Neighbors(group) {
@@ -49,60 +51,61 @@ func (a *applier) ensureLinks(group, prefer string) {
 	}
 }
 
-// createLink makes the link of a pair, or none if neither side can be dialled.
+// createLink creates a link between two groups. It returns nil if neither can dial the other.
 func (a *applier) createLink(group, peer, prefer string) *Link {
-	way := a.bestWay(group, peer)
-	if !way.exists() {
+	plan := a.bestDialPlan(group, peer)
+	if !plan.isPossible() {
 		return nil
 	}
-	return a.newLink(a.chooseSource(way, prefer), a.choose(way.dialled, prefer))
+	return a.newLink(a.chooseSource(plan, prefer), a.chooseNode(plan.dialled, prefer))
 }
 
-// way is a direction in which a pair can be linked: any of the sources may dial any of the others.
-type way struct {
+// dialPlan is a direction in which two groups can be linked: any node in sources may dial any node in dialled.
+type dialPlan struct {
 	sources, dialled []*Node
-	// drained counts the ends, 0 to 2, at which a drained node cannot be avoided.
-	drained int
+	// drainedEnds is at how many of the link's two ends a drained node may have to be used.
+	drainedEnds int
 }
 
-func (w way) exists() bool { return len(w.sources) > 0 && len(w.dialled) > 0 }
+func (plan dialPlan) isPossible() bool { return len(plan.sources) > 0 && len(plan.dialled) > 0 }
 
-// CanReplace reports whether the groups of a link have the nodes for a new one.
+// CanReplace reports whether the two groups of a link have the nodes that a new link needs.
 func (t *tables) CanReplace(link *Link) bool {
-	return t.bestWay(link.SourceGroup, link.DestGroup).exists()
+	return t.bestDialPlan(link.SourceGroup, link.DestGroup).isPossible()
 }
 
-// bestWay lets the group dial the peer. The peer dials if no node of it has an external
-// endpoint, or if that spares a drained node (protocol D7).
-func (t *tables) bestWay(group, peer string) way {
+// bestDialPlan chooses the direction of a link. Normally group dials peer. The direction is reversed if
+// no node of peer has an external endpoint, or if that avoids a drained node (protocol D7).
+func (t *tables) bestDialPlan(group, peer string) dialPlan {
 	ours, theirs := t.LinkCandidates(group), t.LinkCandidates(peer)
-	forward := t.permitted(newWay(ours, theirs))
-	if forward.exists() && forward.drained == 0 {
+	forward := t.planIfGuardAllows(newDialPlan(ours, theirs))
+	if forward.isPossible() && forward.drainedEnds == 0 {
 		return forward
 	}
-	if back := t.permitted(newWay(theirs, ours)); !forward.exists() || back.exists() && back.drained < forward.drained {
+	if back := t.planIfGuardAllows(newDialPlan(theirs, ours)); !forward.isPossible() || back.isPossible() && back.drainedEnds < forward.drainedEnds {
 		return back
 	}
 	return forward
 }
 
-func newWay(dialling, accepting []*Node) way {
-	w := way{sources: dialling, dialled: Dialable(accepting)}
-	if others := Undrained(w.sources); len(others) > 0 {
-		w.sources = others
+func newDialPlan(dialling, accepting []*Node) dialPlan {
+	plan := dialPlan{sources: dialling, dialled: Dialable(accepting)}
+	if others := Undrained(plan.sources); len(others) > 0 {
+		plan.sources = others
 	} else {
-		w.drained++
+		plan.drainedEnds++
 	}
-	if others := apartFromDrained(w.dialled); len(others) > 0 {
-		w.dialled = others
+	if others := withoutDrainedAddresses(plan.dialled); len(others) > 0 {
+		plan.dialled = others
 	} else {
-		w.drained++
-		w.dialled = preferUndrained(w.dialled)
+		plan.drainedEnds++
+		plan.dialled = preferUndrained(plan.dialled)
 	}
-	return w
+	return plan
 }
 
-// LinkCandidates returns the nodes of a group that may be given new links, by id.
+// LinkCandidates returns the nodes of a group that may get new links, sorted by id: those that are
+// connected and not silent.
 func (t *tables) LinkCandidates(group string) []*Node {
 	var candidates []*Node
 	for id := range t.ConnectedMembers(group) {
@@ -121,17 +124,17 @@ func Dialable(nodes []*Node) []*Node {
 	})
 }
 
-func (a *applier) choose(nodes []*Node, prefer string) *Node {
+func (a *applier) chooseNode(nodes []*Node, prefer string) *Node {
 	for _, node := range nodes {
 		if node.ID == prefer {
 			return node
 		}
 	}
-	return nodes[a.pick(len(nodes))]
+	return nodes[a.randomIndex(len(nodes))]
 }
 
 func (a *applier) newLink(source, dialled *Node) *Link {
-	rendered, ok := renderEndpoint(dialled)
+	rendered, ok := externalEndpointOf(dialled)
 	if !ok {
 		return nil
 	}
@@ -149,7 +152,7 @@ func (a *applier) newLink(source, dialled *Node) *Link {
 		CreatedAt:    a.now(),
 		Avoided:      a.startsAvoided(source.Group, dialled.Group),
 	}
-	a.bumpRevision(link)
+	a.bumpLinkRevision(link)
 	a.setLink(link)
 	return link
 }

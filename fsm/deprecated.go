@@ -28,7 +28,7 @@ func (n *Node) Double(now time.Time) (older, newer Session, ok bool) { return n.
 // Deprecated: Use [View.ForwardingNodes].
 func (v *View) Carriers(groups []string) iter.Seq2[string, *Link] { return v.ForwardingNodes(groups) }
 
-// Fan says where one node forwards names to.
+// Fan finds the links over which one node forwards each name.
 //
 // Deprecated: Use [ForwardingLinks].
 type Fan struct{ ForwardingLinks }

@@ -20,8 +20,8 @@
 // Read these files first:
 //
 //   - records.go has the nodes, links and names that the state is made of.
-//   - store.go and view.go are the two ways in: to apply, and to read.
-//   - commands.go leads from each command to its handler.
+//   - store.go applies the log, and view.go reads the state.
+//   - commands.go maps each command to its handler.
 //   - apply_node.go follows a node from its registration to its departure.
 //   - routes.go computes the routes.
 package fsm

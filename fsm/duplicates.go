@@ -8,34 +8,35 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A second session of a node is mostly that of a reconnect or a reboot, beside one that is half open. But it may
-// be that of a second process, as when a backup of a machine is restored beside the original. The leader asks
-// both sessions, and records what it finds with MarkSessions (protocol S7). Where it cannot tell, and before
-// DuplicateSchema, only the length of the overlap counts (protocol S4).
+// A node's second session usually comes from a reconnect or a reboot, while its first session is half
+// open. But it may belong to a second process, as when a backup of a machine is restored beside the
+// original. The leader probes both sessions, and records the result with MarkSessions (protocol S7). If
+// the probes decide nothing, and before DuplicateSchema, only the length of the overlap counts
+// (protocol S4).
 
-// duplicateAfter is how long two different sessions of a node overlap before they are
-// taken for two processes. A stream that broke without a word is noticed sooner, so
-// a node that reconnects does not look like two.
+// duplicateAfter is how long two different sessions of a node must overlap to count as two processes. A
+// stream that has broken silently is detected sooner, so a node that reconnects does not look like two.
 const duplicateAfter = 60 * time.Second
 
-// Duplicate returns, at a time on the state's clock, two sessions that look like two
-// processes which give themselves one id: they have overlapped for over 60 s, and
-// their details or the hosts that they come from differ. Neither is ended for it:
-// which of the two is right, nobody here can know (protocol S4).
+// Duplicate returns two sessions that look like two processes with the same node id: they have
+// overlapped for over 60 s, and their connection details or source hosts differ. now is a time on the
+// state's clock. Neither session is ended, since the control plane cannot know which is the right one
+// (protocol S4).
 func (n *Node) Duplicate(now time.Time) (older, newer Session, ok bool) {
-	return n.overlap(now, func(older, newer Session) bool { return !older.sameProcess(newer) })
+	return n.findOverlap(now, func(older, newer Session) bool { return !older.mayBeSameProcess(newer) })
 }
 
-// Overlap is Duplicate for any two sessions. Behind a load balancer, those of a machine and its
-// clone look like two streams of one process.
+// Overlap returns two sessions of the node that have overlapped for over 60 s. Unlike Duplicate, it
+// also returns sessions with equal connection details and source hosts. Behind a load balancer, the
+// sessions of a machine and of its clone look like two streams of one process.
 func (n *Node) Overlap(now time.Time) (older, newer Session, ok bool) {
-	return n.overlap(now, func(Session, Session) bool { return true })
+	return n.findOverlap(now, func(Session, Session) bool { return true })
 }
 
-func (n *Node) overlap(now time.Time, counts func(older, newer Session) bool) (older, newer Session, ok bool) {
+func (n *Node) findOverlap(now time.Time, counts func(older, newer Session) bool) (older, newer Session, ok bool) {
 	for i, newer := range n.Sessions {
 		for _, older := range n.Sessions[:i] {
-			began := later(newer.RegisteredAt, older.RegisteredAt)
+			began := laterTime(newer.RegisteredAt, older.RegisteredAt)
 			if now.Sub(began) > duplicateAfter && !older.HalfOpen && !newer.HalfOpen && counts(older, newer) {
 				return older, newer, true
 			}
@@ -44,32 +45,35 @@ func (n *Node) overlap(now time.Time, counts func(older, newer Session) bool) (o
 	return Session{}, Session{}, false
 }
 
-// SharesID reports whether the leader has heard two processes on the node's sessions.
+// SharesID reports whether two processes use the node's id: the leader has marked two of its sessions
+// as duplicates.
 func (n *Node) SharesID() bool {
 	isDuplicate := func(s Session) bool { return s.Duplicate }
 	first := slices.IndexFunc(n.Sessions, isDuplicate)
 	return first >= 0 && slices.ContainsFunc(n.Sessions[first+1:], isDuplicate)
 }
 
-// Excludes reports whether two sessions that both answer must be those of two processes. A sidecar has only
-// one stream at a time, whereas a node has one for each entry in controller.clients.
-func (s Session) Excludes(other Session) bool { return s.Held && other.Held || !s.sameProcess(other) }
-
-// sameProcess reports whether two sessions may be streams of one process. It has a
-// port of its own for each of them.
-func (s Session) sameProcess(other Session) bool {
-	return slices.Equal(s.Details, other.Details) && host(s.PeerAddress) == host(other.PeerAddress)
+// Excludes reports whether two sessions that both answer must belong to different processes. A sidecar
+// has only one stream at a time, whereas a node has one for each entry in controller.clients.
+func (s Session) Excludes(other Session) bool {
+	return s.Held && other.Held || !s.mayBeSameProcess(other)
 }
 
-func host(address string) string {
+// mayBeSameProcess reports whether two sessions may be streams of one process. It ignores their source
+// ports, which differ for each stream.
+func (s Session) mayBeSameProcess(other Session) bool {
+	return slices.Equal(s.Details, other.Details) && hostOf(s.PeerAddress) == hostOf(other.PeerAddress)
+}
+
+func hostOf(address string) string {
 	if port := strings.LastIndexByte(address, ':'); port >= 0 {
 		return address[:port]
 	}
 	return address
 }
 
-// markSessions takes what the leader has found by asking some sessions of a node.
-func (a *applier) markSessions(command *slimcppb.MarkSessions) Result {
+// markProbedSessions marks sessions of a node as duplicates or as half open, according to the leader's probes.
+func (a *applier) markProbedSessions(command *slimcppb.MarkSessions) Result {
 	old, ok := a.Node(command.GetNodeId())
 	if !ok {
 		return Result{Err: ErrUnknownNode}
@@ -84,16 +88,19 @@ func (a *applier) markSessions(command *slimcppb.MarkSessions) Result {
 		node.Sessions[at].Duplicate, node.Sessions[at].HalfOpen = command.GetDuplicate(), !command.GetDuplicate()
 	}
 	a.setNode(&node)
-	a.nodeChanged(node.ID)
+	a.addNodeToFeed(node.ID)
 	return Result{NodeID: node.ID}
 }
 
-// CanPassCommands reports whether another process could take the commands from the node's command session.
-func (n *Node) CanPassCommands() bool { return n.nextInCommand() >= 0 }
+// CanPassCommands reports whether a second process uses the node's id, and could receive the node's
+// commands in place of the process that gets them at present.
+func (n *Node) CanPassCommands() bool { return n.nextCommandSession() >= 0 }
 
-// nextInCommand returns the place of the newest session of another process, or -1. A session that has lost the
-// commands does not get them back this way, or two processes that each hold some links would pass them for ever.
-func (n *Node) nextInCommand() int {
+// nextCommandSession returns the position in Sessions of the session that should receive the node's
+// commands next: the newest session of another process with the same id, or -1. It skips sessions from
+// which the commands were taken before. Otherwise two processes that each have some of the links would
+// pass the commands back and forth for ever.
+func (n *Node) nextCommandSession() int {
 	if command, _ := n.CommandSession(); !command.Duplicate {
 		return -1
 	}
@@ -105,13 +112,14 @@ func (n *Node) nextInCommand() int {
 	return -1
 }
 
-// passCommands makes the session of another process the newest, as if that had registered again (protocol S8).
-func (a *applier) passCommands(command *slimcppb.PassCommands) Result {
-	old, err := a.commandSession(command.GetNodeId(), command.GetSession())
+// switchCommandSession sends a node's further commands to another process with the same node id, as if
+// that process had registered again (protocol S8).
+func (a *applier) switchCommandSession(command *slimcppb.PassCommands) Result {
+	old, err := a.nodeOfCommandSession(command.GetNodeId(), command.GetSession())
 	if err != nil {
 		return Result{Err: err}
 	}
-	at := old.nextInCommand()
+	at := old.nextCommandSession()
 	if at < 0 {
 		return Result{Err: ErrStale}
 	}
@@ -121,22 +129,23 @@ func (a *applier) passCommands(command *slimcppb.PassCommands) Result {
 	node.Sessions = slices.Clone(old.Sessions)
 	node.Sessions[last].Demoted = true
 	node.Sessions = append(slices.Delete(node.Sessions, at, at+1), next)
-	newCommandSession(&node, next)
-	node.Aside = a.asideAfterDuplicate(old)
+	setCommandSession(&node, next)
+	node.Aside = a.asideAfterSessionSwitch(old)
 	a.setNode(&node)
-	a.nodeChanged(node.ID)
+	a.addNodeToFeed(node.ID)
 	if node.State == NodePresent && !slices.Equal(old.Details, node.Details) {
-		a.refreshEndpoint(&node)
+		a.updateLinksToEndpoint(&node)
 	}
 	if old.Silent {
-		a.answersAgain(&node)
+		a.clearHungDials(&node)
 	}
 	return Result{NodeID: node.ID}
 }
 
-// asideAfterDuplicate returns the mark of a node whose commands go to an older session from now on. If that is
-// one of another process, then it is not the one that has said that it is about to stop.
-func (a *applier) asideAfterDuplicate(old *Node) Aside {
+// asideAfterSessionSwitch returns the aside state of a node whose commands pass to an older session. If
+// that session belongs to another process, a stopping node becomes returning, since that process has
+// not announced a stop.
+func (a *applier) asideAfterSessionSwitch(old *Node) Aside {
 	if old.SharesID() && old.Aside.State == Stopping {
 		return Aside{State: Returning, Index: a.index()}
 	}

@@ -5,19 +5,18 @@ import (
 	"fmt"
 )
 
-// otherError names an error that is none of this package's.
-const otherError = "other"
+// otherErrorName is the name of any error that is not in errorNames.
+const otherErrorName = "other"
 
-// errorName is an error that Apply may answer with or that reading a snapshot
-// may give, and its name.
+// errorName pairs an error of Apply, or of reading a snapshot, with its stable name.
 type errorName struct {
 	name string
 	err  error
 }
 
-// errorNames lists every exported error of the package. A name is the same in
-// every version: it stands in snapshots and travels between replicas of different
-// versions. Of an error that wraps several, the first of the list counts.
+// errorNames lists every exported error of the package. A name never changes, since it is stored in
+// snapshots and sent between replicas of different versions. If an error wraps several of them, the
+// first in the list counts.
 func errorNames() []errorName {
 	return []errorName{
 		{"unknown_command", ErrUnknownCommand},
@@ -75,12 +74,12 @@ func ErrorName(err error) string {
 			return known.name
 		}
 	}
-	return otherError
+	return otherErrorName
 }
 
-// NamedError returns an error with the message that errors.Is the error of this
-// package with the name. For a name that this version does not know it is an
-// error with the message and nothing more; for "" it is nil.
+// NamedError is the inverse of ErrorName. It returns an error that has the given message and wraps this
+// package's error of that name. If this version does not know the name, the error wraps nothing. If
+// name is "", it returns nil.
 func NamedError(name, message string) error {
 	if name == "" {
 		return nil

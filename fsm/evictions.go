@@ -12,14 +12,15 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ErrEvicted refuses the registration of a node that must stay out.
+// ErrEvicted refuses the registration of an evicted node.
 var ErrEvicted = errors.New("is evicted")
 
-// Eviction keeps a node or a whole group out (protocol D5).
+// Eviction bars a node or a whole group from registering (protocol D5).
 type Eviction struct {
 	Group string
-	Node  string // It is the node's own id, and empty for all nodes of the group.
-	// UntilSecret says that the group has lost its last secret, and may return with another.
+	Node  string // the node's id within its group; empty for the whole group
+	// UntilSecret is true if the group was evicted because it lost its last secret. A new secret ends
+	// the eviction.
 	UntilSecret bool
 	At          time.Time
 }
@@ -28,7 +29,7 @@ func lessEviction(a, b Eviction) bool {
 	return cmp.Or(strings.Compare(a.Group, b.Group), strings.Compare(a.Node, b.Node)) < 0
 }
 
-func (e Eviction) record() *slimcppb.EvictionRecord {
+func (e Eviction) proto() *slimcppb.EvictionRecord {
 	return &slimcppb.EvictionRecord{Group: e.Group, Node: e.Node, UntilSecret: e.UntilSecret, UnixNanos: timeToProto(e.At)}
 }
 
@@ -36,21 +37,21 @@ func evictionFromProto(record *slimcppb.EvictionRecord) Eviction {
 	return Eviction{Group: record.GetGroup(), Node: record.GetNode(), UntilSecret: record.GetUntilSecret(), At: timeFromProto(record.GetUnixNanos())}
 }
 
-// Evictions yields who is kept out, by group and node.
+// Evictions yields all evictions, sorted by group and node.
 func (t *tables) Evictions() iter.Seq[Eviction] { return scan(t.evictions) }
 
-// Eviction returns the eviction of just that node, or without a node that of the group.
+// Eviction returns the eviction of exactly that node, or of the whole group if node is empty.
 func (t *tables) Eviction(group, node string) (Eviction, bool) {
 	return t.evictions.get(Eviction{Group: group, Node: node})
 }
 
-// Evicted reports whether a node must stay out, by itself or with its group.
+// Evicted reports whether a node or its whole group is evicted.
 func (t *tables) Evicted(group, node string) bool {
 	return t.evictions.has(Eviction{Group: group}) || t.evictions.has(Eviction{Group: group, Node: node})
 }
 
-// evictionCount outlasts the evictions of a group, so that a hub which has missed one still learns of it
-// (protocol H6).
+// evictionCount counts how often a group has been evicted. It stays after an eviction ends, so that a
+// hub that has missed the eviction still learns of it (protocol H6).
 type evictionCount struct {
 	group string
 	count uint64
@@ -70,7 +71,7 @@ func (a *applier) countEviction(group string) {
 	}
 }
 
-// CheckEviction says why nobody can be evicted by these names.
+// CheckEviction returns an error if group and node are not valid ids for an eviction.
 func CheckEviction(group, node string) error {
 	if node == "" {
 		return CheckGroup(group)
@@ -84,7 +85,7 @@ func (a *applier) evict(command *slimcppb.Evict) Result {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 	}
 	a.evictions.set(Eviction{Group: group, Node: node, At: a.now()})
-	a.expel(group, node)
+	a.expelNodes(group, node)
 	if node == "" {
 		a.countEviction(group)
 		a.revokeInvitations(group)
@@ -97,9 +98,9 @@ func (a *applier) endEviction(command *slimcppb.Allow) Result {
 	return Result{}
 }
 
-// expel takes links and names from a node, or without a node from a whole group. The leader then
-// ends their streams.
-func (a *applier) expel(group, localID string) {
+// expelNodes marks a node as leaving and takes its links and names away; an empty localID selects the
+// whole group. The leader then ends the nodes' streams.
+func (a *applier) expelNodes(group, localID string) {
 	ids := []string{NodeID(group, localID)}
 	if localID == "" {
 		ids = slices.Collect(a.Members(group))
@@ -109,7 +110,7 @@ func (a *applier) expel(group, localID string) {
 		if !ok {
 			continue
 		}
-		node = a.setDrained(node, time.Time{}) // or its record would stay
+		node = a.setDrained(node, time.Time{}) // a drained node would keep its record
 		if node.State != NodeLeaving {
 			a.depart(node, NodeLeaving)
 		}
@@ -119,18 +120,18 @@ func (a *applier) expel(group, localID string) {
 	}
 }
 
-// expelRestored removes the evicted nodes that a restored file has brought back. A leadership
-// begins with it, and every restore is followed by a new one.
-func (a *applier) expelRestored() {
+// expelEvictedNodes expels the evicted nodes that a restored snapshot has brought back. It runs whenever a
+// leader starts, which also happens after every restore.
+func (a *applier) expelEvictedNodes() {
 	for eviction := range scan(a.evictions) {
-		a.expel(eviction.Group, eviction.Node)
+		a.expelNodes(eviction.Group, eviction.Node)
 	}
 }
 
-// secretsLost returns the groups that have a secret under one fleet configuration and none under
-// the next. A change of registration_auth evicts nobody.
-func (t *tables) secretsLost(before, after *slimcppb.FleetConfig) (groups []string) {
-	if !t.witnesses() || authOf(before) != SharedSecret || authOf(after) != SharedSecret {
+// groupsLosingSecret returns the groups that would lose their last secret if the fleet configuration
+// changed from before to after. It returns none if registration_auth changes, since that evicts nobody.
+func (t *tables) groupsLosingSecret(before, after *slimcppb.FleetConfig) (groups []string) {
+	if !t.hasWitnessSchema() || authOf(before) != SharedSecret || authOf(after) != SharedSecret {
 		return nil
 	}
 	kept := map[string]bool{}
@@ -145,43 +146,44 @@ func (t *tables) secretsLost(before, after *slimcppb.FleetConfig) (groups []stri
 	return groups
 }
 
-// followSecrets evicts and readmits groups by the secrets of a new fleet configuration. The lack of
-// a secret counts only while nodes need one.
-func (a *applier) followSecrets(before *slimcppb.FleetConfig) {
-	for _, group := range a.secretsLost(before, a.fleet) {
-		a.secretLost(group)
+// updateSecretEvictions evicts the groups that have lost their secret in a new fleet configuration, and
+// readmits those that have got one. It readmits all such groups when shared secrets are turned off.
+func (a *applier) updateSecretEvictions(before *slimcppb.FleetConfig) {
+	for _, group := range a.groupsLosingSecret(before, a.fleet) {
+		a.evictUntilSecret(group)
 		a.revokeInvitations(group)
-		a.expel(group, "")
+		a.expelNodes(group, "")
 	}
 	for _, secret := range a.fleet.GetSecrets() {
-		a.secretGiven(secret.GetGroup())
+		a.endSecretEviction(secret.GetGroup())
 	}
 	if authOf(before) == SharedSecret && authOf(a.fleet) != SharedSecret {
 		for _, eviction := range slices.Collect(scan(a.evictions)) {
-			a.secretGiven(eviction.Group)
+			a.endSecretEviction(eviction.Group)
 		}
 	}
 }
 
-// secretLost records that a group has lost its last secret.
-func (a *applier) secretLost(group string) {
-	if a.witnesses() && !a.evictions.has(Eviction{Group: group}) {
+// evictUntilSecret records the eviction of a group that has lost its last secret.
+func (a *applier) evictUntilSecret(group string) {
+	if a.hasWitnessSchema() && !a.evictions.has(Eviction{Group: group}) {
 		a.evictions.set(Eviction{Group: group, UntilSecret: true, At: a.now()})
 		a.countEviction(group)
 	}
 }
 
-// secretGiven ends the eviction of a group that only lacked a secret.
-func (a *applier) secretGiven(group string) {
+// endSecretEviction ends the eviction of a group that was evicted only because it had no secret.
+func (a *applier) endSecretEviction(group string) {
 	if eviction, ok := a.evictions.get(Eviction{Group: group}); ok && eviction.UntilSecret {
 		a.evictions.delete(eviction)
 	}
 }
 
-// keepEvictions gives a file that is to be restored the present evictions: a restore neither undoes
-// one nor brings one back. Only another cluster takes those of the file too, since it has none of
-// its own to go by. Nor does an evicted group get back a secret that was taken from it.
-func (t *tables) keepEvictions(present *tables) {
+// keepCurrentEvictions copies the evictions of the current state into t, a snapshot that is being
+// restored, so that a restore neither undoes an eviction nor revives one. The snapshot's own evictions
+// stay only if it comes from another cluster. A secret that was removed from an evicted group is not
+// restored.
+func (t *tables) keepCurrentEvictions(present *tables) {
 	if t.meta.ClusterID == present.meta.ClusterID {
 		t.evictions = newTable(lessEviction)
 	}
@@ -197,15 +199,15 @@ func (t *tables) keepEvictions(present *tables) {
 	}
 }
 
-func (j *judge) judgeEvictions() {
-	for record := range scan(j.evictionCounts) {
-		j.since(LinkKeySchema, true, "the evictions of group %q are counted", record.group)
-		j.number(record.count, "the count of evictions of group %q", record.group)
+func (v *validator) validateEvictions() {
+	for record := range scan(v.evictionCounts) {
+		v.requireSchema(LinkKeySchema, true, "the evictions of group %q are counted", record.group)
+		v.checkBound(record.count, "the count of evictions of group %q", record.group)
 	}
-	for eviction := range scan(j.evictions) {
-		j.at(eviction.At, "the eviction of %q", NodeID(eviction.Group, eviction.Node))
-		if err := CheckEviction(eviction.Group, eviction.Node); err != nil || !j.witnesses() {
-			j.say("the eviction of %q cannot be under schema %d", NodeID(eviction.Group, eviction.Node), j.meta.ActiveSchema)
+	for eviction := range scan(v.evictions) {
+		v.checkTime(eviction.At, "the eviction of %q", NodeID(eviction.Group, eviction.Node))
+		if err := CheckEviction(eviction.Group, eviction.Node); err != nil || !v.hasWitnessSchema() {
+			v.addProblem("the eviction of %q cannot be under schema %d", NodeID(eviction.Group, eviction.Node), v.meta.ActiveSchema)
 		}
 	}
 }

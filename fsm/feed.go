@@ -5,39 +5,38 @@ import (
 	"sync"
 )
 
-// maxFeedChanges bounds what a slow reader of a feed leaves waiting. Beyond it
-// the feed says "anything may have changed", so nothing is lost.
+// maxFeedChanges is the most changes that a feed buffers for a slow reader. Beyond it the feed sets
+// Changes.All, so no change is missed.
 const maxFeedChanges = 100_000
 
-// Changes says what a run of entries changed, by key, each at least once.
+// Changes lists the keys of the records that a run of log entries has changed. A key may appear more than once.
 type Changes struct {
-	// All: anything may have changed; the other fields are empty.
+	// All is true if anything may have changed. Names, Services, Links and Nodes are then empty.
 	All bool
-	// Names whose announcers changed, each with its announcing groups before
-	// the change.
+	// Names are the names whose announcers changed, each with its announcing groups before the change.
 	Names []NameChange
-	// Services are names whose change may have moved the routes of all their instances.
+	// Services are names whose change may also have moved the routes of all other instances of their service.
 	Services []Name
-	// Links that were made, changed or removed, with the nodes that held their
-	// ends before.
+	// Links are the links that were created, changed or removed, each with its record before the change.
 	Links []LinkChange
-	// Nodes whose record or sessions changed.
+	// Nodes are the ids of the nodes whose record or sessions changed.
 	Nodes []string
-	// Trees: paths between groups may have changed.
+	// Trees is true if paths between groups may have changed.
 	Trees bool
-	// Fleet: the fleet configuration changed.
+	// Fleet is true if the fleet configuration changed.
 	Fleet bool
-	// Doubts are nodes of which a withdrawal waits for an audit (protocol N7).
+	// Doubts are the ids of nodes that have withdrawn a name which they may still serve. The leader
+	// must check the withdrawal against their route list (protocol N7).
 	Doubts []string
-	// Resync are nodes whose lists are to be read, since they hinted at a lost link (protocol N7).
+	// Resync are the ids of nodes whose route and connection lists the leader should read, for example
+	// because they may have lost a link (protocol N7).
 	Resync []string
-	// Forgotten are names that nodes withdrew, announced or not: a node that
-	// sends a withdrawal can no longer delete its own routes of that name
-	// (protocol N6).
+	// Forgotten are the names that nodes have withdrawn, whether or not they had announced them. A node
+	// that withdraws a name can no longer delete its own routes of that name (protocol N6).
 	Forgotten []NodeName
-	// Disputes are links whose end another node claims (protocol L2).
+	// Disputes are the ids of links whose accepting end a second node claims (protocol L2).
 	Disputes []string
-	// KeptOut has a node's id once for each of its names that a limit has kept out (protocol A12).
+	// KeptOut has a node's id once for each of its announcements that a limit has rejected (protocol A12).
 	KeptOut []string
 }
 
@@ -68,11 +67,10 @@ type Feed struct {
 	mu      sync.Mutex
 	changes Changes
 	view    *View
-	ready   chan struct{} // holds one token while there is something to read
+	ready   chan struct{} // has one element while there are unread changes
 }
 
-// Subscribe returns a feed whose first batch says that anything may have
-// changed. Close it when done.
+// Subscribe returns a new feed. Its first batch has Changes.All set. The caller must close the feed.
 func (s *Store) Subscribe() *Feed {
 	feed := &Feed{store: s, ready: make(chan struct{}, 1)}
 	s.mu.Lock()
@@ -89,9 +87,9 @@ func (f *Feed) Close() {
 	delete(f.store.feeds, f)
 }
 
-// Next returns what changed since the last call and the view after it. Every
-// change up to the view's index has been handed out. It blocks until there is a
-// change or the context ends.
+// Next returns the changes since the last call, and the view after them. Together with earlier calls,
+// that covers every change up to the view's index. It blocks until there is a change or the context
+// ends.
 func (f *Feed) Next(ctx context.Context) (Changes, *View, error) {
 	select {
 	case <-f.ready:
@@ -105,7 +103,8 @@ func (f *Feed) Next(ctx context.Context) (Changes, *View, error) {
 	return changes, view, nil
 }
 
-// push never blocks; the store's lock is held.
+// push merges changes into the feed and wakes its reader. It never blocks, since the caller holds the
+// store's lock.
 func (f *Feed) push(changes *Changes, view *View) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -119,7 +118,8 @@ func (f *Feed) push(changes *Changes, view *View) {
 
 func (c *Changes) merge(more *Changes) {
 	if more == nil || c.size()+more.size() > maxFeedChanges {
-		// Hints are not in the state: they are kept.
+		// The requests to the leader, such as Resync and Doubts, survive the reset, since a reader
+		// cannot recover them from the state.
 		*c = Changes{All: true, Fleet: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
 	}
 	if more == nil {

@@ -12,57 +12,58 @@ import (
 )
 
 const (
-	// NoAuth is the kind of registration authentication that lets every node in.
+	// NoAuth is the kind of registration authentication that admits every node.
 	NoAuth = "none"
-	// SPIREAuth is the one by JWT-SVIDs: a node's trust domain is its group.
+	// SPIREAuth is registration authentication by JWT-SVIDs. A node's trust domain is its group.
 	SPIREAuth = "spire"
-	// manyLinks is from how many links on their removal needs to be meant, if it is
-	// that of more than half of them.
-	manyLinks = 10
-	// maxNamedChanges bounds how many groups or links a line names.
+	// minDestructiveLinks is the fewest links whose removal makes a change destructive, provided that
+	// they are more than half of all links.
+	minDestructiveLinks = 10
+	// maxNamedChanges is the most groups or links that one line of a change's description lists.
 	maxNamedChanges = 10
 )
 
-// FleetChange is what another fleet configuration would change.
+// FleetChange describes what a new fleet configuration would change.
 type FleetChange struct {
-	// AuthFrom and AuthTo are the kinds of registration authentication.
+	// AuthFrom and AuthTo are the kinds of registration authentication before and after the change.
 	AuthFrom, AuthTo string
-	// Unprotected are the groups with nodes that authenticate now and would not, or
-	// could not, any more.
+	// Unprotected are the groups whose nodes authenticate at present, and afterwards need not or cannot.
 	Unprotected []string
-	// SecretsAdded, SecretsChanged and SecretsRemoved are groups of the document.
+	// SecretsAdded, SecretsChanged and SecretsRemoved are the groups whose secret in the fleet
+	// configuration is added, changed or removed.
 	SecretsAdded, SecretsChanged, SecretsRemoved []string
 	// Evicted are the groups that would lose their last secret.
 	Evicted []string
-	// TopologyTo says who would manage the topology instead, "" if that stays.
+	// TopologyTo is who would manage the topology afterwards, "operators" or "the file". It is "" if
+	// that does not change.
 	TopologyTo string
-	// NoTopology: a file gives the topology, and none would.
+	// NoTopology is true if a file manages the topology and the new configuration has none.
 	NoTopology bool
-	// NoSegments: there are segments, and a template makes none.
+	// NoSegments is true if the topology has segments and the new template renders none.
 	NoSegments bool
-	// LinksRemoved are live links, by their groups, of Links in all. LinksAdded are
-	// pairs of groups with nodes that would be linked.
+	// LinksRemoved are the pairs of groups that would lose their link, and LinksAdded the pairs of
+	// present groups that would get one. Links is the current number of links that are not deleted.
 	LinksRemoved, LinksAdded [][2]string
 	Links                    int
-	// Rules is nil if the rules for names stay.
+	// Rules is the change of the rules for names, or nil if they do not change.
 	Rules *RulesChange
-	// Other are further parts of the document that differ.
+	// Other names the remaining parts of the configuration that differ.
 	Other []string
 
 	guard guardChange
 }
 
-// FleetChange says what a fleet configuration would change if it became the active
-// one. It changes nothing, and costs the pairs of groups that would be linked.
-// rendered is what the template in it, if there is one, was rendered to.
+// FleetChange returns what would change if wanted became the active fleet configuration. rendered is
+// the output of its template, if it has one. FleetChange modifies nothing, and visits every pair of
+// groups that would be linked.
 func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) FleetChange {
 	c := FleetChange{AuthFrom: authOf(t.fleet), AuthTo: authOf(wanted)}
 	after := *t
 	after.fleet, after.rendered = wanted, rendered
 	c.compareSecrets(t.fleet, wanted)
-	c.Evicted = t.secretsLost(t.fleet, wanted)
+	c.Evicted = t.groupsLosingSecret(t.fleet, wanted)
 	for group := range t.Groups() {
-		if group.Name != "" && t.authenticates(group.Name) && !after.authenticates(group.Name) {
+		if group.Name != "" && t.groupAuthenticates(group.Name) && !after.groupAuthenticates(group.Name) {
 			c.Unprotected = append(c.Unprotected, group.Name)
 		}
 	}
@@ -95,14 +96,13 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	return c
 }
 
-// authOf is the kind of a document's registration authentication. A cluster without
-// a document has none.
+// authOf returns the kind of registration authentication of a fleet configuration, or NoAuth if it sets none.
 func authOf(config *slimcppb.FleetConfig) string {
 	return cmp.Or(config.GetRegistrationAuth(), NoAuth)
 }
 
-// authenticates reports whether the nodes of a group have to prove it, and can.
-func (t *tables) authenticates(group string) bool {
+// groupAuthenticates reports whether the nodes of a group must authenticate, and can.
+func (t *tables) groupAuthenticates(group string) bool {
 	switch authOf(t.fleet) {
 	case NoAuth:
 		return false
@@ -138,7 +138,7 @@ func (c *FleetChange) compareSecrets(before, after *slimcppb.FleetConfig) {
 
 func (c *FleetChange) compareLinks(before, after *tables) {
 	groups := before.presentGroups()
-	graph := after.expand(groups)
+	graph := after.buildGraph(groups)
 	for pair := range scan(before.pairs) {
 		c.Links++
 		if !graph.Allowed(pair.a, pair.b) {
@@ -154,14 +154,13 @@ func (c *FleetChange) compareLinks(before, after *tables) {
 	}
 }
 
-// Losses says what the change takes away that is not taken away by accident: who
-// wants it has to say so. A line each, none if there is nothing of the kind.
+// Losses returns the destructive effects of the change, one line each. A change that has any must be forced.
 func (c FleetChange) Losses() []string {
 	var lines []string
 	if len(c.Unprotected) == 1 {
-		lines = append(lines, "it ends the authentication of "+namedGroups(c.Unprotected)+", which has nodes")
+		lines = append(lines, "it ends the authentication of "+formatGroups(c.Unprotected)+", which has nodes")
 	} else if len(c.Unprotected) > 1 {
-		lines = append(lines, "it ends the authentication of "+namedGroups(c.Unprotected)+", which have nodes")
+		lines = append(lines, "it ends the authentication of "+formatGroups(c.Unprotected)+", which have nodes")
 	}
 	if c.NoTopology {
 		lines = append(lines, "it removes the whole topology")
@@ -169,63 +168,63 @@ func (c FleetChange) Losses() []string {
 	if c.NoSegments {
 		lines = append(lines, "segments-template rendered no segments, and there are some")
 	}
-	if removed := len(c.LinksRemoved); removed >= manyLinks && 2*removed > c.Links {
-		lines = append(lines, fmt.Sprintf("it removes %d of %d links: %s", removed, c.Links, pairNames(c.LinksRemoved)))
+	if removed := len(c.LinksRemoved); removed >= minDestructiveLinks && 2*removed > c.Links {
+		lines = append(lines, fmt.Sprintf("it removes %d of %d links: %s", removed, c.Links, formatPairs(c.LinksRemoved)))
 	}
-	return slices.Concat(lines, c.Rules.losses(), c.guard.losses())
+	return slices.Concat(lines, c.Rules.destructiveEffects(), c.guard.destructiveEffects())
 }
 
-// Lines describes the change, a fact a line. No secret is told.
+// Lines describes the change, one fact per line. It reveals no secret.
 func (c FleetChange) Lines() []string {
 	var lines []string
-	say := func(text string, args ...any) { lines = append(lines, fmt.Sprintf(text, args...)) }
+	addLine := func(text string, args ...any) { lines = append(lines, fmt.Sprintf(text, args...)) }
 	if c.AuthFrom != c.AuthTo {
-		say("registration_auth: %s -> %s", c.AuthFrom, c.AuthTo)
+		addLine("registration_auth: %s -> %s", c.AuthFrom, c.AuthTo)
 	}
 	for _, secrets := range []struct {
 		what   string
 		groups []string
 	}{{"added", c.SecretsAdded}, {"changed", c.SecretsChanged}, {"removed", c.SecretsRemoved}} {
 		if len(secrets.groups) > 0 {
-			say("secrets %s: %s", secrets.what, namedGroups(secrets.groups))
+			addLine("secrets %s: %s", secrets.what, formatGroups(secrets.groups))
 		}
 	}
 	if len(c.Evicted) > 0 {
-		say("evicted for lack of a secret: %s", namedGroups(c.Evicted))
+		addLine("evicted for lack of a secret: %s", formatGroups(c.Evicted))
 	}
 	if c.TopologyTo != "" {
-		say("topology: managed by %s", c.TopologyTo)
+		addLine("topology: managed by %s", c.TopologyTo)
 	}
 	if len(c.LinksRemoved) > 0 {
-		say("links removed: %d of %d: %s", len(c.LinksRemoved), c.Links, pairNames(c.LinksRemoved))
+		addLine("links removed: %d of %d: %s", len(c.LinksRemoved), c.Links, formatPairs(c.LinksRemoved))
 	}
 	if len(c.LinksAdded) > 0 {
-		say("links added: %d: %s", len(c.LinksAdded), pairNames(c.LinksAdded))
+		addLine("links added: %d: %s", len(c.LinksAdded), formatPairs(c.LinksAdded))
 	}
-	lines = slices.Concat(lines, c.Rules.lines(), c.guard.lines())
+	lines = slices.Concat(lines, c.Rules.descriptionLines(), c.guard.descriptionLines())
 	for _, part := range c.Other {
-		say("changed: %s", part)
+		addLine("changed: %s", part)
 	}
 	return lines
 }
 
-func pairNames(pairs [][2]string) string {
+func formatPairs(pairs [][2]string) string {
 	words := make([]string, 0, maxNamedChanges+1)
 	for _, pair := range pairs[:min(len(pairs), maxNamedChanges+1)] {
 		words = append(words, pair[0]+"↔"+pair[1])
 	}
-	return enumerate(words, len(pairs))
+	return joinTruncated(words, len(pairs))
 }
 
-func namedGroups(words []string) string {
+func formatGroups(words []string) string {
 	if len(words) == 1 {
 		return "group " + words[0]
 	}
-	return "groups " + enumerate(words, len(words))
+	return "groups " + joinTruncated(words, len(words))
 }
 
-// enumerate joins the first words of count for people.
-func enumerate(words []string, count int) string {
+// joinTruncated joins at most maxNamedChanges words with commas, and appends how many of count are left out.
+func joinTruncated(words []string, count int) string {
 	if count <= maxNamedChanges {
 		return strings.Join(words, ", ")
 	}

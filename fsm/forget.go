@@ -8,7 +8,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Errors of the commands by which operators drop what is gone for good.
+// Errors of the commands with which operators remove nodes and groups that are gone for good.
 var (
 	ErrConnected    = errors.New("is connected")
 	ErrUnknownGroup = errors.New("no such group")
@@ -18,7 +18,7 @@ var (
 func (t *tables) MayForgetNode(id string) error {
 	node, ok := t.Node(id)
 	switch {
-	case !t.flows():
+	case !t.hasFlowSchema():
 		return ErrInactiveSchema
 	case !ok && (id == "" || t.lockouts.Of(id, "") == nil):
 		return ErrUnknownNode
@@ -30,10 +30,10 @@ func (t *tables) MayForgetNode(id string) error {
 
 // MayForgetGroup returns the error with which ForgetGroup would be refused.
 func (t *tables) MayForgetGroup(group string) error {
-	if !t.flows() {
+	if !t.hasFlowSchema() {
 		return ErrInactiveSchema
 	}
-	if _, known := t.Group(group); group == "" || !known && t.ManagedEdges(group) == 0 && len(t.lockouts.outside(group)) == len(t.lockouts) {
+	if _, known := t.Group(group); group == "" || !known && t.ManagedEdges(group) == 0 && len(t.lockouts.withoutGroup(group)) == len(t.lockouts) {
 		return ErrUnknownGroup
 	}
 	for id := range t.Members(group) {
@@ -44,7 +44,7 @@ func (t *tables) MayForgetGroup(group string) error {
 	return nil
 }
 
-// ManagedEdges counts a group's edges in the topology that commands manage.
+// ManagedEdges counts a group's edges in the API-managed topology. It is 0 while a file manages the topology.
 func (t *tables) ManagedEdges(group string) (count int) {
 	if t.ConfigManaged() {
 		return 0
@@ -68,12 +68,12 @@ func (a *applier) forgetNode(command *slimcppb.ForgetNode) Result {
 	if err := a.MayForgetNode(command.GetNodeId()); err != nil {
 		return Result{Err: err}
 	}
-	a.forget(command.GetNodeId())
+	a.forgetNodeByID(command.GetNodeId())
 	return Result{}
 }
 
-// forget removes a node without a session, and does not wait for its grace to end.
-func (a *applier) forget(id string) {
+// forgetNodeByID removes a node that has no session, without waiting for its grace period to end.
+func (a *applier) forgetNodeByID(id string) {
 	a.lockouts = a.lockouts.Without(a.lockouts.Of(id, ""))
 	if node, ok := a.Node(id); ok && node.State == NodePresent {
 		a.depart(node, NodeDeparted)
@@ -83,21 +83,23 @@ func (a *applier) forget(id string) {
 	}
 }
 
-// forgetGroup also removes the group's edges, or its neighbours would wait for it for ever.
+// forgetGroup removes a group's nodes, and the list entries of its refused registrations (lockouts). It
+// also removes the group's edges from the API-managed topology, or its neighbours would wait for a link
+// with it for ever.
 func (a *applier) forgetGroup(command *slimcppb.ForgetGroup) Result {
 	group := command.GetGroup()
 	if err := a.MayForgetGroup(group); err != nil {
 		return Result{Err: err}
 	}
-	a.lockouts = a.lockouts.outside(group)
+	a.lockouts = a.lockouts.withoutGroup(group)
 	for _, id := range slices.Collect(a.Members(group)) {
-		a.forget(id)
+		a.forgetNodeByID(id)
 	}
 	if a.ManagedEdges(group) > 0 {
 		for _, segment := range slices.Collect(scan(a.segments)) {
 			a.segments.set(&Segment{Name: segment.Name, Edges: edgesWithout(segment, group)})
 		}
-		a.topologyChanged()
+		a.onTopologyChanged()
 	}
 	return Result{}
 }

@@ -10,22 +10,24 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// The sidecars of trusted groups judge the messages of tenants. The state's part is to lead every message
-// past them: under an enforced guard tenants dial, and relay only names that they announce (protocol G4).
+// hasGuardSchema reports whether GuardSchema is active. Under a guard, the sidecars of trusted groups
+// filter the messages of tenants. The state routes every message through those sidecars: under an
+// enforced guard tenants dial, and relay only the names that they announce (protocol G4).
 
-func (t *tables) guards() bool { return t.meta.ActiveSchema >= GuardSchema }
+func (t *tables) hasGuardSchema() bool { return t.meta.ActiveSchema >= GuardSchema }
 
-// Guard returns the guard of the fleet, or nil. A replica of an older version may have stored one as a
-// field that it does not know, so the schema decides.
+// Guard returns the fleet's guard configuration, or nil. It returns nil before GuardSchema, since a
+// replica of an older version may have stored a guard as an unknown field.
 func (t *tables) Guard() *slimcppb.Guard {
-	if !t.guards() {
+	if !t.hasGuardSchema() {
 		return nil
 	}
 	return t.fleet.GetGuard()
 }
 
-// TrustsNobody reports whether there is a guard, and none of its trusted groups has a node on record. Once groups
-// have joined, that is a slip in the file: each hub then counts as a tenant, and neither guards nor relays.
+// TrustsNobody reports whether there is a guard and none of its trusted groups has a node record. Once
+// groups have joined, that is a mistake in the file: each hub then counts as a tenant, and neither
+// filters nor relays.
 func (t *tables) TrustsNobody() bool {
 	return t.Guard() != nil && !slices.ContainsFunc(t.Guard().GetTrusted(), func(group string) bool {
 		_, known := t.Group(group)
@@ -33,8 +35,8 @@ func (t *tables) TrustsNobody() bool {
 	})
 }
 
-// enforcers returns the trusted groups of a guard that is enforced.
-func (t *tables) enforcers() []string {
+// guardEnforcingGroups returns the guard's trusted groups, or nil if there is no guard or it only reports.
+func (t *tables) guardEnforcingGroups() []string {
 	if t.Guard().GetReport() {
 		return nil
 	}
@@ -44,93 +46,99 @@ func (t *tables) enforcers() []string {
 // MayDial reports whether the guard lets one group dial another.
 func (t *tables) MayDial(from, to string) bool { return t.graph.MayDial(from, to) }
 
-// permitted returns the way, or none if the guard forbids its direction.
-func (t *tables) permitted(w way) way {
-	if w.exists() && !t.MayDial(w.sources[0].Group, w.dialled[0].Group) {
-		return way{}
+// planIfGuardAllows returns plan, or an empty plan if the guard forbids its direction.
+func (t *tables) planIfGuardAllows(plan dialPlan) dialPlan {
+	if plan.isPossible() && !t.MayDial(plan.sources[0].Group, plan.dialled[0].Group) {
+		return dialPlan{}
 	}
-	return w
+	return plan
 }
 
-// guardChanged follows other enforcers, and any change of the topology that comes with them.
-func (a *applier) guardChanged() {
-	a.graph = a.expand(a.presentGroups())
-	a.compareAllLinks()
+// onGuardChanged rebuilds the graph and makes all links match it, after a change of the groups that
+// enforce the guard. That covers any change of the topology in the same command.
+func (a *applier) onGuardChanged() {
+	a.graph = a.buildGraph(a.presentGroups())
+	a.syncAllLinksWithTopology()
 }
 
-// beginGuardSchema gives the trees a new revision only if a path may change.
-func (a *applier) beginGuardSchema() {
-	if len(a.enforcers()) > 0 {
-		a.guardChanged()
+// onGuardSchemaActivated rebuilds the graph when the cluster is upgraded to GuardSchema. It raises
+// TreesRevision only if a path may change.
+func (a *applier) onGuardSchemaActivated() {
+	if len(a.guardEnforcingGroups()) > 0 {
+		a.onGuardChanged()
 		return
 	}
-	a.graph = a.expand(a.presentGroups())
+	a.graph = a.buildGraph(a.presentGroups())
 	if a.blocked.Len() > 0 && a.graph.SegmentCount() > 1 {
-		a.treesChanged()
+		a.bumpTreesRevision()
 	}
 }
 
-// turnLink replaces the link of a pair if a trusted group has dialled a tenant.
-func (a *applier) turnLink(group, peer string) {
+// reverseLinkIfForbidden replaces the link of two groups if a trusted group has dialled a tenant, so
+// that the tenant dials.
+func (a *applier) reverseLinkIfForbidden(group, peer string) {
 	if a.graph.IsTenant(group) == a.graph.IsTenant(peer) {
 		return
 	}
 	if link, ok := a.LinkBetween(group, peer); ok && !a.MayDial(link.SourceGroup, link.DestGroup) {
-		a.replace(link, "under the guard, the tenant dials")
+		a.recreateLink(link, "under the guard, the tenant dials")
 		*a.linkBudget -= 2 * linkCost
 	}
 }
 
-// guardChange is what the guard of another fleet configuration would change.
+// guardChange describes what the guard of a new fleet configuration would change.
 type guardChange struct {
-	removed, trustsNobody bool
-	// turned are the pairs whose links would be made anew, and parted those that would lose their path.
-	turned, parted [][2]string
+	guardRemoved, trustsNobody bool
+	// reversedPairs are the pairs of groups whose link would be replaced by one in the other direction.
+	// separatedPairs would lose their path.
+	reversedPairs, separatedPairs [][2]string
 }
 
-// compareGuards takes the links as they are now: a pair that is blocked counts as no way.
+// compareGuards returns what the guard of the state after would change. It compares paths over the
+// current links, so a path over a link that does not work is not counted as lost.
 func compareGuards(before, after *tables) guardChange {
-	c := guardChange{removed: before.Guard() != nil && after.Guard() == nil, trustsNobody: after.TrustsNobody()}
-	samePaths := slices.Equal(before.enforcers(), after.enforcers()) && proto.Equal(before.fleet.GetTopology(), after.fleet.GetTopology())
-	if len(after.enforcers()) == 0 || samePaths {
+	c := guardChange{guardRemoved: before.Guard() != nil && after.Guard() == nil, trustsNobody: after.TrustsNobody()}
+	samePaths := slices.Equal(before.guardEnforcingGroups(), after.guardEnforcingGroups()) && proto.Equal(before.fleet.GetTopology(), after.fleet.GetTopology())
+	if len(after.guardEnforcingGroups()) == 0 || samePaths {
 		return c
 	}
-	graph := after.expand(before.presentGroups())
+	graph := after.buildGraph(before.presentGroups())
 	for pair := range scan(before.pairs) {
 		if link, ok := before.Link(pair.linkID); ok && graph.Allowed(pair.a, pair.b) && !graph.MayDial(link.SourceGroup, link.DestGroup) {
-			c.turned = append(c.turned, [2]string{pair.a, pair.b})
+			c.reversedPairs = append(c.reversedPairs, [2]string{pair.a, pair.b})
 		}
 	}
-	c.parted = before.waysIn(before.graph).LostIn(before.waysIn(graph))
+	c.separatedPairs = before.reachabilityIn(before.graph).LostIn(before.reachabilityIn(graph))
 	return c
 }
 
-// waysIn returns the ways of a graph over the pairs that can have a working link.
-func (t *tables) waysIn(graph *topology.Graph) *topology.Ways {
+// reachabilityIn returns which groups of a graph reach each other over the pairs that have, or can get,
+// a working link.
+func (t *tables) reachabilityIn(graph *topology.Graph) *topology.Ways {
 	return graph.Ways(func(a, b string) bool {
 		if link, ok := t.LinkBetween(a, b); ok && graph.MayDial(link.SourceGroup, link.DestGroup) {
-			return !link.shunned()
+			return !link.blocksPair()
 		}
-		return t.dialable(b) && graph.MayDial(a, b) || t.dialable(a) && graph.MayDial(b, a)
+		return t.hasDialableNode(b) && graph.MayDial(a, b) || t.hasDialableNode(a) && graph.MayDial(b, a)
 	})
 }
 
-func (c guardChange) losses() []string {
+func (c guardChange) destructiveEffects() []string {
 	switch {
-	case c.removed:
+	case c.guardRemoved:
 		return []string{"it removes the guard (the commands of 0.5.0 leave that key out of any file)"}
-	case c.trustsNobody && len(c.parted) > 0:
-		return []string{"no group in guard.trusted has a node, so it separates groups that talk: " + pairNames(c.parted)}
+	case c.trustsNobody && len(c.separatedPairs) > 0:
+		return []string{"no group in guard.trusted has a node, so it separates groups that talk: " + formatPairs(c.separatedPairs)}
 	}
 	return nil
 }
 
-func (c guardChange) lines() (lines []string) {
-	if len(c.turned) > 0 {
-		lines = append(lines, fmt.Sprintf("links that turn, so that the tenant dials: %d: %s", len(c.turned), pairNames(c.turned)))
+func (c guardChange) descriptionLines() (lines []string) {
+	if len(c.reversedPairs) > 0 {
+		lines = append(lines, fmt.Sprintf("links that turn, so that the tenant dials: %d: %s", len(c.reversedPairs), formatPairs(c.reversedPairs)))
 	}
-	if len(c.parted) > 0 {
-		lines = append(lines, fmt.Sprintf("groups that lose their path under the guard: %d: %s", len(c.parted), pairNames(c.parted)))
+	if len(c.separatedPairs) > 0 {
+		lines = append(lines, fmt.Sprintf("groups that lose their path under the guard: %d: %s", len(c.separatedPairs), formatPairs(c.separatedPairs)))
 	}
 	return lines
 }

@@ -8,32 +8,30 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// HashVersion is the version of what Hash computes. It changes with what is left out
-// below, and with every release of protobuf that encodes a snapshot's records
-// differently: the golden files tell. Only hashes of one version can be compared.
+// HashVersion is the version of the hash that Hash computes. It must change when the hash covers other
+// fields, and when a release of protobuf encodes a snapshot's records differently, which the golden
+// files detect. Only hashes of the same version can be compared.
 const HashVersion = 4
 
-// Hash returns a hash of the whole state: of every record of a snapshot. Replicas that
-// applied the same log have the same one, also if they began with a snapshot of it
-// (protocol X4). Texts that Apply words for people are not in it: the message of a link,
-// and those of errors. Another release may word them otherwise, and replicas of both
-// must agree.
+// Hash returns a hash of the whole state, that is, of every record of a snapshot. Replicas that have
+// applied the same log have the same hash, even if they started from a snapshot (protocol X4). It omits
+// the human-readable texts that Apply writes: a link's status message, and error messages. Another
+// release may word them differently, and replicas of both releases must agree.
 //
-// It costs a pass over the state and is to be called beside Apply, which it does
-// not hold up.
+// It scans the whole state. Call it on another goroutine than Apply, which it does not block.
 func (s *Snapshot) Hash() [sha256.Size]byte {
 	return s.hash(&slimcppb.SnapshotHeader{
 		Format: HashVersion, Schema: s.tables.meta.ActiveSchema, ClusterId: s.tables.meta.ClusterID,
 		Generation: s.tables.meta.Generation, Index: s.tables.meta.Index, Term: s.tables.meta.Term,
-	}, s.tables.unworded())
+	}, s.tables.recordsForHash())
 }
 
-// ContentHash returns a hash of what the state says of the fleet. What an idle cluster
-// writes for itself is not in it: how far the log reaches and who leads, the clock, and
-// which requests have been answered, and which entries confirmed. So it changes with what is worth being saved.
+// ContentHash returns a hash of the part of the state that describes the fleet. It omits what an idle
+// cluster writes for itself: the log index and term, the leader, the clock, the results of requests,
+// and the replicas' confirmed indexes. So it changes only when there is something new to back up.
 func (s *Snapshot) ContentHash() [sha256.Size]byte {
 	content := func(yield func(*slimcppb.SnapshotRecord) bool) {
-		for record := range s.tables.unworded() {
+		for record := range s.tables.recordsForHash() {
 			if record.GetRequest() != nil {
 				continue
 			}
@@ -57,17 +55,17 @@ func (s *Snapshot) ContentHash() [sha256.Size]byte {
 }
 
 func (s *Snapshot) hash(header *slimcppb.SnapshotHeader, records iter.Seq[*slimcppb.SnapshotRecord]) [sha256.Size]byte {
-	out := &frameWriter{w: io.Discard, sum: sha256.New()}
-	out.frame(header)
+	out := &frameWriter{w: io.Discard, checksum: sha256.New()}
+	out.writeFrame(header)
 	for record := range records {
-		out.frame(record)
+		out.writeFrame(record)
 	}
-	return [sha256.Size]byte(out.sum.Sum(nil))
+	return [sha256.Size]byte(out.checksum.Sum(nil))
 }
 
-// unworded yields the state as records without the texts that a release may word
-// differently. Only what rendering a template came to belongs to the state itself.
-func (t *tables) unworded() iter.Seq[*slimcppb.SnapshotRecord] {
+// recordsForHash yields the state as snapshot records, without the status and error messages, which
+// another release may word differently. Of a template's error it keeps only that rendering failed.
+func (t *tables) recordsForHash() iter.Seq[*slimcppb.SnapshotRecord] {
 	return func(yield func(*slimcppb.SnapshotRecord) bool) {
 		for record := range t.records() {
 			switch r := record.GetRecord().(type) {

@@ -42,7 +42,7 @@ var timeType = reflect.TypeFor[time.Time]()
 func fill(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch {
-	case v.Type() == reflect.TypeFor[atomic.Pointer[ruledClass]](): // a cache, which is empty
+	case v.Type() == reflect.TypeFor[atomic.Pointer[cachedClass]](): // a cache, which is empty
 	case v.Type() == timeType:
 		v.Set(reflect.ValueOf(time.Unix(1000, 7).UTC()))
 	case v.Type() == reflect.TypeFor[slimcppb.GroupSecret](): // It contains its own type, once.
@@ -89,7 +89,7 @@ func filled[T any](t *testing.T) T {
 func change(v reflect.Value, path string, n *int) (string, bool) {
 	mine := func() bool { *n--; return *n < 0 }
 	switch {
-	case v.Type() == reflect.TypeFor[atomic.Pointer[ruledClass]]():
+	case v.Type() == reflect.TypeFor[atomic.Pointer[cachedClass]]():
 	case v.Type() == timeType:
 		if mine() {
 			v.Set(reflect.ValueOf(v.Interface().(time.Time).Add(1)))

@@ -9,36 +9,36 @@ import (
 )
 
 const (
-	// MaxHistory is how many changes are remembered.
+	// MaxHistory is how many changes the audit history keeps.
 	MaxHistory = 1000
-	// maxChangeText bounds each text of one, in bytes.
-	maxChangeText = 2048
+	// maxChangeTextBytes is the maximum length of each text in a ChangeRecord.
+	maxChangeTextBytes = 2048
 )
 
-// ChangeRecord is a change that somebody asked for, and what became of it.
+// ChangeRecord is an entry of the audit history: a change that a caller requested, and its result.
 type ChangeRecord struct {
 	Position
 	At time.Time
-	// Identity is who asked, empty if that was not proved, and Proof how it was.
+	// Identity is the caller's authenticated name, or empty if it has none. Proof is the authentication method.
 	Identity, Proof, Address string
 	Action, Subject          string
 	RequestID                string
-	ErrorName                string // empty: it succeeded
+	ErrorName                string // empty if the change succeeded
 }
 
-// History returns the last changes, the oldest first; the caller must not change it.
+// History returns the audit history, oldest first. The caller must not change it.
 func (t *tables) History() []*ChangeRecord { return t.history }
 
-// noteChange remembers a command that says what somebody asked for. Commands that are sent
-// again, or that were delivered before, are no changes.
-func (a *applier) noteChange(result Result) {
+// recordChange adds the command to the audit history if it names a caller's action. It skips repeated
+// deliveries, and commands that failed in a way that the caller retries.
+func (a *applier) recordChange(result Result) {
 	from := a.command.GetCaller()
-	if a.meta.ActiveSchema < HistorySchema || from.GetAction() == "" || result.Repeated || !keeps(result.Err) {
+	if a.meta.ActiveSchema < HistorySchema || from.GetAction() == "" || result.Repeated || !isFinalResult(result.Err) {
 		return
 	}
 	kept := a.history
 	if len(kept) >= MaxHistory {
-		// Those who prove no name, so anybody, must not push out what others did.
+		// Evict unauthenticated callers' records first, so that they cannot push out the records of others.
 		oldest := max(0, slices.IndexFunc(kept, func(change *ChangeRecord) bool { return change.Identity == "" }))
 		if oldest == 0 {
 			kept = kept[1:]
@@ -48,15 +48,15 @@ func (a *applier) noteChange(result Result) {
 	}
 	a.history = append(kept, &ChangeRecord{
 		Position: a.position, At: a.now(),
-		Identity: changeText(from.GetIdentity()), Proof: changeText(from.GetProof()), Address: changeText(from.GetAddress()),
-		Action: changeText(from.GetAction()), Subject: changeText(from.GetSubject()),
-		RequestID: changeText(a.command.GetRequestId()), ErrorName: ErrorName(result.Err),
+		Identity: truncateChangeText(from.GetIdentity()), Proof: truncateChangeText(from.GetProof()), Address: truncateChangeText(from.GetAddress()),
+		Action: truncateChangeText(from.GetAction()), Subject: truncateChangeText(from.GetSubject()),
+		RequestID: truncateChangeText(a.command.GetRequestId()), ErrorName: ErrorName(result.Err),
 	})
 }
 
-func changeText(text string) string { return shorten.Text(text, maxChangeText, "") }
+func truncateChangeText(text string) string { return shorten.Text(text, maxChangeTextBytes, "") }
 
-// Proto returns the record as snapshots and operators get it.
+// Proto returns the record in the form that snapshots and the operators' API use.
 func (r *ChangeRecord) Proto() *slimcppb.ChangeRecord {
 	return &slimcppb.ChangeRecord{
 		Index: r.Index, Position: r.Command, TimeUnixNanos: timeToProto(r.At),

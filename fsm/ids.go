@@ -25,9 +25,9 @@ func NodeID(group, node string) string {
 	return group + "/" + node
 }
 
-// CheckNodeID says what is wrong with the ids that a node registers with
-// (protocol A8). Refused is what the form of a full id needs, or what no line of a
-// log or list can show: "*" is the source of a template, and "/" ends a group.
+// CheckNodeID validates the group and node id that a node registers with (protocol A8). It refuses what
+// would make a full id ambiguous, and what a line of a log or list cannot show. "/" separates the group
+// from the node, and route listings show "*" in place of a node for an announcement.
 func CheckNodeID(group, node string) error {
 	if err := checkGroup(group); err != nil {
 		return err
@@ -45,8 +45,8 @@ func CheckNodeID(group, node string) error {
 	return nil
 }
 
-// CheckGroup says what is wrong with the name of a group (protocol A8). The empty
-// one, that of nodes without a group, is none.
+// CheckGroup validates the name of a group (protocol A8). It refuses the empty name, which nodes
+// without a group have.
 func CheckGroup(group string) error {
 	if group == "" {
 		return fmt.Errorf("%w: group is empty", ErrBadID)
@@ -79,8 +79,8 @@ func checkID(what, id string) error {
 	return nil
 }
 
-// checkGroup also refuses what was refused before schema 2: white space, colons and
-// bars.
+// checkGroup validates the name of a group under the active schema. Schema 1 also refuses white space,
+// ':' and '|'.
 func (a *applier) checkGroup(group string) error {
 	if err := checkGroup(group); err != nil || a.meta.ActiveSchema >= HistorySchema {
 		return err
@@ -93,7 +93,7 @@ func (a *applier) checkGroup(group string) error {
 	return nil
 }
 
-// checkNodeID also refuses what was refused before schema 2.
+// checkNodeID validates a group and node id under the active schema. Schema 1 refuses more characters.
 func (a *applier) checkNodeID(group, node string) error {
 	if err := CheckNodeID(group, node); err != nil || a.meta.ActiveSchema >= HistorySchema {
 		return err
@@ -104,20 +104,20 @@ func (a *applier) checkNodeID(group, node string) error {
 	return a.checkGroup(group)
 }
 
-// clusterMark is what the link ids of one cluster have in common.
-func clusterMark(clusterID string) [6]byte {
+// linkIDPrefix returns the six bytes with which all link ids of a cluster begin.
+func linkIDPrefix(clusterID string) [6]byte {
 	sum := sha256.Sum256([]byte(clusterID))
 	return [6]byte(sum[:6])
 }
 
-// newLinkID draws a link id: a UUID of version 8 that begins with a hash of the
-// cluster id, so that we know our own links on a node (protocol L4).
+// newLinkID generates a link id: a UUID of version 8 that begins with a hash of the cluster id, so that
+// the cluster recognises its own links on a node (protocol L4).
 func (a *applier) newLinkID() string {
 	var id uuid.UUID
-	mark := clusterMark(a.meta.ClusterID)
-	a.pick(1) // makes the generator
+	prefix := linkIDPrefix(a.meta.ClusterID)
+	a.randomIndex(1) // initialises a.random
 	random := a.random.Uint64()
-	copy(id[:6], mark[:])
+	copy(id[:6], prefix[:])
 	id[6] = 0x80 | byte(random>>56)&0x0f
 	id[7] = byte(random >> 48)
 	id[8] = 0x80 | byte(random>>40)&0x3f
@@ -138,5 +138,5 @@ func IsLinkID(id string) bool {
 // OwnLinkID reports whether a link id was made by this cluster.
 func (t *tables) OwnLinkID(id string) bool {
 	parsed, err := uuid.Parse(id)
-	return err == nil && parsed.Version() == 8 && [6]byte(parsed[:6]) == clusterMark(t.meta.ClusterID)
+	return err == nil && parsed.Version() == 8 && [6]byte(parsed[:6]) == linkIDPrefix(t.meta.ClusterID)
 }

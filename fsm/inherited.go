@@ -1,29 +1,32 @@
 package fsm
 
-// inheritedEntries is for how many entries of a term the state before it is kept.
-const inheritedEntries = 1000
+// termStartRetentionEntries is for how many log entries of a term the store keeps the state from before
+// that term.
+const termStartRetentionEntries = 1000
 
-// inheritance is the state before the first entry of a term.
-type inheritance struct {
+// termStart is the state just before the first entry of a term.
+type termStart struct {
 	view *View
 	term uint64
 }
 
-// noteTerm runs before each entry is applied.
-func (s *Store) noteTerm(logged Batch) {
+// trackTermStart saves the state before the first entry of each term, and drops it
+// termStartRetentionEntries later. It runs before each entry is applied.
+func (s *Store) trackTermStart(logged Batch) {
 	if logged.Term != s.state.meta.Term {
-		s.inherited.Store(&inheritance{&View{tables: s.state.copy()}, logged.Term})
-	} else if kept := s.inherited.Load(); kept != nil && logged.Index > kept.view.Index()+inheritedEntries {
-		s.inherited.Store(nil)
+		s.termStart.Store(&termStart{&View{tables: s.state.copy()}, logged.Term})
+	} else if kept := s.termStart.Load(); kept != nil && logged.Index > kept.view.Index()+termStartRetentionEntries {
+		s.termStart.Store(nil)
 	}
 }
 
-// TakeInherited returns a view that has all that the leaders before a term can have acted
-// on: the state before the term's first entry. Later calls, and one that comes late in the
-// term, get the present view, since the first caller has acted by then.
+// TakeInherited returns the state that a new leader inherits: the state just before the first entry of
+// its term, which has everything that earlier leaders can have sent to nodes. Only the first call gets
+// that state, and only early in the term. Any other call gets the current view, since the new leader
+// may have acted by then.
 func (s *Store) TakeInherited(term uint64) *View {
 	view := s.View()
-	if kept := s.inherited.Swap(nil); kept != nil && kept.term == term && kept.view.Generation() == view.Generation() {
+	if kept := s.termStart.Swap(nil); kept != nil && kept.term == term && kept.view.Generation() == view.Generation() {
 		return kept.view
 	}
 	return view

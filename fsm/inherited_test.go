@@ -6,7 +6,7 @@ func TestTheStateBeforeATermIsHandedOutOnce(t *testing.T) {
 	for what, test := range map[string]struct{ entries, term, want uint64 }{
 		"early in the term": {3, 2, 1},
 		"for another term":  {3, 3, 4},
-		"late in the term":  {inheritedEntries + 1, 2, inheritedEntries + 2},
+		"late in the term":  {termStartRetentionEntries + 1, 2, termStartRetentionEntries + 2},
 	} {
 		s, batch := New(), []Batch{{Index: 1, Term: 1}}
 		for i := range test.entries {

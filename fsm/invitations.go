@@ -16,13 +16,15 @@ import (
 )
 
 const (
-	// maxInvitations bounds those that are kept. Closed and expired ones make room.
+	// maxInvitations is the most invitations that the state keeps. At the limit, a new one evicts a
+	// closed or expired one.
 	maxInvitations = 1000
-	// invitationRetention is how long after its end one is kept, so that its site is told why it fails.
+	// invitationRetention is how long an invitation is kept after it expires, so that its site gets the
+	// reason for the refusal.
 	invitationRetention = 24 * time.Hour
-	// invitationIDBytes of a code's hash name its invitation.
+	// invitationIDBytes is how many bytes of the code's hash form an invitation's id.
 	invitationIDBytes = 6
-	// replacementSchema is the first in which a site can take the place of an evicted one.
+	// replacementSchema is the first schema in which an invitation can let a new site replace an evicted one.
 	replacementSchema = 7
 )
 
@@ -32,13 +34,13 @@ const (
 	InvitationUsed    = "USED"
 	invitationRevoked = "REVOKED"
 	invitationVoid    = "VOID"
-	invitationExpired = "EXPIRED" // It is never stored.
+	invitationExpired = "EXPIRED" // derived from the expiry time, never stored
 )
 
 // ErrInvitation is wrapped by the errors that refuse to open, close or redeem an invitation.
 var ErrInvitation = errors.New("the invitation")
 
-// InvitationID names the invitation whose code has a hash.
+// InvitationID returns the id of the invitation whose code has the given hash.
 func InvitationID(hash []byte) string {
 	return hex.EncodeToString(hash[:min(len(hash), invitationIDBytes)])
 }
@@ -51,14 +53,15 @@ func InvitationState(invitation *slimcppb.Invitation, now time.Time) string {
 	return invitation.GetState()
 }
 
-// Invitations returns those that are kept at a time, the oldest first. Nobody may change them.
+// Invitations returns the invitations that are still retained at the time now, oldest first. The caller
+// must not change them.
 func (t *tables) Invitations(now time.Time) []*slimcppb.Invitation {
 	return slices.DeleteFunc(slices.Clone(t.invitations), func(invitation *slimcppb.Invitation) bool {
 		return now.Sub(timeFromProto(invitation.GetExpiresUnixNanos())) > invitationRetention
 	})
 }
 
-// Invitation returns the one with an id, or nil.
+// Invitation returns the invitation with the given id, or nil.
 func (t *tables) Invitation(id string) *slimcppb.Invitation {
 	for _, invitation := range t.invitations {
 		if invitation.GetId() == id {
@@ -68,11 +71,12 @@ func (t *tables) Invitation(id string) *slimcppb.Invitation {
 	return nil
 }
 
-// MayInvite says why a site could not give a group its secret now (protocol A11).
+// MayInvite returns an error if an invitation for the group could not be used at present to set the
+// group's secret (protocol A11).
 func (t *tables) MayInvite(group string, replace bool) error {
 	eviction, evicted := t.Eviction(group, "")
 	switch _, hasSecret := t.Secret(group); {
-	case !t.witnesses():
+	case !t.hasWitnessSchema():
 		return ErrInactiveSchema
 	case authOf(t.fleet) != SharedSecret:
 		return fmt.Errorf("%w needs topology.registration_auth of type %s, and it is %s", ErrInvitation, SharedSecret, authOf(t.fleet))
@@ -86,7 +90,7 @@ func (t *tables) MayInvite(group string, replace bool) error {
 	return nil
 }
 
-// CheckOpen says why an invitation, which may be nil, is not open at a time.
+// CheckOpen returns an error unless the invitation, which may be nil, is open at the time now.
 func CheckOpen(invitation *slimcppb.Invitation, now time.Time) error {
 	switch InvitationState(invitation, now) {
 	case invitationOpen:
@@ -111,10 +115,10 @@ func (a *applier) invite(command *slimcppb.Invite) Result {
 	if CheckGroup(group) != nil || len(command.GetCodeHash()) != sha256.Size || a.Invitation(id) != nil {
 		return Result{Err: fmt.Errorf("%w: an invitation needs a group, and the hash of a new code", ErrInvalid)}
 	}
-	kept := a.Invitations(a.stamped())
+	kept := a.Invitations(a.commandTime())
 	if len(kept) >= maxInvitations {
 		closed := slices.IndexFunc(kept, func(invitation *slimcppb.Invitation) bool {
-			return InvitationState(invitation, a.stamped()) != invitationOpen
+			return InvitationState(invitation, a.commandTime()) != invitationOpen
 		})
 		if closed < 0 {
 			return Result{Err: fmt.Errorf("%w would be one more than %d open ones: revoke some", ErrInvitation, maxInvitations)}
@@ -123,12 +127,13 @@ func (a *applier) invite(command *slimcppb.Invite) Result {
 	}
 	a.invitations = append(kept, &slimcppb.Invitation{
 		Id: id, Group: group, State: invitationOpen, Replace: command.GetReplace(), CodeHash: command.GetCodeHash(),
-		ExpiresUnixNanos: timeToProto(a.stamped().Add(time.Duration(command.GetLifeNanos()))),
+		ExpiresUnixNanos: timeToProto(a.commandTime().Add(time.Duration(command.GetLifeNanos()))),
 	})
 	return Result{}
 }
 
-// closeInvitations returns the invitations after some open ones have got another state.
+// closeInvitations returns a copy of the list of invitations, in which each open invitation for which
+// chosen is true is set to state.
 func (t *tables) closeInvitations(state string, chosen func(*slimcppb.Invitation) bool) []*slimcppb.Invitation {
 	all := slices.Clone(t.invitations)
 	for i, invitation := range all {
@@ -142,19 +147,21 @@ func (t *tables) closeInvitations(state string, chosen func(*slimcppb.Invitation
 
 func (a *applier) revoke(command *slimcppb.Revoke) Result {
 	revoked := a.Invitation(command.GetId())
-	if err := CheckOpen(revoked, a.stamped()); err != nil {
+	if err := CheckOpen(revoked, a.commandTime()); err != nil {
 		return Result{Err: err}
 	}
 	a.invitations = a.closeInvitations(invitationRevoked, func(invitation *slimcppb.Invitation) bool { return invitation == revoked })
 	return Result{}
 }
 
-// revokeInvitations keeps a group that is removed or evicted from returning by an earlier invitation.
+// revokeInvitations revokes a group's open invitations, so that a removed or evicted group cannot
+// return with one of them.
 func (a *applier) revokeInvitations(group string) {
 	a.invitations = a.closeInvitations(invitationRevoked, func(invitation *slimcppb.Invitation) bool { return invitation.GetGroup() == group })
 }
 
-// redeem decides which of several sites gets the group. The one that has got it may ask again.
+// redeem uses up an invitation and sets the group's secret. Of several sites with the same code only
+// the first succeeds, and that site may repeat the call.
 func (a *applier) redeem(command *slimcppb.Redeem) Result {
 	used, secret := a.Invitation(InvitationID(command.GetCodeHash())), secretFromProto(command.GetSecret(), a.index())
 	if !bytes.Equal(used.GetCodeHash(), command.GetCodeHash()) || used.GetGroup() != secret.Group {
@@ -163,34 +170,35 @@ func (a *applier) redeem(command *slimcppb.Redeem) Result {
 	if present, ok := a.Secret(secret.Group); ok && used.GetState() == InvitationUsed && bytes.Equal(present.Value, secret.Value) {
 		return Result{}
 	}
-	if err := cmp.Or(CheckOpen(used, a.stamped()), a.MayInvite(secret.Group, used.GetReplace())); err != nil {
+	if err := cmp.Or(CheckOpen(used, a.commandTime()), a.MayInvite(secret.Group, used.GetReplace())); err != nil {
 		return Result{Err: err}
 	}
 	result := a.setSecret(secret, 0)
 	if result.Err == nil {
 		a.invitations = a.closeInvitations(InvitationUsed, func(invitation *slimcppb.Invitation) bool { return invitation == used })
 		if a.meta.ActiveSchema >= replacementSchema {
-			// The evicted machines' secret ends in the same step. An eviction revokes the open
-			// invitations, so this one was made after it.
+			// The eviction can end here, since the evicted machines' secret has just been replaced. An
+			// eviction revokes all open invitations, so this invitation was created after it.
 			a.evictions.delete(Eviction{Group: secret.Group})
 		}
 	}
 	return result
 }
 
-func (j *judge) judgeInvitations() {
-	if n := len(j.invitations); n > maxInvitations || n > 0 && !j.witnesses() {
-		j.say("there are %d invitations under schema %d", n, j.meta.ActiveSchema)
+func (v *validator) validateInvitations() {
+	if n := len(v.invitations); n > maxInvitations || n > 0 && !v.hasWitnessSchema() {
+		v.addProblem("there are %d invitations under schema %d", n, v.meta.ActiveSchema)
 	}
-	for _, invitation := range j.invitations {
-		j.group(invitation.GetGroup(), "an invitation")
+	for _, invitation := range v.invitations {
+		v.validateGroupName(invitation.GetGroup(), "an invitation")
 	}
 }
 
-// MayLink reports whether the topology would link a group with one that is present, with one of some
-// expected ones, or with whatever group comes next. What a template will make of it is not known before.
+// MayLink reports whether the topology would link a group with a present group, with one of the
+// expected groups, or with any group that joins later. It is always true for a template, whose output
+// is not known in advance.
 func (t *tables) MayLink(group string, expected ...string) bool {
 	groups := slices.Concat(t.presentGroups(), expected, []string{group, "not-" + group})
 	slices.Sort(groups)
-	return UsesTemplate(t.fleet) || len(t.expand(slices.Compact(groups)).Neighbors(group)) > 0
+	return UsesTemplate(t.fleet) || len(t.buildGraph(slices.Compact(groups)).Neighbors(group)) > 0
 }

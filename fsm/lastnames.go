@@ -2,20 +2,21 @@ package fsm
 
 import "slices"
 
-// maxLastServices bounds the services that the record of a departed node keeps.
+// maxLastServices is the most services that LastNames lists.
 const maxLastServices = 16
 
-// LastNames are what a node announced when it departed, so that people can be told who had a name.
+// LastNames summarises what a node announced when it departed, so that operators can see which node
+// last had a name.
 type LastNames struct {
-	Services []string // They are the first few, as ServiceOf writes them.
-	Count    uint32   // It counts all names.
+	Services []string // the first maxLastServices, in the form of ServiceOf
+	Count    uint32   // number of all names that the node announced
 }
 
-// ServiceOf returns a name without its instance.
+// ServiceOf returns a name without its instance id, as c0/c1/c2.
 func ServiceOf(name Name) string { return name.C0 + "/" + name.C1 + "/" + name.C2 }
 
-func (a *applier) lastNames(nodeID string) (last LastNames) {
-	if !a.witnesses() {
+func (a *applier) summarizeLastNames(nodeID string) (last LastNames) {
+	if !a.hasWitnessSchema() {
 		return last
 	}
 	for name := range a.NamesOf(nodeID) {
@@ -26,8 +27,8 @@ func (a *applier) lastNames(nodeID string) (last LastNames) {
 	return last
 }
 
-func (j *judge) judgeLastNames(node *Node) {
-	if last := node.LastNames; len(last.Services) > min(maxLastServices, int(last.Count)) || last.Count > 0 && (!j.witnesses() || node.State == NodePresent) {
-		j.say("node %q cannot have departed with %d names under schema %d", node.ID, last.Count, j.meta.ActiveSchema)
+func (v *validator) validateLastNames(node *Node) {
+	if last := node.LastNames; len(last.Services) > min(maxLastServices, int(last.Count)) || last.Count > 0 && (!v.hasWitnessSchema() || node.State == NodePresent) {
+		v.addProblem("node %q cannot have departed with %d names under schema %d", node.ID, last.Count, v.meta.ActiveSchema)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Limit names a bound on what nodes can put into the state. It is the key under "limits"
-// in the configuration. A limit keeps new things out and never removes anything.
+// Limit names a bound on what nodes can add to the state. Its value is the key under "limits" in the
+// configuration. A limit rejects new things, and never removes existing ones.
 type Limit string
 
 // The limits of a fleet.
@@ -25,8 +25,8 @@ const (
 	LimitMemory Limit = "memory"
 )
 
-// ErrOverLimit answers a registration that has to wait for room. It is no refusal
-// (protocol A7).
+// ErrOverLimit is the result of a registration that has to wait because a limit is reached. The node is
+// not refused (protocol A7).
 var ErrOverLimit = errors.New("limit reached")
 
 // Max returns the value of a limit. Apply depends on the defaults, so they change only
@@ -58,8 +58,8 @@ func (limit Limit) In(set *slimcppb.Limits) int {
 	return int(min(value, math.MaxInt32))
 }
 
-// RegistrationLimit returns the limit that another session of a node would exceed, "" if
-// there is room. A node keeps its place until it departs, so it can always reconnect.
+// RegistrationLimit returns the limit that one more session of the node would exceed, or "". A present
+// node is already counted for its group, so it can always reconnect until it departs.
 func (t *tables) RegistrationLimit(group, localID string) Limit {
 	if node, ok := t.Node(NodeID(group, localID)); ok && node.State == NodePresent {
 		if len(node.Sessions) >= t.Max(LimitSessionsPerNode) {
@@ -76,51 +76,53 @@ func (t *tables) RegistrationLimit(group, localID string) Limit {
 	return ""
 }
 
-// GroupsFull reports whether the nodes of a further group have to wait.
+// GroupsFull reports whether the limit on groups is reached, so that the nodes of a new group have to wait.
 func (t *tables) GroupsFull() bool { return t.present >= t.Max(LimitGroups) }
 
-// LinksFull reports whether no further pair of groups gets a link.
+// LinksFull reports whether the limit on links is reached, so that no further pair of groups gets a link.
 func (t *tables) LinksFull() bool { return t.pairs.len() >= t.Max(LimitLinks) }
 
-// retryLinks has MakeLinks look for the pairs that got no link while there was no room.
-func (a *applier) retryLinks() {
+// queueMissingLinks queues all groups for the leader's MakeLinks commands, which create the links that
+// the limit on links has prevented so far.
+func (a *applier) queueMissingLinks() {
 	for _, group := range a.presentGroups() {
 		a.unlinked.set(UnlinkedGroup{Group: group})
 	}
 }
 
-// NameRoom returns how many of some new names a node may announce. If that is not all of
-// them, it also returns the limit that keeps the others out.
-func (t *tables) NameRoom(node *Node, wanted int) (room int, limit Limit) {
-	room = wanted
-	// within lowers the room to what a limit leaves the nodes whose ids begin with a prefix
-	// and are between two endings.
+// NameRoom returns how many more names a node may announce, up to wanted. If that is fewer than wanted,
+// it also returns the limit that rejects the rest.
+func (t *tables) NameRoom(node *Node, wanted int) (capacity int, limit Limit) {
+	capacity = wanted
+	// within lowers capacity to the number of names that a limit still allows. The limit counts the
+	// announcements of the nodes with ids from prefix+first up to, but not including, prefix+end.
 	within := func(which Limit, prefix, first, end string) {
-		if t.namesOfNode.len()+room <= t.Max(which) {
-			return // even the whole fleet has fewer
+		if t.namesOfNode.len()+capacity <= t.Max(which) {
+			return // even the names of the whole fleet are within this limit
 		}
-		if left := t.Max(which) - (t.namesBefore(prefix+end) - t.namesBefore(prefix+first)); left < room {
-			room, limit = max(0, left), which
+		if left := t.Max(which) - (t.announcementsBefore(prefix+end) - t.announcementsBefore(prefix+first)); left < capacity {
+			capacity, limit = max(0, left), which
 		}
 	}
 	within(LimitNamesPerNode, node.ID, "", "\x00")
 	if node.Group != "" {
 		within(LimitNamesPerGroup, node.Group, "/", string('/'+1))
 	}
-	if left := t.namesLeft(); left < room {
-		room, limit = max(0, left), LimitMemory
+	if left := t.namesLeftByMemory(); left < capacity {
+		capacity, limit = max(0, left), LimitMemory
 	}
-	return room, limit
+	return capacity, limit
 }
 
-// NameLimit returns the limit that memory sets, or nil, and the announcements that count towards it.
+// NameLimit returns the limit on names that the replicas' memory sets, or nil, and the number of
+// announcements that count towards it.
 func (t *tables) NameLimit() (limit *slimcppb.NameLimit, announced int) {
 	return t.nameLimit, t.namesOfNode.len()
 }
 
-// ReachOfNames estimates how many groups have a route to a name, or will once their links stand.
+// ReachOfNames estimates how many groups have a route to an average name, or will once their links are up.
 func (v *View) ReachOfNames() int {
-	const wanted = 32 // samples
+	const wanted = 32 // number of names to sample
 	step, seen, samples, routes := v.NameCount()/wanted+1, 0, 0, 0
 	for record := range v.Names() {
 		if seen++; seen%step != 0 {
@@ -136,7 +138,7 @@ func (v *View) ReachOfNames() int {
 	return routes / max(1, samples)
 }
 
-func (t *tables) namesLeft() int {
+func (t *tables) namesLeftByMemory() int {
 	return int(min(cmp.Or(t.nameLimit.GetAllowed(), math.MaxInt32), math.MaxInt32)) - t.namesOfNode.len()
 }
 
@@ -144,39 +146,39 @@ func (a *applier) setNameLimit(limit *slimcppb.NameLimit) Result {
 	if limit.GetAllowed() == 0 {
 		limit = nil
 	}
-	if a.namesLeft() <= 0 && (limit == nil || limit.GetAllowed() > uint64(a.namesOfNode.len())) {
-		a.resyncFullNodes()
+	if a.namesLeftByMemory() <= 0 && (limit == nil || limit.GetAllowed() > uint64(a.namesOfNode.len())) {
+		a.resyncNodesAtNameLimit()
 	}
 	a.nameLimit = limit
 	return Result{}
 }
 
-func (t *tables) namesFull(node *Node) bool {
-	room, _ := t.NameRoom(node, 1)
-	return room == 0
+func (t *tables) atNameLimit(node *Node) bool {
+	capacity, _ := t.NameRoom(node, 1)
+	return capacity == 0
 }
 
-// resyncIfRoom has the leader read the list of a node that has room again. The list has the
-// names that a limit kept out.
-func (a *applier) resyncIfRoom(node *Node, wasFull bool) {
-	if wasFull && !a.namesFull(node) {
-		a.resync(node.ID)
+// resyncIfBelowLimit makes the leader read the route list of a node that was at a limit on names and is
+// below it again. The list has the names that the limit rejected.
+func (a *applier) resyncIfBelowLimit(node *Node, wasFull bool) {
+	if wasFull && !a.atNameLimit(node) {
+		a.requestNodeResync(node.ID)
 	}
 }
 
-// resyncFullNodes does so for all nodes at a limit that is about to change. It costs a pass
-// over the nodes, which only a change of a limit causes.
-func (a *applier) resyncFullNodes() {
+// resyncNodesAtNameLimit makes the leader read the route lists of all nodes that are at a limit on names. It
+// visits every node, and is called only before a limit changes.
+func (a *applier) resyncNodesAtNameLimit() {
 	for node := range a.Nodes() {
-		if a.namesFull(node) {
-			a.resync(node.ID)
+		if a.atNameLimit(node) {
+			a.requestNodeResync(node.ID)
 		}
 	}
 }
 
-// namesBefore counts the announcements of all nodes with smaller ids. The tree knows the
-// sizes of its branches, so the state needs no counters.
-func (t *tables) namesBefore(nodeID string) int {
+// announcementsBefore counts the announcements of all nodes whose id is less than nodeID. The B-tree
+// stores the sizes of its subtrees, so the state needs no counters.
+func (t *tables) announcementsBefore(nodeID string) int {
 	return sort.Search(t.namesOfNode.len(), func(i int) bool {
 		key, _ := t.namesOfNode.tree.GetAt(i)
 		return key.node >= nodeID

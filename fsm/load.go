@@ -7,26 +7,26 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// loader builds tables from a snapshot's records by the functions that Apply
-// uses, so that the indexes are made in one way only.
+// loader builds tables from a snapshot's records. It uses the same functions as Apply, so that only one
+// piece of code maintains the indexes.
 type loader struct {
-	tables  tables
-	applier *applier
-	state   *slimcppb.StateRecord
-	judge   judge
-	// services are the records of names that also describe their service.
-	services []*slimcppb.NameRecord
-	counts   [len(recordKinds)]int // of records that were read, by kind
+	tables      tables
+	applier     *applier
+	stateRecord *slimcppb.StateRecord
+	validator   validator
+	// serviceRecords are the name records that also carry the revision or root of their service.
+	serviceRecords []*slimcppb.NameRecord
+	recordsRead    [len(recordKinds)]int // by position in recordKinds
 }
 
-// recordKinds are the kinds of records of which a state has many, for people.
+// recordKinds are the display names of the kinds of records of which a state can have many.
 var recordKinds = [...]string{
 	"nodes", "links", "names", "tombstones", "ended sessions", "segments", "secrets", "tokens", "replicas", "requests", "unlinked groups",
 	"changes", "evictions", "eviction counts",
 }
 
-// sizes returns how many records of each kind a state has.
-func (t *tables) sizes() [len(recordKinds)]int {
+// tableSizes returns how many records of each kind a state has.
+func (t *tables) tableSizes() [len(recordKinds)]int {
 	return [...]int{
 		t.nodes.len(), t.links.len(), t.names.len(), t.tombstones.len(), t.ended.len(),
 		t.segments.len(), t.secrets.len(), t.tokens.len(), t.replicas.len(), t.requestOrder.len(), t.unlinked.len(),
@@ -41,29 +41,29 @@ func newLoader(header *slimcppb.SnapshotHeader) *loader {
 		Index: header.GetIndex(), Term: header.GetTerm(), ActiveSchema: max(1, header.GetSchema()),
 	}
 	l.applier = &applier{tables: &l.tables, changes: &Changes{}}
-	l.judge.tables = &l.tables
+	l.validator.tables = &l.tables
 	return l
 }
 
-// load adds a record. One that cannot be one is noted, so that all that is wrong with a
-// file is told.
+// load adds a record to the tables. An invalid record is noted as a problem and loading goes on, so
+// that all problems of a file are reported.
 func (l *loader) load(record *slimcppb.SnapshotRecord) {
 	if err := l.add(record); err != nil {
-		l.judge.say("%v", err)
+		l.validator.addProblem("%v", err)
 	}
 	l.applier.changes = &Changes{}
 }
 
 func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 	if kind := kindOf(record); kind >= 0 {
-		l.counts[kind]++
+		l.recordsRead[kind]++
 	}
 	switch r := record.GetRecord().(type) {
 	case *slimcppb.SnapshotRecord_State:
-		if l.state != nil {
+		if l.stateRecord != nil {
 			return errors.New("there are two state records")
 		}
-		l.state = r.State
+		l.stateRecord = r.State
 	case *slimcppb.SnapshotRecord_Fleet:
 		l.tables.fleet = r.Fleet
 	case *slimcppb.SnapshotRecord_RenderedSegments:
@@ -89,7 +89,7 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 		}
 		l.loadName(name)
 		if r.Name.GetServiceRevision() > 0 || r.Name.GetServiceRoot() != "" {
-			l.services = append(l.services, r.Name)
+			l.serviceRecords = append(l.serviceRecords, r.Name)
 		}
 	case *slimcppb.SnapshotRecord_Tombstone:
 		tombstone, err := tombstoneFromProto(r.Tombstone)
@@ -98,7 +98,7 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 		}
 		l.tables.tombstones.set(tombstone)
 	case *slimcppb.SnapshotRecord_EndedSession:
-		l.applier.deny(endedSession{
+		l.applier.addEndedSession(endedSession{
 			name: sessionNameFromProto(r.EndedSession.GetSession()), index: r.EndedSession.GetIndex(),
 		})
 	case *slimcppb.SnapshotRecord_Segment:
@@ -128,7 +128,8 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 	return nil
 }
 
-// kindOf returns the place of a record's kind in recordKinds, -1 for the single ones.
+// kindOf returns the position of a record's kind in recordKinds, or a negative number for the kinds
+// that occur only once.
 func kindOf(record *slimcppb.SnapshotRecord) int {
 	kind := int(record.ProtoReflect().WhichOneof(record.ProtoReflect().Descriptor().Oneofs().Get(0)).Number()) - 3
 	if kind >= len(recordKinds) {
@@ -138,7 +139,7 @@ func kindOf(record *slimcppb.SnapshotRecord) int {
 }
 
 func (l *loader) loadName(name *NameRecord) {
-	name.away = l.tables.allAway(name.Announcers) // the nodes come before the names
+	name.away = l.tables.allAnnouncersAway(name.Announcers) // a snapshot has its nodes before its names
 	l.tables.loadInstance(name)
 	l.tables.names.set(name)
 	for _, announcer := range name.Announcers {
@@ -146,60 +147,61 @@ func (l *loader) loadName(name *NameRecord) {
 	}
 }
 
-// finishServices completes the services, once their instances are counted.
+// finishServices sets the revision and root of each service and resets its caches, once all its
+// instances are loaded.
 func (l *loader) finishServices() {
-	for _, record := range l.services {
-		name, _ := nameFromProto(record.GetName()) // it was read before
+	for _, record := range l.serviceRecords {
+		name, _ := nameFromProto(record.GetName()) // add has already validated the name
 		s := l.tables.serviceOf(&name)
 		if s == nil {
-			l.judge.say("name %s describes a service, and has no other instance", name)
+			l.validator.addProblem("name %s describes a service, and has no other instance", name)
 			continue
 		}
 		s.revision, s.root = record.GetServiceRevision(), record.GetServiceRoot()
-		l.judge.index(s.revision, "the revision of the service of name %s", name)
+		l.validator.checkIndex(s.revision, "the revision of the service of name %s", name)
 		if err := checkGroup(s.root); err != nil {
-			l.judge.say("the root of the service of name %s: %v", name, err)
+			l.validator.addProblem("the root of the service of name %s: %v", name, err)
 		}
 	}
 	for entry := range scan(l.tables.services) {
-		entry.reshape()
+		entry.resetCaches()
 	}
 }
 
-// finish makes the indexes and judges the whole state; one that comes from outside has
-// to be one that operators could have made.
-func (l *loader) finish(outside bool) error {
-	if l.state == nil {
-		l.judge.say("state record is absent")
-		return l.judge.err()
+// finish builds the indexes and validates the whole state. For an external file it also checks that
+// operators could have applied its fleet configuration.
+func (l *loader) finish(external bool) error {
+	if l.stateRecord == nil {
+		l.validator.addProblem("state record is absent")
+		return l.validator.err()
 	}
 	l.applier.loading = true // the topology is expanded once, at the end
 	for node := range scan(l.tables.nodes) {
 		l.applier.indexSessions(nil, node)
-		l.applier.indexLost(nil, node)
-		l.applier.countNode(nil, node)
+		l.applier.indexLostServices(nil, node)
+		l.applier.updateGroupCounts(nil, node)
 	}
-	l.tables.graph = l.tables.expand(l.applier.presentGroups())
-	l.tables.blocked = l.tables.allBlocked()
-	l.tables.graph = l.tables.graph.Avoiding(l.tables.blocked).Bypassing(l.tables.allBypassed())
+	l.tables.graph = l.tables.buildGraph(l.applier.presentGroups())
+	l.tables.blocked = l.tables.computeBlockedPairs()
+	l.tables.graph = l.tables.graph.Avoiding(l.tables.blocked).Bypassing(l.tables.computeBypassed())
 	l.tables.compileRules()
 	l.finishServices()
 	m := &l.tables.meta
-	m.Clock = timeFromProto(l.state.GetClockUnixNanos())
-	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.state.GetLeaderTerm(), l.state.GetLeaderReplica(), l.state.GetLeaderBoot()
-	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
-	m.TreesChangedAt = timeFromProto(l.state.GetTreesChangedUnixNanos())
-	m.ImportedDatabase = l.state.GetImportedDatabase()
-	l.tables.membershipKeys, l.tables.lockouts = l.state.GetMembershipKeys(), l.state.GetLockouts()
-	l.tables.invitations, l.tables.nameLimit = l.state.GetInvitations(), l.state.GetNameLimit()
-	for kind, size := range l.tables.sizes() {
-		if read := l.counts[kind]; read > size {
-			l.judge.say("%d records of %s, and %d of them are there twice or too many", read, recordKinds[kind], read-size)
+	m.Clock = timeFromProto(l.stateRecord.GetClockUnixNanos())
+	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.stateRecord.GetLeaderTerm(), l.stateRecord.GetLeaderReplica(), l.stateRecord.GetLeaderBoot()
+	m.TreesRevision, m.FleetRevision = l.stateRecord.GetTreesRevision(), l.stateRecord.GetFleetRevision()
+	m.TreesChangedAt = timeFromProto(l.stateRecord.GetTreesChangedUnixNanos())
+	m.ImportedDatabase = l.stateRecord.GetImportedDatabase()
+	l.tables.membershipKeys, l.tables.lockouts = l.stateRecord.GetMembershipKeys(), l.stateRecord.GetLockouts()
+	l.tables.invitations, l.tables.nameLimit = l.stateRecord.GetInvitations(), l.stateRecord.GetNameLimit()
+	for kind, size := range l.tables.tableSizes() {
+		if read := l.recordsRead[kind]; read > size {
+			l.validator.addProblem("%d records of %s, and %d of them are there twice or too many", read, recordKinds[kind], read-size)
 		}
 	}
-	l.judge.state()
-	if outside {
-		l.judge.configuration()
+	l.validator.validateState()
+	if external {
+		l.validator.validateFleetConfig()
 	}
-	return l.judge.err()
+	return l.validator.err()
 }

@@ -12,19 +12,21 @@ import (
 )
 
 const (
-	// maxLockouts bounds a list of them: strangers can cause any number.
+	// maxLockouts is the most lockouts (refused or delayed registrations) in a list. Unauthenticated
+	// clients can cause any number of them.
 	maxLockouts = 200
-	// maxLockoutBytes bounds each.
+	// maxLockoutBytes is the maximum encoded size of one lockout.
 	maxLockoutBytes = 2048
-	// lockoutRetention is how long one is shown if its node never registers.
+	// lockoutRetention is how long a lockout is shown if its node never registers.
 	lockoutRetention = 24 * time.Hour
 )
 
-// Lockouts say which nodes were refused or held back, the oldest first (protocol A10). A node has one
-// at most, and so has a host whose nodes gave no id. A list is replaced, never changed.
+// Lockouts lists the nodes whose registration was refused or delayed, oldest first (protocol A10). It
+// has at most one entry for each node, and one for each host whose nodes sent no id. A list is
+// replaced, never changed in place.
 type Lockouts []*slimcppb.Lockout
 
-// Lockouts returns those that are recent at a time.
+// Lockouts returns the lockouts that are no older than lockoutRetention at the time now.
 func (t *tables) Lockouts(now time.Time) Lockouts {
 	old := 0
 	for old < len(t.lockouts) && now.Sub(timeFromProto(t.lockouts[old].GetUnixNanos())) > lockoutRetention {
@@ -33,7 +35,8 @@ func (t *tables) Lockouts(now time.Time) Lockouts {
 	return t.lockouts[old:]
 }
 
-// Of returns the lockout of a node, or without an id that of the address's host; nil if there is none.
+// Of returns the lockout of a node or, if nodeID is empty, of the address's host. It returns nil if
+// there is none.
 func (list Lockouts) Of(nodeID, address string) *slimcppb.Lockout {
 	host := func(address string) string { return address[:strings.LastIndexByte(address, ':')+1] }
 	for _, lockout := range list {
@@ -44,33 +47,33 @@ func (list Lockouts) Of(nodeID, address string) *slimcppb.Lockout {
 	return nil
 }
 
-// Without returns the list less some of its elements.
+// Without returns a copy of the list without the given lockouts.
 func (list Lockouts) Without(dropped ...*slimcppb.Lockout) Lockouts {
 	return slices.DeleteFunc(slices.Clone(list), func(lockout *slimcppb.Lockout) bool { return slices.Contains(dropped, lockout) })
 }
 
-// outside returns the list less those of a group.
-func (list Lockouts) outside(group string) Lockouts {
+// withoutGroup returns a copy of the list without the lockouts of a group.
+func (list Lockouts) withoutGroup(group string) Lockouts {
 	return slices.DeleteFunc(slices.Clone(list), func(lockout *slimcppb.Lockout) bool { return lockout.GetGroup() == group })
 }
 
-// Admitted returns the list after a node has registered from an address.
+// Admitted returns a copy of the list without the lockouts of a node that has registered, and of its host.
 func (list Lockouts) Admitted(nodeID, address string) Lockouts {
 	return list.Without(list.Of(nodeID, ""), list.Of("", address))
 }
 
-// WithLockout returns a list with one more. In a full one it displaces the oldest that is not of a
-// known node, so made-up ids cannot hide the fleet's own.
+// WithLockout returns a copy of the list with a lockout added. If the list is full, it drops the oldest
+// lockout of an unknown node, so that made-up ids cannot hide the fleet's own nodes.
 func (t *tables) WithLockout(list Lockouts, added *slimcppb.Lockout) Lockouts {
 	list = append(list.Without(list.Of(added.GetNodeId(), added.GetAddress())), added)
 	if len(list) <= maxLockouts {
 		return list
 	}
-	stranger := slices.IndexFunc(list, func(lockout *slimcppb.Lockout) bool { return !t.nodes.has(&Node{ID: lockout.GetNodeId()}) })
-	return list.Without(list[max(stranger, 0)])
+	unknown := slices.IndexFunc(list, func(lockout *slimcppb.Lockout) bool { return !t.nodes.has(&Node{ID: lockout.GetNodeId()}) })
+	return list.Without(list[max(unknown, 0)])
 }
 
-func (a *applier) noteLockouts(command *slimcppb.NoteLockouts) Result {
+func (a *applier) recordLockouts(command *slimcppb.NoteLockouts) Result {
 	if len(command.GetLockouts()) > maxLockouts {
 		return Result{Err: fmt.Errorf("%w: more than %d lockouts", ErrInvalid, maxLockouts)}
 	}
@@ -78,26 +81,27 @@ func (a *applier) noteLockouts(command *slimcppb.NoteLockouts) Result {
 	for _, lockout := range command.GetLockouts() {
 		lockout = proto.CloneOf(lockout)
 		lockout.UnixNanos = timeToProto(a.now())
-		if !a.registeredSince(lockout) && proto.Size(lockout) <= maxLockoutBytes {
+		if !a.registeredSinceLockout(lockout) && proto.Size(lockout) <= maxLockoutBytes {
 			a.lockouts = a.WithLockout(a.lockouts, lockout)
 		}
 	}
 	return Result{}
 }
 
-// registeredSince reports whether the node got in while the news of its lockout was on the way.
-func (t *tables) registeredSince(lockout *slimcppb.Lockout) bool {
+// registeredSinceLockout reports whether a node that was refused has registered after all, while the
+// command that records the refusal was in flight.
+func (t *tables) registeredSinceLockout(lockout *slimcppb.Lockout) bool {
 	node, ok := t.Node(lockout.GetNodeId())
 	return ok && slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Epoch > lockout.GetIndex() })
 }
 
-func (j *judge) judgeLockouts() {
-	if n := len(j.lockouts); n > maxLockouts || n > 0 && !j.witnesses() {
-		j.say("there are %d lockouts under schema %d", n, j.meta.ActiveSchema)
+func (v *validator) validateLockouts() {
+	if n := len(v.lockouts); n > maxLockouts || n > 0 && !v.hasWitnessSchema() {
+		v.addProblem("there are %d lockouts under schema %d", n, v.meta.ActiveSchema)
 	}
-	for _, lockout := range j.lockouts {
+	for _, lockout := range v.lockouts {
 		if proto.Size(lockout) > maxLockoutBytes {
-			j.say("a lockout has more than %d bytes", maxLockoutBytes)
+			v.addProblem("a lockout has more than %d bytes", maxLockoutBytes)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// maxLostServices bounds the lost services that the record of a departed node keeps.
+// maxLostServices is the most services that LostServices lists.
 const maxLostServices = 64
 
 // LostServices are the services that nobody has announced since a node departed with their last
@@ -16,30 +16,30 @@ const maxLostServices = 64
 // Say that n1 and n2 both serve x, and both die. When n1 departs, n2 still announces x, so x is lost
 // with n2 alone. An instance on n3 takes x off that list for good, also if it ends a moment later.
 type LostServices struct {
-	Services []string  // They are the first few, as ServiceOf writes them.
-	At       time.Time // It is when the node departed, or zero without services.
+	Services []string  // the first maxLostServices, in the form of ServiceOf
+	At       time.Time // when the node departed; zero if Services is empty
 }
 
-type lostKey struct{ service, node string }
+type lostServiceKey struct{ service, node string }
 
-func lessLost(a, b lostKey) bool {
+func lessLostService(a, b lostServiceKey) bool {
 	return cmp.Or(strings.Compare(a.service, b.service), strings.Compare(a.node, b.node)) < 0
 }
 
-// lostWith returns what is lost with a node that is about to lose its names. Nothing is if an operator
-// has drained or evicted the node, or if it has deregistered.
-func (a *applier) lostWith(node *Node) (lost LostServices) {
+// servicesLostWith returns the services of which a departing node has the last instance. It returns
+// none if the node is drained or evicted, or has deregistered.
+func (a *applier) servicesLostWith(node *Node) (lost LostServices) {
 	if a.meta.ActiveSchema < diagnosisSchema || node.State != NodeDeparted || node.Drained() {
 		return lost
 	}
 	checked := "" // Names are in order, so the instances of a service follow each other.
 	for name := range a.NamesOf(node.ID) {
-		record, at, ok := a.announcement(name, node.ID)
-		if !ok || ServiceOf(name) == checked || !a.serves(name, record.Announcers[at]) {
+		record, at, ok := a.findAnnouncer(name, node.ID)
+		if !ok || ServiceOf(name) == checked || !a.isServing(name, record.Announcers[at]) {
 			continue
 		}
 		checked = ServiceOf(name)
-		if !a.servedBesides(node.ID, name) {
+		if !a.servedByOtherNode(node.ID, name) {
 			lost.Services, lost.At = append(lost.Services, checked), a.now()
 		}
 		if len(lost.Services) == maxLostServices {
@@ -49,22 +49,26 @@ func (a *applier) lostWith(node *Node) (lost LostServices) {
 	return lost
 }
 
-// serves reports whether other groups can rely on an announcement. A doubted withdrawal counts as
-// a withdrawal: a node that stops just after its applications cannot be audited any more.
-func (t *tables) serves(name Name, announcer Announcer) bool {
+// isServing reports whether other groups can rely on an announcement. A withdrawal counts even if it
+// has yet to be checked against the node's route list, since a node that stops just after its
+// applications can no longer be checked.
+func (t *tables) isServing(name Name, announcer Announcer) bool {
 	refusal, _ := t.RefusalOf(name, announcer)
 	return announcer.Group != "" && announcer.DoubtedAt == 0 && !refusal.Enforced
 }
 
-// servedBesides reports whether another node announces a service. It stops at the first that does.
-func (t *tables) servedBesides(nodeID string, service Name) bool {
+// servedByOtherNode reports whether a node other than nodeID announces an instance of a service. It
+// stops at the first such node.
+func (t *tables) servedByOtherNode(nodeID string, service Name) bool {
 	for record := range t.Instances(service) {
 		for _, announcer := range record.Announcers {
-			// That node may still be audited, and keep the name. Nothing would end the loss then.
+			// Ignore a connected node's unverified withdrawal. The check of its route list may show
+			// that it still serves the name, and nothing would then take the service off the list of
+			// lost services.
 			if other, ok := t.Node(announcer.NodeID); ok && other.Connected() {
 				announcer.DoubtedAt = 0
 			}
-			if announcer.NodeID != nodeID && t.serves(record.Name, announcer) {
+			if announcer.NodeID != nodeID && t.isServing(record.Name, announcer) {
 				return true
 			}
 		}
@@ -72,14 +76,14 @@ func (t *tables) servedBesides(nodeID string, service Name) bool {
 	return false
 }
 
-// serviceReturned ends the loss of a service that has a new announcer.
-func (a *applier) serviceReturned(name Name, announcer Announcer) {
-	if a.lost.len() == 0 || !a.serves(name, announcer) {
+// clearLostService removes a service that has a new announcer from the lost services of all departed nodes.
+func (a *applier) clearLostService(name Name, announcer Announcer) {
+	if a.lost.len() == 0 || !a.isServing(name, announcer) {
 		return
 	}
 	service := ServiceOf(name)
 	var nodes []Node
-	for key := range scanFrom(a.lost, lostKey{service: service}) {
+	for key := range scanFrom(a.lost, lostServiceKey{service: service}) {
 		if key.service != service {
 			break
 		}
@@ -97,23 +101,23 @@ func (a *applier) serviceReturned(name Name, announcer Announcer) {
 	}
 }
 
-func (a *applier) indexLost(old, node *Node) {
+func (a *applier) indexLostServices(old, node *Node) {
 	if old != nil {
 		for _, service := range old.Lost.Services {
-			a.lost.delete(lostKey{service, old.ID})
+			a.lost.delete(lostServiceKey{service, old.ID})
 		}
 	}
 	if node != nil {
 		for _, service := range node.Lost.Services {
-			a.lost.set(lostKey{service, node.ID})
+			a.lost.set(lostServiceKey{service, node.ID})
 		}
 	}
 }
 
-func (j *judge) judgeLostServices(node *Node) {
+func (v *validator) validateLostServices(node *Node) {
 	count := len(node.Lost.Services)
-	j.since(diagnosisSchema, count > 0 || !node.Lost.At.IsZero(), "node %q has lost services", node.ID)
+	v.requireSchema(diagnosisSchema, count > 0 || !node.Lost.At.IsZero(), "node %q has lost services", node.ID)
 	if count > maxLostServices || count > 0 && node.State != NodeDeparted {
-		j.say("node %q in state %d cannot have lost %d services", node.ID, node.State, count)
+		v.addProblem("node %q in state %d cannot have lost %d services", node.ID, node.State, count)
 	}
 }

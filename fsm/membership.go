@@ -12,7 +12,8 @@ import (
 const (
 	// MembershipKeyBytes is the length of a membership key.
 	MembershipKeyBytes = 32
-	// maxMembershipKeys are kept. A member that misses so many removals has to join anew.
+	// maxMembershipKeys is how many membership keys the state keeps. A member that misses that many
+	// removals of replicas has to join again.
 	maxMembershipKeys = 256
 )
 
@@ -20,8 +21,8 @@ const (
 // first. The caller must not change them.
 func (t *tables) MembershipKeys() []*slimcppb.MembershipKey { return t.membershipKeys }
 
-// addMembershipKey makes a key the newest one. An entry adds one at most, since its index
-// names the key.
+// addMembershipKey appends a new membership key. One log entry adds at most one key, since the entry's
+// index identifies the key.
 func (a *applier) addMembershipKey(value []byte) {
 	keys := a.membershipKeys
 	if a.meta.ActiveSchema < SecuritySchema || len(value) != MembershipKeyBytes {
@@ -34,18 +35,18 @@ func (a *applier) addMembershipKey(value []byte) {
 	a.membershipKeys = keys[max(0, len(keys)-maxMembershipKeys):]
 }
 
-func (j *judge) judgeMembershipKeys() {
+func (v *validator) validateMembershipKeys() {
 	last := uint64(0)
-	for _, key := range j.membershipKeys {
-		j.index(key.GetIndex(), "the index of a membership key")
+	for _, key := range v.membershipKeys {
+		v.checkIndex(key.GetIndex(), "the index of a membership key")
 		if key.GetIndex() <= last || len(key.GetValue()) != MembershipKeyBytes {
-			j.say("membership key %d is out of order, or does not have %d bytes", key.GetIndex(), MembershipKeyBytes)
+			v.addProblem("membership key %d is out of order, or does not have %d bytes", key.GetIndex(), MembershipKeyBytes)
 		}
 		last = key.GetIndex()
 	}
 }
 
-// ReplicaName returns the name in a replica id, which is the name and eight
+// ReplicaName returns the name part of a replica id, which consists of the name, a hyphen and eight
 // hexadecimal digits.
 func ReplicaName(replicaID string) string {
 	if at := strings.LastIndexByte(replicaID, '-'); at > 0 {
@@ -54,8 +55,8 @@ func ReplicaName(replicaID string) string {
 	return replicaID
 }
 
-// removedAs returns the removed replicas of a name. Case does not count, as in certificates.
-func (t *tables) removedAs(name string) []*Replica {
+// removedReplicasNamed returns the removed replicas with the given name. Case is ignored, as in certificates.
+func (t *tables) removedReplicasNamed(name string) []*Replica {
 	return slices.DeleteFunc(slices.Collect(t.Replicas()), func(r *Replica) bool {
 		return !r.Removed || !unicode15.EqualFold(ReplicaName(r.ID), name)
 	})
@@ -65,13 +66,13 @@ func (t *tables) removedAs(name string) []*Replica {
 // allowed the name since.
 func (t *tables) NameDenied(name string) bool {
 	return t.meta.ActiveSchema >= SecuritySchema &&
-		slices.ContainsFunc(t.removedAs(name), func(r *Replica) bool { return !r.NameAllowed })
+		slices.ContainsFunc(t.removedReplicasNamed(name), func(r *Replica) bool { return !r.NameAllowed })
 }
 
 func (a *applier) allowReplica(command *slimcppb.AllowReplica) Result {
-	removed := a.removedAs(command.GetName())
+	removed := a.removedReplicasNamed(command.GetName())
 	if len(removed) == 0 {
-		return Result{Err: fmt.Errorf("%w: no replica named %s was removed", ErrInvalid, unicode15.Quote(shown(command.GetName())))}
+		return Result{Err: fmt.Errorf("%w: no replica named %s was removed", ErrInvalid, unicode15.Quote(shortenValue(command.GetName())))}
 	}
 	for _, replica := range removed {
 		allowed := *replica

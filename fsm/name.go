@@ -18,11 +18,11 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxComponentBytes bounds one component of a name. Nodes know no bound; a
-// command of a thousand names must fit into one message.
+// maxComponentBytes is the maximum length of one component of a name. Nodes have no such limit, but a
+// command with a thousand names must fit into one message.
 const maxComponentBytes = 1024
 
-// InstanceID tells the instances of an application apart: 128 bits, big-endian.
+// InstanceID distinguishes the instances of an application. It has 128 bits, big-endian.
 type InstanceID [16]byte
 
 // NoInstance is the id of a name that means no particular instance.
@@ -49,9 +49,9 @@ type Name struct {
 // ErrBadName is wrapped by the errors of ParseName.
 var ErrBadName = errors.New("malformed name")
 
-// ParseName reads a name from a node's message. A name without either of its
-// two parts is malformed; the hashes in it are not looked at, since we send our
-// own (protocol C13). The name of a pinned route is read as the plain one (protocol N14).
+// ParseName reads a name from a node's message. The message must have the name both as hashes and as
+// strings. The hashes are ignored, since slim-cp computes its own (protocol C13). The name of a pinned
+// route is read as the plain name (protocol N14).
 func ParseName(wire *dataplanepb.Name) (Name, error) {
 	switch {
 	case wire == nil:
@@ -64,7 +64,7 @@ func ParseName(wire *dataplanepb.Name) (Name, error) {
 	name := Name{
 		C0: wire.GetStrName().GetStrComponent_0(),
 		C1: wire.GetStrName().GetStrComponent_1(),
-		C2: pin.Plain(wire.GetStrName().GetStrComponent_2()),
+		C2: pin.TrimSuffix(wire.GetStrName().GetStrComponent_2()),
 		ID: NoInstance,
 	}
 	if id := wire.GetName().GetNameId(); id != nil {
@@ -86,9 +86,8 @@ func (n Name) validate() error {
 	return nil
 }
 
-// Wire builds the name as nodes know it. Every name that leaves the control
-// plane is built here, so that a node sees the same bytes each time: it compares
-// names by structure (protocol C13).
+// Wire builds the name in the form that nodes use. Every name that leaves the control plane is built
+// here, so that a node gets the same bytes each time: it compares names by structure (protocol C13).
 func (n Name) Wire() *dataplanepb.Name {
 	return &dataplanepb.Name{
 		Name: &dataplanepb.EncodedName{
@@ -137,7 +136,7 @@ func (n Name) Compare(other Name) int {
 	return bytes.Compare(n.ID[:], other.ID[:])
 }
 
-// Proto returns the name as it stands in commands and snapshots.
+// Proto returns the name in the form that commands and snapshots use.
 func (n Name) Proto() *slimcppb.Name {
 	message := &slimcppb.Name{Component0: n.C0, Component1: n.C1, Component2: n.C2}
 	if n.ID != NoInstance {

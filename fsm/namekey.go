@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// NameKey stands for a name in eight bytes. Equal names have equal keys. A name is encoded
+// NameKey is an interned name. It takes eight bytes, and equal names have equal keys. A name is encoded
 // once, when its key is made, however many nodes get a route to it.
 type NameKey struct{ handle unique.Handle[encodedName] }
 
@@ -16,11 +16,11 @@ type encodedName struct {
 	encoded string
 }
 
-// Key returns the key of a name. A NameRecord has its own ready.
+// Key returns the key of a name. If there is a NameRecord, its field Key is cheaper.
 func (n Name) Key() NameKey {
 	encoded, err := proto.Marshal(n.Wire())
 	if err != nil {
-		encoded = nil // a part of a name would kill a node
+		encoded = nil // a partly encoded name would crash the task that handles commands in a node
 	}
 	return NameKey{unique.Make(encodedName{n, string(encoded)})}
 }
@@ -35,10 +35,10 @@ func (k NameKey) Encoded() string { return k.handle.Value().encoded }
 // newNameRecord returns a record that shares its strings with its key.
 func newNameRecord(name Name) *NameRecord {
 	key := name.Key()
-	return &NameRecord{Name: key.Name(), Key: key, ruled: new(atomic.Pointer[ruledClass])}
+	return &NameRecord{Name: key.Name(), Key: key, ruled: new(atomic.Pointer[cachedClass])}
 }
 
-// setAnnouncers sets who announces the name of a new record.
+// setAnnouncers sets the announcers of a new record, and the key of their groups.
 func (r *NameRecord) setAnnouncers(announcers []Announcer) {
 	r.Announcers = announcers
 	if len(announcers) > 0 {
@@ -46,7 +46,7 @@ func (r *NameRecord) setAnnouncers(announcers []Announcer) {
 	}
 }
 
-// NameKey is Name.Key, and cheaper for a name that is announced.
+// NameKey returns name.Key(), but without encoding the name again if it is announced.
 func (v *View) NameKey(name Name) NameKey {
 	if record, ok := v.NameRecord(name); ok {
 		return record.Key

@@ -10,8 +10,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// FleetSchema returns the schema that a command with a fleet configuration needs, and the key that
-// needs it; 0 if any will do.
+// FleetSchema returns the schema that a fleet configuration needs, and the configuration key that needs
+// it. It returns 0 if any schema will do.
 func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 	switch {
 	case config.GetGuard() != nil:
@@ -32,11 +32,11 @@ func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 	return 0, ""
 }
 
-// compileRules makes the rules of the fleet configuration the ones that count. A rule with a
-// problem is left out: FleetProblems keeps such a configuration out of the log.
+// compileRules compiles the fleet configuration's rules for names, and makes them the active rules. An
+// invalid rule is skipped: FleetProblems keeps such a configuration out of the log.
 func (t *tables) compileRules() {
 	t.rules = nil
-	if t.flows() {
+	if t.hasFlowSchema() {
 		t.rules, _ = namerules.Compile(t.fleet.GetNames(), CheckGroup)
 	}
 }
@@ -51,11 +51,12 @@ func (t *tables) enforcedRule(name *Name) *namerules.Rule {
 
 func (t *tables) prefersNearest(name Name) bool {
 	rule := t.enforcedRule(&name)
-	return rule != nil && rule.Nearest
+	return rule != nil && rule.PrefersNearest
 }
 
-// RulesRevision is the index that a gateway confirms when it holds no route that a rule forbids; 0 if
-// no rule is enforced. Such a route leaves no tombstone by which its removal could be told.
+// RulesRevision returns the log index up to which a gateway must have confirmed its routes, for it to
+// have no route left that the rules for names forbid. It is 0 if no rule is enforced. A forbidden route
+// leaves no tombstone that could track its removal.
 func (t *tables) RulesRevision() uint64 {
 	if !t.rules.Enforced() {
 		return 0
@@ -63,15 +64,17 @@ func (t *tables) RulesRevision() uint64 {
 	return t.meta.TreesRevision
 }
 
-// drawsRoutes reports whether a rule may lead an announced name to a group of a graph through others
-// that have no route to it otherwise. Their routes then come and go with the group.
-func (t *tables) drawsRoutes(graph *topology.Graph, group string) bool {
-	// A group on the way may have a nearer instance in another segment.
+// groupChangesOtherRoutes reports whether adding or removing this group may change the routes of other
+// groups. It may if a rule routes an announced name to this group through groups that would otherwise
+// have no route to that name.
+func (t *tables) groupChangesOtherRoutes(graph *topology.Graph, group string) bool {
+	// A group on the path from this group may prefer a nearer instance in another segment, and so have
+	// the route only for this group's sake.
 	if t.rules.PrefersNearest() && graph.HasBorders() && graph.ReachesFar(group) {
 		return true
 	}
-	return t.opensDeadEnd(graph, group) || slices.ContainsFunc(t.rules.ExportedTo(group), func(first string) bool {
-		if first == namerules.Any {
+	return t.callerMayCauseDeadEnd(graph, group) || slices.ContainsFunc(t.rules.FirstPartsExportedTo(group), func(first string) bool {
+		if first == namerules.Wildcard {
 			return t.names.len() > 0
 		}
 		for record := range scanFrom(t.names, &NameRecord{Name: Name{C0: first}}) {
@@ -81,17 +84,18 @@ func (t *tables) drawsRoutes(graph *topology.Graph, group string) bool {
 	})
 }
 
-// NameRule is the rule that counts for one name.
+// NameRule is the rule that applies to one name.
 type NameRule struct {
 	Match string
 	// Enforced is false if the rule only reports what it would refuse.
 	Enforced bool
 	Nearest  bool
-	// Announce and Export are groups, in order. "*" stands for all.
+	// Announce and Export are the sorted groups that may announce the name, and that get routes to it.
+	// "*" stands for all groups.
 	Announce, Export []string
 }
 
-// RuleOf returns the rule that counts for a name, whether or not it is announced.
+// RuleOf returns the rule that applies to a name, whether or not the name is announced.
 func (t *tables) RuleOf(name Name) (NameRule, bool) {
 	rule := t.rules.Find(name.C0, name.C1, name.C2)
 	if rule == nil {
@@ -99,26 +103,26 @@ func (t *tables) RuleOf(name Name) (NameRule, bool) {
 	}
 	list := func(groups []string, limited bool) []string {
 		if !limited {
-			return []string{namerules.Any}
+			return []string{namerules.Wildcard}
 		}
 		return groups
 	}
 	return NameRule{
-		Match: rule.Match, Enforced: t.rules.Enforced(), Nearest: rule.Nearest,
-		Announce: list(rule.Announcers(name.C0)), Export: list(rule.Audience(name.C0)),
+		Match: rule.Pattern, Enforced: t.rules.Enforced(), Nearest: rule.PrefersNearest,
+		Announce: list(rule.AllowedAnnouncers(name.C0)), Export: list(rule.ExportGroups(name.C0)),
 	}, true
 }
 
-// Refusal is an announcement that a rule does not allow. It is kept, and gets no routes.
+// Refusal is an announcement that a rule does not allow. The state keeps the announcement, but it gets no routes.
 type Refusal struct {
 	Name      Name
 	Announcer Announcer
-	Match     string // of the rule
+	Match     string // the rule's pattern
 	// Enforced is false if the rule only reports, and the announcement has its routes.
 	Enforced bool
 }
 
-// Reason says why the announcement is refused.
+// Reason returns a phrase that explains why the announcement is refused.
 func (r Refusal) Reason() string {
 	if !r.Enforced {
 		return fmt.Sprintf("would be refused: rule %s does not let group %s announce it", r.Match, r.Announcer.Group)
@@ -126,21 +130,22 @@ func (r Refusal) Reason() string {
 	return fmt.Sprintf("is refused: rule %s does not let group %s announce it", r.Match, r.Announcer.Group)
 }
 
-// String names the announcement, and says why it is refused.
+// String returns the name, its node, and the reason for the refusal.
 func (r Refusal) String() string {
 	return fmt.Sprintf("%v of node %s %s", r.Name, r.Announcer.NodeID, r.Reason())
 }
 
-// RefusalOf returns the refusal of one announcement. A node without a group has no routes to lose.
+// RefusalOf reports whether a rule refuses an announcement, and returns the refusal. A node without a
+// group is never refused, since it gets no routes anyway.
 func (t *tables) RefusalOf(name Name, announcer Announcer) (Refusal, bool) {
 	rule := t.rules.Find(name.C0, name.C1, name.C2)
 	if rule == nil || announcer.Group == "" || rule.MayAnnounce(name.C0, announcer.Group) {
 		return Refusal{}, false
 	}
-	return Refusal{Name: name, Announcer: announcer, Match: rule.Match, Enforced: t.rules.Enforced()}, true
+	return Refusal{Name: name, Announcer: announcer, Match: rule.Pattern, Enforced: t.rules.Enforced()}, true
 }
 
-// FirstRefusal returns the refusal of a name's oldest announcer that has one.
+// FirstRefusal returns the refusal of a name's oldest refused announcer, if there is one.
 func (t *tables) FirstRefusal(record *NameRecord) (Refusal, bool) {
 	for _, announcer := range record.Announcers {
 		if refusal, ok := t.RefusalOf(record.Name, announcer); ok {
@@ -166,21 +171,23 @@ func (t *tables) Refusals() iter.Seq[Refusal] {
 	}
 }
 
-// RulesChange is what other rules for names would change.
+// RulesChange describes what new rules for names would change.
 type RulesChange struct {
-	// Before and After count the rules.
+	// Before and After are the numbers of rules before and after the change.
 	Before, After int
-	// Report: the rules would only report. Suspended: and they are enforced now.
+	// Report is true if the new rules only report violations. Suspended is true if, in addition, the
+	// current rules are enforced, so that the change ends the enforcement.
 	Report, Suspended bool
-	// Refused are the announcements that would be refused and are not now, of Announcements in all.
+	// Refused are the announcements that the change would newly refuse. Announcements is the number of
+	// all announcements.
 	Refused       []Refusal
 	Announcements int
 	// RoutesRemoved and RoutesAdded count routes from group to group, in the present topology.
 	RoutesRemoved, RoutesAdded int
 }
 
-// compareRules says what the rules of another fleet configuration would change. It costs the names,
-// and the groups for each class of names that changes.
+// compareRules returns what the rules of a new fleet configuration would change. It visits every name,
+// and every group for each class of names that changes.
 func (t *tables) compareRules(wanted *slimcppb.FleetConfig) *RulesChange {
 	after := *t
 	after.fleet = wanted
@@ -210,8 +217,8 @@ func (t *tables) compareRules(wanted *slimcppb.FleetConfig) *RulesChange {
 	return c
 }
 
-// losses says what of the change is not done by accident.
-func (c *RulesChange) losses() []string {
+// destructiveEffects returns the destructive effects of the change, one line each.
+func (c *RulesChange) destructiveEffects() []string {
 	switch {
 	case c == nil:
 	case c.Before > 0 && c.After == 0:
@@ -222,8 +229,8 @@ func (c *RulesChange) losses() []string {
 	return nil
 }
 
-// lines describes the change, a fact a line.
-func (c *RulesChange) lines() []string {
+// descriptionLines describes the change, one fact per line.
+func (c *RulesChange) descriptionLines() []string {
 	if c == nil {
 		return nil
 	}

@@ -2,18 +2,22 @@ package fsm
 
 import "slices"
 
-// This file says which node of a site dials its second hub (protocol B6).
+// This file chooses which node of a site dials the site's second hub (protocol B6).
 //
-// Say that n1 has both links. To move a name to the other hub, n1 must delete the old route before it sets the
-// new one (E15), and messages are lost in between. After a hub's crash it must first withdraw each name from n2.
-// If n2 has the second link, n2 sets its route while n1 still has the old one.
+// Say that a site has the nodes n1 and n2, and that n1 has the links with both hubs. To move a name to
+// the other hub, n1 must delete the old route before it sets the new one (E15), and messages are lost
+// in between. After a hub's crash it must first withdraw each name from n2. If n2 has the second link,
+// n2 sets its route while n1 still has the old one.
 //
-// But a third node would then keep its route to n1 after a crash (E17), and lose half of the name's messages for
-// good. And n2 may be a standby, or a static peer that has ceased to tell n1 of its routes. No list shows that
-// unless both have applications (protocol N12). So in all other sites the links stay together.
+// But a third node would then keep its route to n1 after a crash (E17), and lose half of the name's
+// messages for good. And n2 may be a standby, or a static peer that has stopped sending its routes to
+// n1. No route list shows that unless both nodes have applications (protocol N12). So the links are
+// split only in a site with exactly two nodes that both have applications (see isWorkingNodePair), and
+// stay at one node in all other sites.
 
-// HubLinks returns the links of a site that dials exactly two hubs. A site is a group that nobody can dial. The
-// hubs are neighbours, so that no messages pass the site and need a further hop between its nodes.
+// HubLinks returns the two links of a site that dials exactly two hubs. A site is here a group that
+// cannot be dialled. The hubs must be neighbours, so that no message passes through the site and needs
+// an extra hop between its nodes.
 func (t *tables) HubLinks(site string) (links [2]*Link, found bool) {
 	for hub := range t.LinkedGroups(site) {
 		links[0], _ = t.LinkBetween(site, hub)
@@ -23,7 +27,8 @@ func (t *tables) HubLinks(site string) (links [2]*Link, found bool) {
 	return links, false
 }
 
-// linkWithOtherHub returns a site's only link beside that with a hub, which need not exist yet.
+// linkWithOtherHub returns the site's only link apart from its link with hub, which need not exist yet.
+// The site must dial that link, and the topology must link the two hubs.
 func (t *tables) linkWithOtherHub(site, hub string) (other *Link, found bool) {
 	if group, ok := t.Group(site); !ok || group.Dialable > 0 {
 		return nil, false
@@ -40,25 +45,28 @@ func (t *tables) linkWithOtherHub(site, hub string) (other *Link, found bool) {
 	return other, found && other.SourceGroup == site && t.Allowed(hub, other.DestGroup)
 }
 
-// chooseSource returns the preferred node if that can dial. Only a site's second link is not left to chance otherwise.
-func (a *applier) chooseSource(w way, prefer string) *Node {
-	if a.meta.ActiveSchema < PlacementSchema || slices.ContainsFunc(w.sources, func(node *Node) bool { return node.ID == prefer }) {
-		return a.choose(w.sources, prefer)
+// chooseSource picks the node that dials a new link. That is the node prefer, if it can dial. A site's
+// link with its second hub goes to the node that has the first link, or to the other node if
+// isWorkingNodePair is true. Any other link gets a random node.
+func (a *applier) chooseSource(plan dialPlan, prefer string) *Node {
+	if a.meta.ActiveSchema < PlacementSchema || slices.ContainsFunc(plan.sources, func(node *Node) bool { return node.ID == prefer }) {
+		return a.chooseNode(plan.sources, prefer)
 	}
-	other, found := a.linkWithOtherHub(w.sources[0].Group, w.dialled[0].Group)
+	other, found := a.linkWithOtherHub(plan.sources[0].Group, plan.dialled[0].Group)
 	switch {
 	case !found:
-		return a.choose(w.sources, "")
-	case !a.isWorkingPair(w.sources):
-		return a.choose(w.sources, other.SourceNode)
-	case w.sources[0].ID == other.SourceNode:
-		return w.sources[1]
+		return a.chooseNode(plan.sources, "")
+	case !a.isWorkingNodePair(plan.sources):
+		return a.chooseNode(plan.sources, other.SourceNode)
+	case plan.sources[0].ID == other.SourceNode:
+		return plan.sources[1]
 	}
-	return w.sources[0]
+	return plan.sources[0]
 }
 
-// isWorkingPair reports whether nodes are the only two of their group, and each routes the other's applications.
-func (t *tables) isWorkingPair(nodes []*Node) bool {
+// isWorkingNodePair reports whether nodes are the only two present nodes of their group, and each has a
+// sidecar, announces a name and lacks no route to the other.
+func (t *tables) isWorkingNodePair(nodes []*Node) bool {
 	if group, _ := t.Group(nodes[0].Group); group.Present != 2 || len(nodes) != 2 {
 		return false
 	}

@@ -356,7 +356,7 @@ func (f *fleet) drawAudit(t *rapid.T) *slimcppb.Command {
 
 func (f *fleet) drawMembership(t *rapid.T, group, node string) *slimcppb.Command {
 	kinds := 4
-	if f.view().witnesses() {
+	if f.view().hasWitnessSchema() {
 		kinds = 11
 	}
 	switch rapid.IntRange(0, kinds).Draw(t, "membership") {

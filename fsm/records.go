@@ -19,7 +19,7 @@ type SessionName struct {
 	Counter   uint64
 }
 
-// IsZero reports whether the name names nothing.
+// IsZero reports whether the session name is empty.
 func (s SessionName) IsZero() bool { return s == SessionName{} }
 
 // Compare orders names by replica, boot and counter.
@@ -31,7 +31,7 @@ func (s SessionName) Compare(other SessionName) int {
 	)
 }
 
-// Proto returns the name as it stands in commands and snapshots.
+// Proto returns the session name in the form that commands and snapshots use.
 func (s SessionName) Proto() *slimcppb.SessionName {
 	return &slimcppb.SessionName{ReplicaId: s.ReplicaID, BootId: s.BootID, Counter: s.Counter}
 }
@@ -40,69 +40,72 @@ func sessionNameFromProto(message *slimcppb.SessionName) SessionName {
 	return SessionName{ReplicaID: message.GetReplicaId(), BootID: message.GetBootId(), Counter: message.GetCounter()}
 }
 
-// ConnectionDetail says how a node can be reached.
+// ConnectionDetail describes one endpoint at which a node can be reached.
 type ConnectionDetail struct {
 	Endpoint         string
 	ExternalEndpoint string
-	HasExternal      bool // the node sent the field, even if it is empty
-	// Malformed: the external endpoint cannot be dialled, whatever listens.
+	HasExternal      bool // true if the node sent an external endpoint, even an empty one
+	// Malformed is true if ExternalEndpoint is not an address that a node can dial.
 	Malformed   bool
 	TLSRequired bool
 	AuthMethod  slimcppb.AuthMethod
 	TrustDomain string
-	// MTLS says that the node's sidecar accepts links at the external endpoint (protocol H6).
+	// MTLS is true if the node's sidecar accepts links with mTLS at the external endpoint (protocol H6).
 	MTLS bool
 }
 
-// NodeState is where a node stands in its life.
+// NodeState is the stage of a node's life cycle.
 type NodeState uint32
 
 const (
-	// NodePresent has a session, or lost it so recently that it may come back.
+	// NodePresent means that the node has a session, or lost it so recently that it may come back.
 	NodePresent NodeState = iota + 1
-	// NodeDeparted was given up: it holds no links and announces nothing until
-	// it registers again.
+	// NodeDeparted means that the cluster has stopped waiting for the node. It has no links and no
+	// names until it registers again.
 	NodeDeparted
-	// NodeLeaving deregistered or was evicted; its streams are being ended.
+	// NodeLeaving means that the node has deregistered or was evicted, and its streams are being ended.
 	NodeLeaving
 )
 
 // Session is one registered stream of a node.
 type Session struct {
 	Name         SessionName
-	Epoch        uint64 // ranks the sessions of a node
-	Sequence     uint64 // of the last Announce or ClaimLink applied
+	Epoch        uint64 // orders the sessions of a node; the highest is the newest
+	Sequence     uint64 // sequence number of the last Announce or ClaimLink applied
 	Details      []ConnectionDetail
 	PeerAddress  string
 	Resumed      bool
 	RegisteredAt time.Time
-	// Held says that a sidecar holds the node's stream, and Continued that the node has kept what
-	// it was told in an earlier session (protocol H2).
+	// Held is true if the node has a sidecar. Continued is true if the node has kept the links and
+	// routes of an earlier session (protocol H2).
 	Held, Continued bool
-	// LinkKey says that the sidecar gives the node the files for links with mTLS (protocol H6).
+	// LinkKey is true if the sidecar has the key with which its group secures links, and gives the node
+	// the files for links with mTLS (protocol H6).
 	LinkKey bool
 	// Credential is the kind of token that the node has presented: NoAuth, SPIREAuth or SharedSecret.
-	// If a secret has proved it, a colon and that secret's fingerprint follow. It is empty for a
-	// session from before schema 6.
+	// If a secret has verified the token, a colon and that secret's fingerprint follow. It is empty for
+	// a session from before schema 6.
 	Credential string
-	// Duplicate says that another process has answered on another session of the node, and HalfOpen that
-	// nothing answers on this one (protocol S7).
+	// Duplicate is true if this session and another one of the node have answered from different
+	// processes. HalfOpen is true if nothing answers on this session (protocol S7).
 	Duplicate, HalfOpen bool
-	// Demoted says that the session has lost the commands to another process (protocol S8).
+	// Demoted is true if this session received the node's commands until they were passed to another
+	// process with the same node id (protocol S8).
 	Demoted bool
 }
 
-// LostSession remembers how a node lost its last session.
+// LostSession records how a node's last session ended.
 type LostSession struct {
 	Name   SessionName
 	Reason slimcppb.LossReason
 	At     time.Time
 	Index  uint64
-	// Away says that the absence has outlasted departure_grace (protocol N11).
+	// Away is true if the node has had no session for longer than departure_grace (protocol N11).
 	Away bool
-	// Held says that a sidecar held the node, and has not reported its end (protocol H3).
+	// Held is true if the node had a sidecar, and the sidecar has not reported that the node has ended
+	// (protocol H3).
 	Held bool
-	// Goodbye says that the node has ended on purpose, and is not expected back (protocol D9).
+	// Goodbye is true if the node has ended on purpose, and is not expected back (protocol D9).
 	Goodbye bool
 }
 
@@ -122,49 +125,53 @@ type Node struct {
 	LocalID   string
 	CreatedAt time.Time
 	State     NodeState
-	Sessions  []Session // by epoch, the command session last
-	// LastSession is set while there is no session.
+	Sessions  []Session // sorted by epoch; the last one receives the node's commands
+	// LastSession describes the session that ended last. It is set only while Sessions is empty.
 	LastSession LostSession
-	// Details are those of the command session, or of the last one.
+	// Details are the node's endpoints, as reported by its newest session or, if it has none, by the
+	// session that ended last.
 	Details []ConnectionDetail
-	// Acked is the index that the command session confirmed.
+	// Acked is the log index up to which the node has confirmed its routes in its newest session.
 	Acked    uint64
-	Failures []RouteFailure // by link, then name; at most MaxFailures
-	// Silent nodes do not answer: no candidate for new links (protocol C9).
+	Failures []RouteFailure // routes that the node refused, sorted by link and name; at most MaxFailures
+	// Silent is true if the node is connected but does not answer. It then gets no new links (protocol C9).
 	Silent bool
-	// StaleLinks are the links, also former ones, over which the node keeps routes that
-	// mislead messages (protocol N6). They are in order, and at most MaxFailures.
+	// StaleLinks are the ids of the links, deleted ones included, over which the node has outdated
+	// routes that it refuses to delete, and that misdirect messages (protocol N6). They are sorted, and
+	// there are at most MaxFailures.
 	StaleLinks []string
 	// SiblingFaults is nil unless the node's routes to its siblings were last found faulty (protocol N12).
 	SiblingFaults *SiblingFaults
 	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
 	DrainedAt time.Time
-	// DrainedIndex orders the drains. It is 0 for one from before BypassSchema.
+	// DrainedIndex is the log index of the drain, which orders drains. It is 0 for a drain from before
+	// BypassSchema.
 	DrainedIndex uint64
 	// Aside is zero unless the node has stepped aside (protocol B2).
 	Aside Aside
-	// StartedAt is when the node last registered with no earlier session to go on from, as after a restart of
-	// it or its sidecar. It is zero before HoldDownSchema.
+	// StartedAt is when the node last registered without continuing an earlier session, as after a
+	// restart of the node or its sidecar. It is zero before HoldDownSchema.
 	StartedAt time.Time
-	// Releasing is the index at which the node last lost the use of a link whose names may move to a
-	// sibling. It is 0 once the siblings wait for the node no longer (protocol C16).
+	// Releasing is the log index at which the node last lost the use of a link. Its siblings must not
+	// take over that link's routes until it has deleted them. It is 0 once they need not wait any more
+	// (protocol C16).
 	Releasing uint64
-	// Wait is what the node's routes wait for, as the leader said last.
+	// Wait is why the node's routes are delayed, as the leader last reported it.
 	Wait RouteWait
-	// LastNames are empty while the node is present.
+	// LastNames are what the node announced when it departed. They are empty while it is present.
 	LastNames LastNames
-	// Lost is empty unless the node has departed.
+	// Lost are the services that lost their last instance when the node departed. It is empty unless
+	// the node has departed.
 	Lost LostServices
 }
 
-// Drained reports whether links are kept away from the node.
+// Drained reports whether an operator has drained the node, so that links avoid it.
 func (n *Node) Drained() bool { return !n.DrainedAt.IsZero() }
 
 // Connected reports whether the node has a session.
 func (n *Node) Connected() bool { return len(n.Sessions) > 0 }
 
-// CommandSession returns the newest session, the one that is pushed to
-// (protocol S4).
+// CommandSession returns the node's newest session, which receives its commands (protocol S4).
 func (n *Node) CommandSession() (Session, bool) {
 	if len(n.Sessions) == 0 {
 		return Session{}, false
@@ -172,7 +179,7 @@ func (n *Node) CommandSession() (Session, bool) {
 	return n.Sessions[len(n.Sessions)-1], true
 }
 
-// Endpoints returns the node's details as operators get them.
+// Endpoints returns the node's connection details in the form of the operators' API.
 func (n *Node) Endpoints() []*slimcppb.ConnectionDetail { return detailsToProto(n.Details) }
 
 // ExternalDetail returns the first detail with an external endpoint that can be
@@ -190,15 +197,16 @@ func (n *Node) ExternalDetail() (ConnectionDetail, bool) {
 type LinkStatus uint32
 
 const (
-	// LinkPending waits to be pushed to its source.
+	// LinkPending means that the link has to be dialled, and its source has not answered that command yet.
 	LinkPending LinkStatus = iota + 1
-	// LinkConnecting was dialled; the node at its other end is not confirmed.
+	// LinkConnecting means that the source has acknowledged the dial, and the accepting node is not
+	// confirmed yet.
 	LinkConnecting
-	// LinkApplied stands, and both its ends are known.
+	// LinkApplied means that the link is up, and the nodes at both ends are known.
 	LinkApplied
-	// LinkFailed was refused by its source; it is dialled again with back-off.
+	// LinkFailed means that the source's dial has failed. It is retried with back-off.
 	LinkFailed
-	// LinkDeleted waits for its source to drop it.
+	// LinkDeleted means that the link is no longer wanted, and its source is to close it.
 	LinkDeleted
 )
 
@@ -215,10 +223,10 @@ type Link struct {
 	ID          string
 	SourceNode  string
 	SourceGroup string
-	DestNode    string // empty until a node of the group claimed it
+	DestNode    string // empty until a node of DestGroup has claimed the link
 	DestGroup   string
 
-	// What the source dials. EndpointNode is whose detail it was.
+	// Endpoint is the address that the source dials. EndpointNode is the node that registered it.
 	Endpoint     string // host:port
 	EndpointNode string
 	TLSRequired  bool
@@ -227,54 +235,57 @@ type Link struct {
 
 	Status        LinkStatus
 	StatusMessage string
-	// Acked: the source acknowledged the dial of the present source revision.
+	// Acked is true if the source has acknowledged the dial at the current SourceRevision.
 	Acked bool
-	// Revisions of the two ends (protocol L1).
+	// SourceRevision and DestRevision are the log indexes at which each end's connection may last have
+	// been replaced (protocol L1).
 	SourceRevision uint64
 	DestRevision   uint64
 	CreatedAt      time.Time
 	UpdatedAt      time.Time
-	// Failures counts refused dials since the link last stood.
+	// Failures counts the failed dials since the link was last up.
 	Failures uint32
 	// ReachedAt is when a node of the source group last reached the endpoint.
 	ReachedAt time.Time
-	// ClaimMessage is the message that carried the last claim.
+	// ClaimMessage is the id of the last message in which the accepting node claimed the link.
 	ClaimMessage string
-	// Gone: a deleted link that its source no longer holds. It stays listed for
-	// the tombstone time.
+	// Gone is true for a deleted link once its source has closed it or has no session. The record stays
+	// in listings for tombstone_retention.
 	Gone bool
-	// Tried are the pairs of nodes, dialling and dialled, that failed since the
-	// link last stood (protocol C11).
+	// Tried lists the dials that have failed since the link was last up, each as the ids of the
+	// dialling and the dialled node; see Attempt (protocol C11).
 	Tried []string
-	// FullState: the link is dialled with the node's own settings, which only a
-	// full state does.
+	// FullState is true if the link is dialled in a full state, the only command with which the node
+	// uses its own connection settings.
 	FullState bool
-	// Exhausted: every way to make the pair's link was tried in vain since it last
-	// stood. Its successors inherit that, until one stands.
+	// Exhausted is true if dials have failed for every pair of source node and endpoint, or for as many
+	// as the leader tries, since the two groups last had a link that was up. Links that replace this
+	// one inherit the flag until one is up.
 	Exhausted bool
-	// Avoided: names are led around the pair until the link stands, since it never stood, a
-	// dial has failed, or the node at one end is away (protocol N4).
+	// Avoided is true if paths avoid the pair of groups until the link is up: it has never been up, a
+	// dial has failed, or the node at one end has lost its session (protocol N4).
 	Avoided bool
-	// Tested: the endpoint has answered a test dial of the source group (protocol C7).
+	// Tested is true if the endpoint has answered a test dial from the source group (protocol C7).
 	Tested bool
-	// HungAt is the index at which a source was found to hang in the link's dial; 0 if none was,
-	// or if it has answered since.
+	// HungAt is the log index at which the source was found to hang in this link's dial. It is 0 if it
+	// never hung, or has answered since.
 	HungAt uint64
-	// DisputedBy is a node that claims an end that another node holds; the
-	// leader asks the source (protocol L2).
+	// DisputedBy is a node that claims the accepting end although DestNode is another node. The leader
+	// then reads the source's connection list (protocol L2).
 	DisputedBy string
 	// MovedFrom is the drained node whose link this one replaces (protocol D7).
 	MovedFrom string
-	// LastResort: a drained node holds an end because another way has failed, so the link is
-	// not moved again.
+	// LastResort is true if the link ends at a drained node because the alternatives have failed. A
+	// drain does not move it again.
 	LastResort bool
-	// Losses are those of the pair's link in close succession. Its successors inherit them.
+	// Losses is the current series of connection losses between the two groups. Links that replace this
+	// one inherit it.
 	Losses Losses
-	// Unclaimed says that the link replaces one whose connection nobody claimed, and has not been up yet.
+	// Unclaimed is true if the link replaces one whose connection no node claimed, and has not been up yet.
 	Unclaimed bool
 }
 
-// Live reports whether the link is wanted.
+// Live reports whether the link is still wanted, that is, not deleted.
 func (l *Link) Live() bool { return l.Status != LinkDeleted }
 
 // NeedsCredentials reports whether the source needs its local credentials to
@@ -283,8 +294,7 @@ func (l *Link) NeedsCredentials() bool {
 	return l.FullState || l.TLSRequired || l.AuthMethod != slimcppb.AuthMethod_AUTH_METHOD_NONE
 }
 
-// RevisionAt returns the link's revision at the end that the node holds; 0 if
-// it holds none.
+// RevisionAt returns the link's revision at the node's end, or 0 if the link does not end at the node.
 func (l *Link) RevisionAt(nodeID string) uint64 {
 	switch nodeID {
 	case l.SourceNode:
@@ -311,7 +321,7 @@ func (l *Link) PeerGroup(group string) string {
 	return l.SourceGroup
 }
 
-// End returns the node that holds the group's end of the link.
+// End returns the node at the group's end of the link.
 func (l *Link) End(group string) string {
 	switch group {
 	case l.SourceGroup:
@@ -326,22 +336,23 @@ func (l *Link) End(group string) string {
 type Announcer struct {
 	NodeID string
 	Group  string
-	// First is where in the log the node first announced the name since it was
-	// last absent there (protocol N2).
+	// First is the log position of the node's first announcement of the name since it last withdrew it.
+	// It orders the announcers by age (protocol N2).
 	First Position
-	// Epoch is the highest of a session that set it (protocol S3).
+	// Epoch is the highest epoch of a session that has announced the name (protocol S3).
 	Epoch uint64
-	// SaidAt is the index at which the node last announced it.
+	// SaidAt is the log index at which the node last announced the name.
 	SaidAt uint64
-	// Replayed: in this session it was told only by the list that a node repeats after registering,
-	// or the name has had another announcer. Repeated: it was announced more than once. In these
-	// cases one withdrawal need not be the last application's (protocol N7).
+	// Replayed is true if the session has announced the name only in the list that a node repeats after
+	// registering, or if the name has had another announcer. Repeated is true if the name was announced
+	// more than once. In both cases the node may withdraw the name although an application still serves
+	// it (protocol N7).
 	Replayed, Repeated bool
-	// DoubtedAt is the index of a withdrawal that waits for an audit, or 0.
+	// DoubtedAt is the log index of a withdrawal that has yet to be checked against the node's route list, or 0.
 	DoubtedAt uint64
 }
 
-// Position is a place in the log: entry and command within it.
+// Position identifies a command in the log: the entry's index, and the command's position within the entry.
 type Position struct {
 	Index   uint64
 	Command uint32
@@ -355,25 +366,26 @@ func (p Position) Compare(other Position) int {
 // NameRecord is an announced name.
 type NameRecord struct {
 	Name      Name
-	Key       NameKey // of Name
+	Key       NameKey // the interned form of Name
 	Revision  uint64
 	UpdatedAt time.Time
-	// Announcers, the oldest first.
+	// Announcers are the nodes that announce the name, oldest first.
 	Announcers []Announcer
-	// origin stands for the announcing groups. A pass over all names would spend most of its time
-	// following the pointers to them.
+	// origin is the interned list of the announcing groups. Without it, a scan of all names would spend
+	// most of its time following pointers to the announcers.
 	origin groupsKey
-	// away says that all announcers are away. It follows from their nodes, and is in no snapshot.
+	// away is true if all announcing nodes are marked as away (long disconnected). It is derived from
+	// the nodes, and is in no snapshot.
 	away bool
-	// ruled remembers the name's class under the rules that a reader used last.
-	ruled *atomic.Pointer[ruledClass]
+	// ruled caches the result of ClassOf for the name, under the rules for names that a reader used last.
+	ruled *atomic.Pointer[cachedClass]
 }
 
-// Groups returns the announcing groups, each once, by their oldest announcer.
+// Groups returns the announcing groups, each once, in the order of their oldest announcers.
 func (r *NameRecord) Groups() []string { return announcingGroups(r.Announcers) }
 
 func announcingGroups(announcers []Announcer) []string {
-	if len(announcers) == 1 && announcers[0].Group != "" { // nearly every name, for each of its routes
+	if len(announcers) == 1 && announcers[0].Group != "" { // fast path: true of nearly every name, and called for each route
 		return []string{announcers[0].Group}
 	}
 	groups := make([]string, 0, min(len(announcers), 16))
@@ -388,8 +400,8 @@ func announcingGroups(announcers []Announcer) []string {
 	return groups
 }
 
-// Tombstone remembers a withdrawn announcement, for listings to show and for
-// the leader to confirm (protocol N9).
+// Tombstone records a withdrawn announcement, so that listings can show it and the leader can check
+// that its routes are deleted (protocol N9).
 type Tombstone struct {
 	Name      Name
 	Announcer Announcer
@@ -402,19 +414,19 @@ func (t *Tombstone) Compare(other *Tombstone) int {
 	return cmp.Or(t.Name.Compare(other.Name), strings.Compare(t.Announcer.NodeID, other.Announcer.NodeID))
 }
 
-// Group is a group that has nodes.
+// Group counts the nodes of a group. A group has such a record while it has any node record.
 type Group struct {
 	Name      string
-	Nodes     int // records
-	Present   int // nodes that have not departed
+	Nodes     int // all node records, departed ones included
+	Present   int // nodes that have neither departed nor are leaving
 	Connected int // nodes with a session
-	Dialable  int // nodes that have not departed and have an external endpoint
+	Dialable  int // present nodes with an external endpoint
 
-	marked int // nodes that have not departed, and are drained or have stepped aside
+	drainedOrAside int // present nodes that are drained or have stepped aside
 }
 
-// UnlinkedGroup is a group of which some links have yet to be compared with the
-// topology: those with the peers from NextPeer on, in order of name.
+// UnlinkedGroup is a group whose links have yet to be created or deleted to match the topology. That
+// work goes through the other groups in order of name, and resumes at NextPeer.
 type UnlinkedGroup struct {
 	Group    string
 	NextPeer string
@@ -423,16 +435,16 @@ type UnlinkedGroup struct {
 // Segment is a segment of the API-managed topology.
 type Segment struct {
 	Name  string
-	Edges [][2]string // each ordered, in order
+	Edges [][2]string // sorted; the two groups of each edge are sorted too
 }
 
-// Secret proves membership of a group at registration.
+// Secret is the shared secret with which nodes prove their group at registration.
 type Secret struct {
 	Group string
 	Value []byte
-	KeyID string // of the key that encrypts the value; empty: plain
+	KeyID string // id of the key that encrypts Value; empty for plaintext
 	Index uint64
-	// Old is the secret before this one, or nil. Nobody may change it.
+	// Old is the previous secret, or nil. It must not be changed.
 	Old *slimcppb.GroupSecret
 }
 

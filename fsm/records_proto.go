@@ -45,7 +45,7 @@ func detailsToProto(details []ConnectionDetail) []*slimcppb.ConnectionDetail {
 	return messages
 }
 
-// Times are nanoseconds since the epoch in UTC; zero stands for no time.
+// timeToProto returns a time as nanoseconds since the Unix epoch, and 0 for the zero time.
 func timeToProto(t time.Time) int64 {
 	if t.IsZero() {
 		return 0

@@ -2,18 +2,20 @@ package fsm
 
 import slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 
-// A name must not be set at one node of a group while another still has to give it up (protocol
-// C16). Only the leader knows which names these are. The state knows which nodes to ask, so that a
-// new leader, or the replica that builds a node's first command, does not set them too early.
+// A node must not get a name's route while a sibling still has to delete its own route of that name
+// (protocol C16). Only the leader knows which names these are. The state records which nodes are
+// releasing names, so that a new leader, or the replica that builds a node's first command, does not
+// set the routes too early.
 
-// RouteWait says why routes of a node are not set or deleted yet. The zero value is no wait.
+// RouteWait is the reason why routes of a node are not set or deleted yet. The zero value means that
+// nothing waits.
 type RouteWait struct {
 	Reason slimcppb.WaitReason
-	// NodeID and LinkID are what the reason is about. Either may be empty.
+	// NodeID and LinkID are the node and the link that Reason refers to. Either may be empty.
 	NodeID, LinkID string
 }
 
-// Proto returns the wait as it stands in commands and snapshots; nil if it is none.
+// Proto returns the wait in the form that commands and snapshots use, or nil for the zero value.
 func (w RouteWait) Proto() *slimcppb.RouteWait {
 	if w == (RouteWait{}) {
 		return nil
@@ -25,14 +27,15 @@ func routeWaitFromProto(message *slimcppb.RouteWait) RouteWait {
 	return RouteWait{Reason: message.GetReason(), NodeID: message.GetNodeId(), LinkID: message.GetLinkId()}
 }
 
-// UsedBy reports whether a node holds an end of the link, and names are not led around it. That
-// stays true while the same node dials the link again.
+// UsedBy reports whether the link is claimed, ends at the node, and is not avoided by paths. That stays
+// true while the same node dials the link again.
 func (l *Link) UsedBy(nodeID string) bool {
-	return l.Live() && !l.shunned() && l.DestNode != "" && (l.SourceNode == nodeID || l.DestNode == nodeID)
+	return l.Live() && !l.blocksPair() && l.DestNode != "" && (l.SourceNode == nodeID || l.DestNode == nodeID)
 }
 
-// FormerUsers returns the nodes that may have routes over a link as it was before a change, and
-// whose names may go elsewhere because of it. after is nil if the link's record is gone.
+// FormerUsers returns the ids of the nodes that can no longer route over a link when it changes from
+// before to after. They may still have routes over it, and those names may move to another link. after
+// is nil if the link was removed from the state.
 func FormerUsers(before, after *Link) (ids []string) {
 	if before == nil || !before.Live() || before.DestNode == "" {
 		return nil
@@ -46,9 +49,10 @@ func FormerUsers(before, after *Link) (ids []string) {
 	return ids
 }
 
-// noteReleasing marks the nodes that lose the use of a link, if they have a sibling.
-func (a *applier) noteReleasing(before, after *Link) {
-	if !a.witnesses() {
+// markReleasing sets Node.Releasing on the nodes that can no longer route over a changed link, if they
+// have a sibling. The sibling then waits until they have deleted their routes.
+func (a *applier) markReleasing(before, after *Link) {
+	if !a.hasWitnessSchema() {
 		return
 	}
 	for _, id := range FormerUsers(before, after) {
@@ -59,13 +63,15 @@ func (a *applier) noteReleasing(before, after *Link) {
 		if group, _ := a.Group(old.Group); group.Present > 1 {
 			node := *old
 			node.Releasing = a.index()
-			a.nodes.set(&node) // no index knows the field
+			a.nodes.set(&node) // the field is in no index, so setNode is not needed
 		}
 	}
 }
 
-// released takes a node's mark away, unless it has lost another link since the leader looked.
-func (a *applier) released(command *slimcppb.Released) Result {
+// clearReleasing applies a Released command, the leader's report that a node has deleted its routes
+// over lost links. It clears Node.Releasing, unless the node has lost another link since the index that
+// the leader checked.
+func (a *applier) clearReleasing(command *slimcppb.Released) Result {
 	old, ok := a.Node(command.GetNodeId())
 	switch {
 	case !ok:
@@ -75,9 +81,10 @@ func (a *applier) released(command *slimcppb.Released) Result {
 	}
 	node := *old
 	node.Releasing = 0
-	a.nodes.set(&node) // no index knows the field
+	a.nodes.set(&node) // the field is in no index, so setNode is not needed
 	return Result{NodeID: node.ID}
 }
 
-// MayHoldOldRoutes reports whether the state knows that the node may have names to give up.
+// MayHoldOldRoutes reports whether, according to the state, the node may still have old routes that it
+// must delete before a sibling gets routes for the same names.
 func (n *Node) MayHoldOldRoutes() bool { return n.Releasing > 0 || len(n.StaleLinks) > 0 }

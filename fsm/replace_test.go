@@ -62,7 +62,7 @@ func TestALinkIsReplacedWhenWhatItDialsChanges(t *testing.T) {
 				t.Fatal("the link kept its id: its source keeps what it dialled")
 			}
 			node := h.node(link.EndpointNode)
-			rendered, ok := renderEndpoint(node)
+			rendered, ok := externalEndpointOf(node)
 			equal(t, "endpoint", link.endpoint(), rendered)
 			equal(t, "can be dialled", ok, true)
 			equal(t, "status", link.Status, LinkPending)

@@ -13,63 +13,64 @@ import (
 
 // Errors of the commands about replicas.
 var (
-	// ErrReplicaRemoved: the replica's id was removed from the cluster. It is never
-	// let in again: the replica sets its data aside and joins under a new id.
+	// ErrReplicaRemoved means that the replica's id was removed from the cluster. That id is never
+	// admitted again: the replica sets its data aside and joins under a new id.
 	ErrReplicaRemoved = errors.New("replica id was removed from the cluster")
-	// ErrInactiveSchema: the command, or the snapshot, needs a schema that the
-	// cluster has not been upgraded to (protocol X5).
+	// ErrInactiveSchema means that a command or snapshot needs a schema that the cluster has not been
+	// upgraded to (protocol X5).
 	ErrInactiveSchema = errors.New("schema is not active before the upgrade is finalized")
-	// ErrOldSchema: a replica knows only older schemas than it has to.
+	// ErrOldSchema means that a replica does not support the required schema.
 	ErrOldSchema = errors.New("replica's version is too old")
-	// ErrEarlierStart: a later start of the replica's data directory is known. The one
-	// that speaks is a copy of it, or an older image that was put back.
+	// ErrEarlierStart means that the state has recorded a later start of the replica's data directory.
+	// The caller therefore runs on a copy of that directory, or on an older disk image.
 	ErrEarlierStart = errors.New("a later start of this replica is known: its data directory was copied, or put back from an older image")
 )
 
-// Replica is what the state knows of a replica.
+// Replica is the state's record of a replica.
 type Replica struct {
 	ID string
-	// Fingerprint of what its file presented last; empty if it has presented none
-	// (protocol T2).
+	// Fingerprint identifies the fleet configuration that the replica last submitted from its file. It
+	// is empty if it has submitted none (protocol T2).
 	Fingerprint []byte
 
-	// What it said of itself when it started last.
+	// BootID, Name, Address, Version, Schema and Boots are what the replica reported at its last start.
 	BootID  string
 	Name    string
 	Address string // of its cluster port
 	Version string
-	Schema  uint32 // the newest that it knows; 0 if it has not said so
-	Boots   uint64 // how often its data directory was started; 0 if it has not said so
+	Schema  uint32 // the newest schema that it supports; 0 if not reported
+	Boots   uint64 // how often it has started on its data directory; 0 if not reported
 
-	// Confirmed is an index up to which its log had all that is committed; 0 if nobody has
-	// noted one.
+	// Confirmed is an index up to which the replica's log is known to have had all committed entries,
+	// or 0 if none has been recorded.
 	Confirmed uint64
 
-	// MembershipKey is the index of the newest membership key on its disk, 0 if it has
-	// reported none. Nobody speaks for it with an older one.
+	// MembershipKey is the index of the newest membership key on the replica's disk, or 0 if it has
+	// reported none. An older key does not authenticate this replica.
 	MembershipKey uint64
-	// EncryptionKeys are the ids of the keys with which it can decrypt secrets.
+	// EncryptionKeys are the ids of the keys with which the replica can decrypt secrets.
 	EncryptionKeys []string
 
-	// Failure is why the leader takes it for failed; empty if it does not.
+	// Failure is why the leader considers the replica failed, or empty if it does not.
 	Failure string
 
-	// Demoted: an operator keeps it from voting.
+	// Demoted is true if an operator keeps the replica from voting.
 	Demoted bool
-	// Removed replicas are kept, so that their id stays barred.
+	// Removed is true if the replica was removed from the cluster. The record is kept so that its id
+	// stays barred.
 	Removed bool
-	// NameAllowed: it was removed, and an operator lets another replica have its name.
+	// NameAllowed is true if the replica was removed and an operator has allowed another replica to use its name.
 	NameAllowed bool
 }
 
-// Presented reports whether the replica's file was presented before; the record
-// alone says only that the replica has started (protocol T2).
+// Presented reports whether the replica has ever submitted the fleet configuration in its file. The
+// existence of its record shows only that it has started (protocol T2).
 func (r *Replica) Presented() bool { return len(r.Fingerprint) > 0 }
 
-// Replicas yields the replicas that the state knows, the removed ones too, by id.
+// Replicas yields the records of all replicas, removed ones included, sorted by id.
 func (t *tables) Replicas() iter.Seq[*Replica] { return scan(t.replicas) }
 
-// Replica returns what the state knows of a replica, also of one that was removed.
+// Replica returns the record of a replica, even if it was removed.
 func (t *tables) Replica(id string) (*Replica, bool) { return t.replicas.get(&Replica{ID: id}) }
 
 // ReplicaRemoved reports whether the id was removed from the cluster.
@@ -82,15 +83,15 @@ func (t *tables) ReplicaRemoved(id string) bool {
 // until an upgrade is finalized.
 func (t *tables) ActiveSchema() uint32 { return t.meta.ActiveSchema }
 
-// flows reports whether the rules of FlowSchema are in force.
-func (t *tables) flows() bool { return t.meta.ActiveSchema >= FlowSchema }
+// hasFlowSchema reports whether the cluster runs schema 5 (FlowSchema) or a later one.
+func (t *tables) hasFlowSchema() bool { return t.meta.ActiveSchema >= FlowSchema }
 
-// witnesses reports whether the rules of WitnessSchema are in force.
-func (t *tables) witnesses() bool { return t.meta.ActiveSchema >= WitnessSchema }
+// hasWitnessSchema reports whether the cluster runs schema 6 (WitnessSchema) or a later one.
+func (t *tables) hasWitnessSchema() bool { return t.meta.ActiveSchema >= WitnessSchema }
 
-// recordReplica notes what a replica says of itself when it starts.
+// recordReplica stores what a replica reports about itself when it starts.
 func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
-	replica, err := a.replicaToChange(command.GetReplicaId())
+	replica, err := a.replicaForUpdate(command.GetReplicaId())
 	if err != nil {
 		return Result{Err: err}
 	}
@@ -115,10 +116,10 @@ func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	return Result{}
 }
 
-// confirmLogs notes how far replicas' logs reach, as the leader knows it. A replica whose
-// log ends before that later has lost entries: those up to there are committed with the
-// entry that says so.
-func (a *applier) confirmLogs(confirmed []*slimcppb.ConfirmedIndex) {
+// recordConfirmedIndexes records up to which index each replica has the log, as the leader has reported
+// it. That index precedes this command, so all entries up to it are committed. A replica whose log
+// later ends before it has therefore lost committed entries.
+func (a *applier) recordConfirmedIndexes(confirmed []*slimcppb.ConfirmedIndex) {
 	for _, log := range confirmed {
 		replica, ok := a.Replica(log.GetReplicaId())
 		if !ok || replica.Removed || log.GetIndex() <= replica.Confirmed || log.GetIndex() >= a.index() {
@@ -130,17 +131,17 @@ func (a *applier) confirmLogs(confirmed []*slimcppb.ConfirmedIndex) {
 	}
 }
 
-// startedAfter reports whether the record is of a later start of the replica than one
-// that says its number and its boot id, or of another start with the same number: the
-// number is written down before it is used, so two starts have it only if the data
-// directory was copied. 0 is the number of a start that does not say it.
+// startedAfter reports whether the replica is known to have started again after the start that boots
+// (its count of starts) and bootID describe. Another start with the same count also counts: the count
+// is written to disk before it is used, so two starts share it only if the data directory was copied.
+// It is false if boots is 0, which means not reported.
 func (r *Replica) startedAfter(boots uint64, bootID string) bool {
 	return boots != 0 && (boots < r.Boots || boots == r.Boots && bootID != r.BootID)
 }
 
-// changeReplica changes the record of a replica, which it makes if there is none.
+// changeReplica applies change to the record of a replica, and creates the record if there is none.
 func (a *applier) changeReplica(id string, change func(*Replica)) error {
-	replica, err := a.replicaToChange(id)
+	replica, err := a.replicaForUpdate(id)
 	if err == nil {
 		change(&replica)
 		a.setReplica(replica)
@@ -148,9 +149,9 @@ func (a *applier) changeReplica(id string, change func(*Replica)) error {
 	return err
 }
 
-// replicaToChange returns a copy of the record of a replica, an empty one if there
-// is none.
-func (a *applier) replicaToChange(id string) (Replica, error) {
+// replicaForUpdate returns a copy of a replica's record, or a new record if there is none. It fails for
+// a removed replica.
+func (a *applier) replicaForUpdate(id string) (Replica, error) {
 	if id == "" {
 		return Replica{}, fmt.Errorf("%w: no replica id", ErrInvalid)
 	}
@@ -166,38 +167,39 @@ func (a *applier) replicaToChange(id string) (Replica, error) {
 
 func (a *applier) setReplica(replica Replica) { a.replicas.set(&replica) }
 
-// holdReplica notes whether an operator keeps a replica from voting, so that it is
-// not promoted by itself.
-func (a *applier) holdReplica(command *slimcppb.HoldReplica) Result {
+// setReplicaDemoted handles HoldReplica. It records whether an operator keeps a replica from voting, so
+// that the replica is not promoted automatically.
+func (a *applier) setReplicaDemoted(command *slimcppb.HoldReplica) Result {
 	return Result{Err: a.changeReplica(command.GetReplicaId(), func(r *Replica) { r.Demoted = command.GetHeld() })}
 }
 
-// markReplica notes a failure or its end, so that every replica has it among its events.
-func (a *applier) markReplica(command *slimcppb.MarkReplica) Result {
-	return Result{Err: a.changeReplica(command.GetReplicaId(), func(r *Replica) { r.Failure = changeText(command.GetFailure()) })}
+// setReplicaFailure handles MarkReplica. It records that a replica has failed or recovered, so that
+// every replica can report the event.
+func (a *applier) setReplicaFailure(command *slimcppb.MarkReplica) Result {
+	return Result{Err: a.changeReplica(command.GetReplicaId(), func(r *Replica) { r.Failure = truncateChangeText(command.GetFailure()) })}
 }
 
-// removeReplica bars the id of a replica and ends its sessions: nobody else would.
-// Its process may live, and has yet to send its nodes elsewhere: they get the time of
-// those of a replica that drains (protocol D2).
+// removeReplica bars the id of a replica and ends its sessions, which nothing else would end. Its
+// process may still run and have yet to send its nodes to other replicas, so they get the same grace
+// period as the nodes of a draining replica (protocol D2).
 func (a *applier) removeReplica(command *slimcppb.RemoveReplica) Result {
 	id := command.GetReplicaId()
 	if a.ReplicaRemoved(id) {
 		return Result{}
 	}
-	replica, err := a.replicaToChange(id)
+	replica, err := a.replicaForUpdate(id)
 	if err != nil {
 		return Result{Err: err}
 	}
 	a.setReplica(Replica{ID: id, Name: replica.Name, Address: replica.Address, Version: replica.Version, Boots: replica.Boots, Removed: true})
 	a.addMembershipKey(command.GetMembershipKey())
-	a.endSessionsFor(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(string) bool { return true })
+	a.endReplicaSessions(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(string) bool { return true })
 	return Result{}
 }
 
-// endSessionsFor ends the sessions of those boots of a replica that are over, and
-// forgets which of theirs ended before.
-func (a *applier) endSessionsFor(replica string, reason slimcppb.LossReason, over func(boot string) bool) {
+// endReplicaSessions ends the node sessions at a replica for whose boot id over returns true. It also
+// forgets the sessions with such a boot id that ended earlier.
+func (a *applier) endReplicaSessions(replica string, reason slimcppb.LossReason, over func(boot string) bool) {
 	var ending []SessionName
 	for key := range scanFrom(a.sessions, sessionKey{name: SessionName{ReplicaID: replica}}) {
 		if key.name.ReplicaID != replica {
@@ -210,11 +212,11 @@ func (a *applier) endSessionsFor(replica string, reason slimcppb.LossReason, ove
 	for _, name := range ending {
 		a.endSession(name, reason)
 	}
-	a.forgetEnded(replica, over)
+	a.forgetEndedSessions(replica, over)
 }
 
-// finalizeUpgrade makes a newer schema the active one (protocol X5). What it
-// answers depends on the state alone, not on what this binary knows.
+// finalizeUpgrade activates a newer schema (protocol X5). Its result depends only on the state, not on
+// which schemas this binary supports.
 func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	schema := command.GetSchema()
 	if schema <= a.meta.ActiveSchema {
@@ -224,7 +226,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	able := 0
 	for replica := range a.Replicas() {
 		switch {
-		case replica.Schema == 0: // removed, or it has not started yet
+		case replica.Schema == 0: // removed, or not started yet
 		case replica.Schema < schema:
 			old = append(old, fmt.Sprintf("%s (schema %d)", replica.label(), replica.Schema))
 		default:
@@ -237,30 +239,31 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	if able == 0 {
 		return Result{Err: fmt.Errorf("%w for schema %d: no replica has said which schema it knows", ErrOldSchema, schema)}
 	}
-	if schema > a.known {
-		// Cannot be while this replica's own record is right.
-		return Result{Err: schemaError("cluster", schema, a.known)}
+	if schema > a.knownSchema {
+		// This cannot happen if the state has this replica's true schema: the loop above would have
+		// refused the upgrade.
+		return Result{Err: schemaError("cluster", schema, a.knownSchema)}
 	}
-	flowed, witnessed, guarded, comparedTransit := a.flows(), a.witnesses(), a.guards(), a.comparesTransit()
+	hadFlowSchema, hadWitnessSchema, hadGuardSchema, hadTransitSchema := a.hasFlowSchema(), a.hasWitnessSchema(), a.hasGuardSchema(), a.hasTransitSchema()
 	a.meta.ActiveSchema = schema
-	if a.flows() != flowed {
-		a.graph = a.expand(a.presentGroups())
-		a.pathsChanged()
-		a.rulesChanged()
+	if a.hasFlowSchema() != hadFlowSchema {
+		a.graph = a.buildGraph(a.presentGroups())
+		a.invalidatePaths()
+		a.onNameRulesChanged()
 	}
-	if a.witnesses() != witnessed {
-		a.treesChanged() // services leave their dead ends
+	if a.hasWitnessSchema() != hadWitnessSchema {
+		a.bumpTreesRevision() // from this schema on, callers are not routed to instances that have no path back
 	}
-	if a.guards() != guarded {
-		a.beginGuardSchema()
+	if a.hasGuardSchema() != hadGuardSchema {
+		a.onGuardSchemaActivated()
 	}
-	if a.comparesTransit() != comparedTransit {
-		a.beginTransitSchema()
+	if a.hasTransitSchema() != hadTransitSchema {
+		a.onTransitSchemaActivated()
 	}
 	for group := range a.Groups() {
-		a.settleBypass(group)
+		a.updateBypass(group)
 	}
-	a.changes.Fleet = true // The terms of sidecars depend on the schema.
+	a.changes.Fleet = true // The settings that sidecars are sent depend on the schema.
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }
@@ -269,7 +272,7 @@ func schemaError(what string, needs, known uint32) error {
 	return fmt.Errorf("%w: %s needs schema %d, this binary knows %d", ErrSchema, what, needs, known)
 }
 
-// label is what messages call a replica.
+// label returns the replica's name and id for error messages.
 func (r *Replica) label() string {
 	if r.Name == "" || r.Name == r.ID {
 		return r.ID

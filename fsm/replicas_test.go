@@ -126,7 +126,7 @@ func TestTheSessionsOfARemovedReplicaEnd(t *testing.T) {
 }
 
 // ofSchema makes a store that knows newer schemas than this binary.
-func (h *history) ofSchema(known uint32) { h.store.known = known }
+func (h *history) ofSchema(known uint32) { h.store.knownSchema = known }
 
 func TestAnUpgradeIsFinalizedWhenEveryReplicaIsAble(t *testing.T) {
 	h := newHistory(t)
@@ -159,13 +159,13 @@ func TestAnUpgradeIsFinalizedWhenEveryReplicaIsAble(t *testing.T) {
 
 	data := snapshotBytes(t, h.store)
 	restored := New()
-	restored.known = 2
+	restored.knownSchema = 2
 	if err := restored.Restore(strings.NewReader(string(data))); err != nil {
 		t.Fatal(err)
 	}
 	equal(t, "active schema after a restore", restored.View().ActiveSchema(), 2)
 	older := New()
-	older.known = 1
+	older.knownSchema = 1
 	newTarget(older).refuses(t, data, "a schema that the binary does not know")
 }
 

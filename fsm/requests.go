@@ -16,43 +16,44 @@ import (
 const (
 	// MaxRequestIDBytes bounds the id of an operator's request.
 	MaxRequestIDBytes = 128
-	// MaxRequests results of operators' requests are kept; what would be one more is
+	// MaxRequests is the most results of operators' requests that the state keeps. A further request is
 	// refused with ErrManyRequests.
 	MaxRequests = 100_000
-	// maxForgotten results are forgotten by one command: entries must stay short.
-	maxForgotten = 10_000
-	// Under schema 1 the newest maxRequests1 results are kept, each for maxRequestAge1
-	// log entries.
-	maxRequests1   = 10_000
-	maxRequestAge1 = 1_000_000
-	// maxRequestError bounds the text of an error that is kept, in bytes.
-	maxRequestError = 1024
+	// maxExpiredRequestsPerProbe is the most stored results of requests that one Probe command removes,
+	// so that applying an entry stays fast.
+	maxExpiredRequestsPerProbe = 10_000
+	// Under schema 1 the state keeps the newest schema1MaxRequests results, each for at most
+	// schema1MaxRequestAge log entries.
+	schema1MaxRequests   = 10_000
+	schema1MaxRequestAge = 1_000_000
+	// maxRequestErrorBytes is the maximum length of a stored error text.
+	maxRequestErrorBytes = 1024
 )
 
-// ErrManyRequests refuses a command whose result could not be remembered, so that it
-// could take effect twice. It has no effect; later there is room again.
+// ErrManyRequests refuses a command because the table of results is full: without a stored result it
+// could take effect twice. The command has no effect, and can be retried later.
 var ErrManyRequests = errors.New("too many requests in the last minute")
 
-// request is the result of an operator's command, kept so that the command has
-// one effect however often it is delivered (protocol X1).
+// request is the stored result of an operator's command. It makes the command take effect once, however
+// often it is delivered (protocol X1).
 type request struct {
 	id     string
 	index  uint64
 	nodeID string
 	linkID string
 	epoch  uint64
-	// errorName and errorText are those of the result's error.
+	// errorName and errorText are the stable name and the message of the result's error.
 	errorName string
 	errorText string
-	// payload is the hash of what was asked for; 0: it is not known.
-	payload uint64
+	// payloadHash is the hash of the command's payload, or 0 if it is not known.
+	payloadHash uint64
 }
 
-// requestByID and requestByAge are a request in the tables. What most comparisons
-// need is in the tables' own memory: ids are random, and to follow a pointer for
-// each of them was most of what a command of an operator cost.
+// requestByID and requestByAge are the rows of the two tables of requests. They store the sort key
+// inline, so that most comparisons follow no pointer. Ids are random, and following a pointer for each
+// comparison would be most of the cost of an operator's command.
 type requestByID struct {
-	hash uint64 // of the id
+	idHash uint64 // hash of the request id
 	*request
 }
 
@@ -61,12 +62,14 @@ type requestByAge struct {
 	*request
 }
 
-func (r *request) byID() requestByID   { return requestByID{hash: xxhash.Sum64String(r.id), request: r} }
+func (r *request) byID() requestByID {
+	return requestByID{idHash: xxhash.Sum64String(r.id), request: r}
+}
 func (r *request) byAge() requestByAge { return requestByAge{index: r.index, request: r} }
 
 func lessRequestByID(a, b requestByID) bool {
-	if a.hash != b.hash {
-		return a.hash < b.hash
+	if a.idHash != b.idHash {
+		return a.idHash < b.idHash
 	}
 	return a.id < b.id
 }
@@ -85,72 +88,73 @@ func (r *request) result() Result {
 	}
 }
 
-// payloadHash tells what commands ask for apart, whoever sent them and when. It is
-// never 0. The kind of the payload is in it: many kinds hold one name and no more.
-// Replicas of different builds must agree on it, and with it on how protobuf writes a
-// message: a release that does it otherwise shows in the golden files.
+// payloadHash returns a hash of what a command requests, regardless of who sent it and when. It is
+// never 0. It covers the payload's type, since the payloads of many commands consist of just one name.
+// Replicas of different builds must agree on it, and so on protobuf's encoding: the golden files detect
+// a release that encodes differently.
 func payloadHash(command *slimcppb.Command) uint64 {
 	payload := &slimcppb.Command{Payload: command.GetPayload()}
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(payload)
-	if err != nil { // text that is not UTF-8, which no log entry can hold
+	if err != nil { // invalid UTF-8, which no log entry can contain
 		return 1
 	}
 	return max(1, xxhash.Sum64(encoded))
 }
 
-// once runs a command that carries a request id, unless it was run before: then
-// the result is the first one's and nothing changes. An id that came with another
-// payload is refused: that result would answer something else.
-func (a *applier) once(id string, run func() Result) Result {
+// applyOnce runs a command that carries a request id. If the id has been seen before, it changes
+// nothing and returns the first result. It refuses an id that was used with another payload, since the
+// stored result belongs to another change.
+func (a *applier) applyOnce(id string, run func() Result) Result {
 	if len(id) > MaxRequestIDBytes {
 		return Result{Err: fmt.Errorf("%w: request id of %d bytes, at most %d are accepted", ErrInvalid, len(id), MaxRequestIDBytes)}
 	}
 	a.expireRequests()
 	payload := payloadHash(a.command)
 	if known, ok := a.requests.get((&request{id: id}).byID()); ok {
-		if known.payload != 0 && known.payload != payload {
+		if known.payloadHash != 0 && known.payloadHash != payload {
 			return Result{Err: fmt.Errorf("%w: request id %s was used for another change", ErrInvalid, unicode15.Quote(id))}
 		}
 		return known.result()
 	}
-	if a.keepsRequests() && a.requests.len() >= MaxRequests {
+	if a.leaderExpiresRequests() && a.requests.len() >= MaxRequests {
 		return Result{Err: fmt.Errorf("%w: %d results are remembered", ErrManyRequests, MaxRequests)}
 	}
 	result := run()
-	if keeps(result.Err) {
+	if isFinalResult(result.Err) {
 		a.setRequest(&request{
 			id: id, index: a.index(), nodeID: result.NodeID, linkID: result.LinkID, epoch: result.Epoch,
-			errorName: ErrorName(result.Err), errorText: errorText(result.Err), payload: payload,
+			errorName: ErrorName(result.Err), errorText: truncatedErrorText(result.Err), payloadHash: payload,
 		})
 	}
 	return result
 }
 
-// keeps tells results that are final from those after which the caller sends the
-// same command again, with the same id.
-func keeps(err error) bool {
+// isFinalResult reports whether a command's error, which may be nil, is final. After any other error
+// the caller sends the same command again, with the same request id.
+func isFinalResult(err error) bool {
 	passing := []error{ErrSchema, ErrNotInitialised, ErrStaleGeneration, ErrStaleTerm, ErrGroupsChanged}
 	return !slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
 }
 
-// errorText is what is kept of an error's text: it may quote what the command said.
-func errorText(err error) string {
+// truncatedErrorText returns the part of an error's text that is stored. The text may quote the
+// command, and so be long.
+func truncatedErrorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	return shorten.Beginning(err.Error(), maxRequestError)
+	return shorten.Beginning(err.Error(), maxRequestErrorBytes)
 }
 
-// keepsRequests reports whether results are kept until a leader has them forgotten
-// (Probe), and not only until others take their place.
-func (a *applier) keepsRequests() bool { return a.meta.ActiveSchema >= HistorySchema }
+// leaderExpiresRequests reports whether the results of requests are kept until the leader expires them
+// with a Probe command. Under schema 1, newer results evict them instead.
+func (a *applier) leaderExpiresRequests() bool { return a.meta.ActiveSchema >= HistorySchema }
 
-// setRequest keeps a result. Under schema 1 the oldest goes if there are too many.
+// setRequest stores a result. Under schema 1 it evicts the oldest result if there are too many.
 func (a *applier) setRequest(added *request) {
 	if known, ok := a.requests.get(added.byID()); ok {
 		a.removeRequest(known.request)
 	}
-	if !a.keepsRequests() && a.requests.len() >= maxRequests1 {
+	if !a.leaderExpiresRequests() && a.requests.len() >= schema1MaxRequests {
 		if oldest, ok := a.requestOrder.first(); ok {
 			a.removeRequest(oldest.request)
 		}
@@ -159,13 +163,13 @@ func (a *applier) setRequest(added *request) {
 	a.requestOrder.set(added.byAge())
 }
 
-// probe notes how far logs reach, and forgets the results of requests that the leader
-// found old enough.
-func (a *applier) probe(command *slimcppb.Probe) Result {
+// applyProbe records how far the replicas' logs reach, and removes the results of requests that the
+// leader has found old enough.
+func (a *applier) applyProbe(command *slimcppb.Probe) Result {
 	if a.meta.ActiveSchema >= HistorySchema {
-		a.confirmLogs(command.GetConfirmed())
+		a.recordConfirmedIndexes(command.GetConfirmed())
 	}
-	for range maxForgotten {
+	for range maxExpiredRequestsPerProbe {
 		oldest, ok := a.requestOrder.first()
 		if !ok || oldest.index > command.GetForgetRequests() {
 			break
@@ -175,8 +179,7 @@ func (a *applier) probe(command *slimcppb.Probe) Result {
 	return Result{}
 }
 
-// OldestRequest returns the log index of the oldest result of a request that is still
-// remembered; false if there is none.
+// OldestRequest returns the log index of the oldest stored result of a request, or false if there is none.
 func (t *tables) OldestRequest() (index uint64, ok bool) {
 	oldest, ok := t.requestOrder.first()
 	return oldest.index, ok
@@ -187,11 +190,12 @@ func (a *applier) removeRequest(old *request) {
 	a.requestOrder.delete(old.byAge())
 }
 
-// expireRequests forgets results by their distance in the log, under schema 1.
+// expireRequests removes the results that are more than schema1MaxRequestAge entries old. It does
+// nothing after schema 1.
 func (a *applier) expireRequests() {
-	for !a.keepsRequests() {
+	for !a.leaderExpiresRequests() {
 		oldest, ok := a.requestOrder.first()
-		if !ok || oldest.index+maxRequestAge1 >= a.index() {
+		if !ok || oldest.index+schema1MaxRequestAge >= a.index() {
 			return
 		}
 		a.removeRequest(oldest.request)
@@ -201,7 +205,7 @@ func (a *applier) expireRequests() {
 func (r *request) proto() *slimcppb.RequestRecord {
 	return &slimcppb.RequestRecord{
 		RequestId: r.id, Index: r.index, NodeId: r.nodeID, LinkId: r.linkID, Epoch: r.epoch,
-		ErrorName: r.errorName, Error: r.errorText, PayloadHash: r.payload,
+		ErrorName: r.errorName, Error: r.errorText, PayloadHash: r.payloadHash,
 	}
 }
 
@@ -209,6 +213,6 @@ func requestFromProto(record *slimcppb.RequestRecord) *request {
 	return &request{
 		id: record.GetRequestId(), index: record.GetIndex(), nodeID: record.GetNodeId(), linkID: record.GetLinkId(),
 		epoch: record.GetEpoch(), errorName: record.GetErrorName(), errorText: record.GetError(),
-		payload: record.GetPayloadHash(),
+		payloadHash: record.GetPayloadHash(),
 	}
 }

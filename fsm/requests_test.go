@@ -34,7 +34,7 @@ func requested(command *slimcppb.Command, id string) *slimcppb.Command {
 func sameResult(t tester, what string, got, want Result) {
 	t.Helper()
 	if got.Index != want.Index || got.NodeID != want.NodeID || got.LinkID != want.LinkID || got.Epoch != want.Epoch ||
-		ErrorName(got.Err) != ErrorName(want.Err) || errorText(got.Err) != errorText(want.Err) {
+		ErrorName(got.Err) != ErrorName(want.Err) || truncatedErrorText(got.Err) != truncatedErrorText(want.Err) {
 		t.Fatalf("%s: result %+v, the first one was %+v", what, got, want)
 	}
 }
@@ -88,7 +88,7 @@ func TestARequestIDIsForOneChange(t *testing.T) {
 
 	// The record of a version that kept no hash is good for any payload.
 	known, _ := h.store.state.requests.get((&request{id: "id"}).byID())
-	known.payload = 0
+	known.payloadHash = 0
 	h.reopen()
 	sameResult(t, "of an older version", h.must(requested(segmentCommand("other"), "id")), first)
 }
@@ -136,13 +136,13 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 		return h.store.Apply(index, testTerm, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0]
 	}
 	first := refusal("0")
-	for n := 1; n < maxRequests1; n++ {
+	for n := 1; n < schema1MaxRequests; n++ {
 		refusal(fmt.Sprint(n))
 	}
-	equal(t, "results", h.store.state.requests.len(), maxRequests1)
+	equal(t, "results", h.store.state.requests.len(), schema1MaxRequests)
 	sameResult(t, "the oldest", refusal("0"), first)
-	second := refusal(fmt.Sprint(maxRequests1)) // drives the oldest out
-	equal(t, "results", h.store.state.requests.len(), maxRequests1)
+	second := refusal(fmt.Sprint(schema1MaxRequests)) // drives the oldest out
+	equal(t, "results", h.store.state.requests.len(), schema1MaxRequests)
 	if again := refusal("0"); again.Index == first.Index { // and "1" in turn
 		t.Error("a result is kept beyond the bound")
 	}
@@ -150,10 +150,10 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 		t.Error("more than the oldest was forgotten")
 	}
 
-	index = second.Index + maxRequestAge1 - 1
-	sameResult(t, "at the greatest age", refusal(fmt.Sprint(maxRequests1)), second)
+	index = second.Index + schema1MaxRequestAge - 1
+	sameResult(t, "at the greatest age", refusal(fmt.Sprint(schema1MaxRequests)), second)
 	equal(t, "younger results", h.store.state.requests.len(), 2)
-	if again := refusal(fmt.Sprint(maxRequests1)); again.Index != index {
+	if again := refusal(fmt.Sprint(schema1MaxRequests)); again.Index != index {
 		t.Error("a result is kept beyond its age")
 	}
 	equal(t, "indexes agree", h.store.state.requests.len(), h.store.state.requestOrder.len())
@@ -215,7 +215,7 @@ func TestNoRequestIsForgottenEarly(t *testing.T) {
 // What the leader has forgotten is bounded for each command, and ends where it says.
 func TestRequestsAreForgottenInPieces(t *testing.T) {
 	h := ofSchema2(t)
-	last := h.fillRequests("old ", maxForgotten+2000)
+	last := h.fillRequests("old ", maxExpiredRequestsPerProbe+2000)
 	h.must(requested(segmentCommand("young"), "young"))
 	h.must(forgetCommand(last.Index))
 	equal(t, "left after one command", h.store.state.requests.len(), 2001)
@@ -232,7 +232,7 @@ func TestRequestsOutliveAnUpgrade(t *testing.T) {
 	h.must(requested(segmentCommand("s"), "before"))
 	h.must(recordCommand("cp-1", 2))
 	h.must(finalizeCommand(2))
-	h.fillRequests("other ", maxRequests1+10)
+	h.fillRequests("other ", schema1MaxRequests+10)
 	equal(t, "it is repeated", h.must(requested(segmentCommand("s"), "before")).Repeated, true)
 }
 
@@ -249,7 +249,7 @@ func TestAResultIsBounded(t *testing.T) {
 	}}}, "edge")
 	h.refuse(edge, ErrInvalid)
 	again := h.apply(requested(edge, "edge"))[0]
-	if n := len(again.Err.Error()); n > maxRequestError || n < maxRequestError/2 {
+	if n := len(again.Err.Error()); n > maxRequestErrorBytes || n < maxRequestErrorBytes/2 {
 		t.Errorf("a text of %d bytes is kept", n)
 	}
 	equal(t, "error", ErrorName(again.Err), "invalid")

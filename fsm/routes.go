@@ -11,25 +11,25 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// TemplateSource is the source of a route that stands for an announcement.
+// TemplateSource is the NodeID of a template route, the row with which listings show an announcement itself.
 const TemplateSource = "*"
 
-// RouteStatus is what listings show of a route.
+// RouteStatus is the status of a route in listings.
 type RouteStatus uint32
 
 const (
-	// RoutePending is not confirmed by its node.
+	// RoutePending means that the node has not confirmed the route yet.
 	RoutePending RouteStatus = iota + 1
-	// RouteApplied is confirmed.
+	// RouteApplied means that the node has confirmed the route.
 	RouteApplied
-	// RouteFailed was refused; Route.Message says why.
+	// RouteFailed means that the route was refused. Route.Message has the reason.
 	RouteFailed
-	// RouteDeleted was withdrawn and is still listed.
+	// RouteDeleted means that the name was withdrawn, and its tombstone is still listed.
 	RouteDeleted
 )
 
-// Route is a computed route: a node forwards a name over a link (protocol N1).
-// A template has no link and TemplateSource as its node.
+// Route is a computed route: a node forwards a name over a link (protocol N1). A template route stands
+// for the announcement itself: it has no link, and TemplateSource as its node.
 type Route struct {
 	NodeID    string
 	LinkID    string
@@ -53,25 +53,26 @@ func (v *View) Forwards(link *Link, group string, record *NameRecord) bool {
 	return ok
 }
 
-// ForwardsIfUsable is Forwards without regard to blocked pairs: what it would be
-// if names were not led around them.
+// ForwardsIfUsable reports whether the node at the group's end of a link would forward a name over it
+// if all links worked, so that no path took a detour around a pair of groups.
 func (v *View) ForwardsIfUsable(link *Link, group string, record *NameRecord) bool {
 	_, ok := v.ClassOf(record).forest(v.graph.Configured()).Hop(group, link.PeerGroup(group))
 	return ok
 }
 
-// Forest returns the paths of the names that these groups announce, the oldest first, as they are
-// without rules and other instances. Paths returns those that nodes get.
+// Forest returns the paths of the names that the given groups announce; the oldest announcer comes
+// first in groups. It ignores the rules for names and a service's other instances. Paths returns the
+// paths that nodes really get.
 func (v *View) Forest(groups []string) *topology.Forest { return v.graph.Forest(groups) }
 
-// ForwardingLinks says where one node forwards names to. It belongs to the view that made
-// it, and to one goroutine.
+// ForwardingLinks finds the links over which one node forwards each name. It is valid for the view that
+// made it, and is not safe for concurrent use.
 type ForwardingLinks struct {
 	view  *View
 	group string
-	links map[string]*Link // by peer group; looked up only
-	// towards remembers the links of each class of names.
-	towards map[Class][]*Link
+	links map[string]*Link // by peer group; never iterated
+	// linksByClass caches the links for each class of names.
+	linksByClass map[Class][]*Link
 }
 
 // ForwardingLinks returns the links over which a node has routes: those with two known ends
@@ -82,7 +83,7 @@ func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
 	if !ok || node.Group == "" {
 		return forwarding
 	}
-	forwarding.group, forwarding.towards = node.Group, map[Class][]*Link{}
+	forwarding.group, forwarding.linksByClass = node.Group, map[Class][]*Link{}
 	for link := range v.LinksOf(nodeID) {
 		if link.Live() && link.DestNode != "" && link.End(node.Group) == nodeID {
 			forwarding.links[link.PeerGroup(node.Group)] = link
@@ -94,17 +95,18 @@ func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
 // Empty reports whether the node has no link with routes.
 func (f ForwardingLinks) Empty() bool { return len(f.links) == 0 }
 
-// Links returns the links over which the node should forward a name, by peer group. The caller
-// must not change the slice. An iterator would cost two allocations for each route of a fleet.
+// Links returns the links over which the node should forward a name, sorted by peer group. The caller
+// must not change the slice. It is not an iterator, which would cost two allocations for each route of
+// a fleet.
 func (f ForwardingLinks) Links(record *NameRecord) []*Link {
 	if f.Empty() {
 		return nil
 	}
 	class := f.view.ClassOf(record)
-	links, ok := f.towards[class]
+	links, ok := f.linksByClass[class]
 	if !ok {
 		links = f.linksTo(class)
-		f.towards[class] = links
+		f.linksByClass[class] = links
 	}
 	return links
 }
@@ -118,15 +120,15 @@ func (f ForwardingLinks) linksTo(class Class) (links []*Link) {
 	return links
 }
 
-// ForwardingNodes yields the nodes that should forward a name, with the link each
-// forwards it over, for the announcing groups given. The order is that of the
-// groups. Like Forest, it knows no rules and no other instances.
+// ForwardingNodes yields each node that should forward a name of the given announcing groups, with the
+// link that it uses, in the order of the nodes' groups. Like Forest, it ignores rules and other
+// instances.
 func (v *View) ForwardingNodes(groups []string) iter.Seq2[string, *Link] {
 	return v.Forwarders(v.Forest(groups))
 }
 
-// Forwarders yields the nodes that forward names along paths, with the link each forwards them
-// over, in order of their groups.
+// Forwarders yields the id of each node that forwards names along the paths in f, with the link that it
+// uses, in the order of the nodes' groups.
 func (v *View) Forwarders(f *topology.Forest) iter.Seq2[string, *Link] {
 	return func(yield func(string, *Link) bool) {
 		for group := range v.Groups() {
@@ -140,8 +142,8 @@ func (v *View) Forwarders(f *topology.Forest) iter.Seq2[string, *Link] {
 	}
 }
 
-// NodeRoutes yields the names that a node should forward, in order, with the
-// link each goes over. It costs the names of the fleet.
+// NodeRoutes yields the names that a node should forward, in order, each with its link. It visits every
+// name of the fleet.
 func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 	return func(yield func(*Link, *NameRecord) bool) {
 		forwarding := v.ForwardingLinks(nodeID)
@@ -158,28 +160,28 @@ func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 	}
 }
 
-// RouteRevision is the revision of a route at a node: the newest of its name's,
-// its trees' and its link's (protocol L1).
+// RouteRevision returns the log index at which a route at a node may last have changed: the latest
+// change of its name, of the paths between groups, or of its link at that node (protocol L1).
 func (v *View) RouteRevision(link *Link, nodeID string, record *NameRecord) uint64 {
 	return max(v.NameRevision(record), v.meta.TreesRevision, link.RevisionAt(nodeID))
 }
 
-// Routes yields what listings show: templates first, then the routes of each
-// node in order, one for each announcer that is reached over it.
+// Routes yields the routes as listings show them: first the template routes, then the routes of each
+// node in order, with one row for each announcer that the route leads to.
 func (v *View) Routes(filter RouteFilter) iter.Seq[Route] {
 	return func(yield func(Route) bool) {
-		if (filter.Source == "" || filter.Source == TemplateSource) && !v.templates(filter.Dest, yield) {
+		if (filter.Source == "" || filter.Source == TemplateSource) && !v.yieldTemplateRoutes(filter.Dest, yield) {
 			return
 		}
 		for node := range v.Nodes() {
-			if (filter.Source == "" || filter.Source == node.ID) && !v.routesFrom(node, filter.Dest, yield) {
+			if (filter.Source == "" || filter.Source == node.ID) && !v.yieldNodeRoutes(node, filter.Dest, yield) {
 				return
 			}
 		}
 	}
 }
 
-func (v *View) templates(dest string, yield func(Route) bool) bool {
+func (v *View) yieldTemplateRoutes(dest string, yield func(Route) bool) bool {
 	row := func(name Name, announcer Announcer, status RouteStatus, at time.Time) bool {
 		if dest != "" && dest != announcer.NodeID {
 			return true
@@ -192,7 +194,7 @@ func (v *View) templates(dest string, yield func(Route) bool) bool {
 		}
 		return yield(route)
 	}
-	for record := range v.namesTowards(dest) {
+	for record := range v.namesAnnouncedBy(dest) {
 		for _, announcer := range record.Announcers {
 			if !row(record.Name, announcer, RouteApplied, record.UpdatedAt) {
 				return false
@@ -207,8 +209,8 @@ func (v *View) templates(dest string, yield func(Route) bool) bool {
 	return true
 }
 
-// namesTowards yields the names of one announcer, or all.
-func (v *View) namesTowards(dest string) iter.Seq[*NameRecord] {
+// namesAnnouncedBy yields the names that the node dest announces, or all names if dest is empty.
+func (v *View) namesAnnouncedBy(dest string) iter.Seq[*NameRecord] {
 	if dest == "" {
 		return v.Names()
 	}
@@ -221,16 +223,17 @@ func (v *View) namesTowards(dest string) iter.Seq[*NameRecord] {
 	}
 }
 
-// nodeLinks are the links of a node that listings show routes over, by peer
-// group: live ones with two ends, and where there is none the last deleted one.
-func (v *View) nodeLinks(node *Node) []*Link {
+// linksForRouteListing returns the links of a node over which listings show routes. For each other
+// group that is the current link, if its accepting node is known. If there is no current link, it is
+// the link that was deleted last.
+func (v *View) linksForRouteListing(node *Node) []*Link {
 	var links []*Link
 	for link := range v.LinksOf(node.ID) {
 		if link.End(node.Group) != node.ID || link.DestNode == "" {
 			continue
 		}
 		if !link.Live() {
-			former, ok := v.formerLinkBetween(link.SourceGroup, link.DestGroup)
+			former, ok := v.deletedLinkBetween(link.SourceGroup, link.DestGroup)
 			if _, replaced := v.LinkBetween(link.SourceGroup, link.DestGroup); replaced || !ok || former.ID != link.ID {
 				continue
 			}
@@ -240,12 +243,12 @@ func (v *View) nodeLinks(node *Node) []*Link {
 	return links
 }
 
-func (v *View) routesFrom(node *Node, dest string, yield func(Route) bool) bool {
-	links := v.nodeLinks(node)
+func (v *View) yieldNodeRoutes(node *Node, dest string, yield func(Route) bool) bool {
+	links := v.linksForRouteListing(node)
 	if len(links) == 0 || node.Group == "" {
 		return true
 	}
-	for record := range v.namesTowards(dest) {
+	for record := range v.namesAnnouncedBy(dest) {
 		f := v.Paths(v.ClassOf(record))
 		for _, link := range links {
 			step, ok := f.Hop(node.Group, link.PeerGroup(node.Group))
@@ -259,7 +262,7 @@ func (v *View) routesFrom(node *Node, dest string, yield func(Route) bool) bool 
 				}
 				row := Route{
 					NodeID: node.ID, LinkID: link.ID, Name: record.Name, Announcer: announcer,
-					Status: status, Message: message, UpdatedAt: later(record.UpdatedAt, link.UpdatedAt),
+					Status: status, Message: message, UpdatedAt: laterTime(record.UpdatedAt, link.UpdatedAt),
 				}
 				if !yield(row) {
 					return false
@@ -267,17 +270,17 @@ func (v *View) routesFrom(node *Node, dest string, yield func(Route) bool) bool 
 			}
 		}
 	}
-	return v.deletedRoutesFrom(node, links, dest, yield)
+	return v.yieldDeletedRoutes(node, links, dest, yield)
 }
 
-// deletedRoutesFrom shows the routes to a withdrawn announcer as they were while
-// it announced.
-func (v *View) deletedRoutesFrom(node *Node, links []*Link, dest string, yield func(Route) bool) bool {
+// yieldDeletedRoutes yields a node's former routes to names that have been withdrawn, with the status
+// RouteDeleted.
+func (v *View) yieldDeletedRoutes(node *Node, links []*Link, dest string, yield func(Route) bool) bool {
 	for tombstone := range v.Tombstones() {
 		if dest != "" && tombstone.Announcer.NodeID != dest {
 			continue
 		}
-		f := v.formerPaths(tombstone)
+		f := v.pathsBeforeWithdrawal(tombstone)
 		for _, link := range links {
 			step, ok := f.Hop(node.Group, link.PeerGroup(node.Group))
 			if !ok || !slices.Contains(step.Groups, tombstone.Announcer.Group) {
@@ -295,24 +298,24 @@ func (v *View) deletedRoutesFrom(node *Node, links []*Link, dest string, yield f
 	return true
 }
 
-// RemovalConfirmed reports whether every node that forwarded a name to a withdrawn
-// announcer has confirmed that it no longer does. A removed link and an absent
-// session confirm as well (protocol N9).
+// RemovalConfirmed reports whether every node that forwarded a withdrawn name has confirmed that it no
+// longer does. A node that has lost its link or its session counts as confirmed (protocol N9).
 func (v *View) RemovalConfirmed(tombstone *Tombstone) bool {
 	return len(v.AwaitedBy(tombstone)) == 0
 }
 
-// AwaitedBy returns the nodes that have yet to confirm a withdrawal, the one that has confirmed least
-// first. The caller must not change the slice.
+// AwaitedBy returns the nodes that have yet to confirm that they have deleted their routes to a
+// withdrawn name, the node that is furthest behind first. The caller must not change the slice.
 func (v *View) AwaitedBy(tombstone *Tombstone) []*Node {
-	nodes := v.connectedForwarders(v.formerPaths(tombstone))
+	nodes := v.connectedForwarders(v.pathsBeforeWithdrawal(tombstone))
 	return nodes[:sort.Search(len(nodes), func(i int) bool { return nodes[i].Acked >= tombstone.Revision })]
 }
 
-// connectedForwarders returns the connected nodes that forward along paths, by the index that they have
-// confirmed. The view remembers them, since a busy fleet has thousands of tombstones with the same paths.
+// connectedForwarders returns the connected nodes that forward along paths, sorted by the index that
+// they have confirmed. The view caches the result, since a busy fleet has thousands of tombstones with
+// the same paths.
 func (v *View) connectedForwarders(paths *topology.Forest) []*Node {
-	if known, ok := v.forwarders.Load(paths); ok {
+	if known, ok := v.forwardersCache.Load(paths); ok {
 		return known.([]*Node)
 	}
 	var nodes []*Node
@@ -323,19 +326,18 @@ func (v *View) connectedForwarders(paths *topology.Forest) []*Node {
 	}
 	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Acked, b.Acked), strings.Compare(a.ID, b.ID)) })
 	nodes = slices.Compact(nodes)
-	v.forwarders.Store(paths, nodes)
+	v.forwardersCache.Store(paths, nodes)
 	return nodes
 }
 
-// formerPaths returns the paths of a name while a withdrawn announcer announced it. Where the other
-// instances of its service were then is not known.
-func (v *View) formerPaths(tombstone *Tombstone) *topology.Forest {
-	return v.ClassAlone(tombstone.Name, v.groupsWith(tombstone)).forest(v.formerGraph())
+// pathsBeforeWithdrawal returns the paths that a name had before the withdrawal that the tombstone records. It
+// ignores the service's other instances, since it is not known where they were then.
+func (v *View) pathsBeforeWithdrawal(tombstone *Tombstone) *topology.Forest {
+	return v.ClassAlone(tombstone.Name, v.groupsBeforeWithdrawal(tombstone)).forest(v.graphWithDeparted())
 }
 
-// groupsWith returns the groups that announced a name while a withdrawn
-// announcer did.
-func (v *View) groupsWith(tombstone *Tombstone) []string {
+// groupsBeforeWithdrawal returns the groups that announced a name just before the withdrawal that the tombstone records.
+func (v *View) groupsBeforeWithdrawal(tombstone *Tombstone) []string {
 	var announcers []Announcer
 	if record, ok := v.NameRecord(tombstone.Name); ok {
 		announcers = append(announcers, record.Announcers...)
@@ -351,10 +353,10 @@ func (v *View) groupsWith(tombstone *Tombstone) []string {
 	return announcingGroups(announcers)
 }
 
-// formerGraph is the topology with the groups that have left but are still listed,
-// so that routes to them can be shown as deleted.
-func (v *View) formerGraph() *topology.Graph {
-	v.recentOnce.Do(func() {
+// graphWithDeparted returns the topology's graph including the groups that have departed but still
+// appear in listings, so that routes to them can be shown as deleted.
+func (v *View) graphWithDeparted() *topology.Graph {
+	v.graphWithDepartedOnce.Do(func() {
 		groups := v.groupNames()
 		same := len(groups) == len(v.presentGroups())
 		for tombstone := range v.Tombstones() {
@@ -364,14 +366,15 @@ func (v *View) formerGraph() *topology.Graph {
 				same = false
 			}
 		}
-		if v.recentGraph = v.graph; !same {
-			v.recentGraph = v.expand(groups)
+		if v.graphWithDepartedCache = v.graph; !same {
+			v.graphWithDepartedCache = v.buildGraph(groups)
 		}
 	})
-	return v.recentGraph
+	return v.graphWithDepartedCache
 }
 
-// StatusOfRoute returns the status of a name's route over a link at a node, and what stands in its way.
+// StatusOfRoute returns the status of a name's route over a link at a node, and a message that explains
+// a failed or pending status.
 func (v *View) StatusOfRoute(link *Link, node *Node, record *NameRecord) (RouteStatus, string) {
 	revision := v.RouteRevision(link, node.ID, record)
 	for _, failure := range node.Failures {
@@ -385,7 +388,7 @@ func (v *View) StatusOfRoute(link *Link, node *Node, record *NameRecord) (RouteS
 	return RoutePending, link.StatusMessage
 }
 
-func later(a, b time.Time) time.Time {
+func laterTime(a, b time.Time) time.Time {
 	if b.After(a) {
 		return b
 	}

@@ -13,15 +13,15 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// redactedKey is the key id of a secret whose value was left out of a snapshot.
-const redactedKey = "redacted"
+// redactedKeyID is the key id of a secret whose value was left out of a snapshot.
+const redactedKeyID = "redacted"
 
 // ErrSecretUnusable refuses a snapshot with a secret that the cluster cannot read: the
 // nodes of its group could not register.
 var ErrSecretUnusable = errors.New("snapshot has a secret that this cluster cannot use")
 
-// Secret returns the registration secret of a group: the one set through the API,
-// else the one that the file gave.
+// Secret returns the registration secret of a group. A secret that was set through the API takes
+// precedence over one in the fleet configuration.
 func (t *tables) Secret(group string) (Secret, bool) {
 	if secret, ok := t.secrets.get(&Secret{Group: group}); ok {
 		return *secret, true
@@ -61,7 +61,8 @@ func (t *tables) SecretGroups() []string {
 	return slices.Compact(groups)
 }
 
-// countSecrets tells whether a file is safe to share, and which keys it needs.
+// countSecrets counts the secrets by form of storage: plaintext, redacted, or the id of their key. That
+// shows whether a snapshot is safe to share, and which keys it needs.
 func (t *tables) countSecrets() (counts []RecordCount) {
 	at := map[string]int{}
 	for secret := range t.Secrets() {
@@ -69,7 +70,7 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 		switch secret.KeyID {
 		case "":
 			kind = "plaintext secrets"
-		case redactedKey:
+		case redactedKeyID:
 			kind = "redacted secrets"
 		}
 		if _, ok := at[kind]; !ok {
@@ -87,7 +88,7 @@ func (s *Snapshot) SecretKeys() (keyOf map[string]string, redacted []string) {
 	for secret := range s.tables.Secrets() {
 		switch secret.KeyID {
 		case "":
-		case redactedKey:
+		case redactedKeyID:
 			redacted = append(redacted, secret.Group)
 		default:
 			keyOf[secret.Group] = secret.KeyID
@@ -101,8 +102,8 @@ func (s *Secret) Proto() *slimcppb.GroupSecret {
 	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID, Old: s.Old}
 }
 
-// encryptSecrets replaces how secrets are stored. They keep their indexes, so that
-// registrations under way stay valid.
+// encryptSecrets replaces stored secrets by their newly encrypted form. Each keeps the log index at
+// which it was set, so that registrations in flight that were verified against it stay valid.
 func (a *applier) encryptSecrets(command *slimcppb.EncryptSecrets) Result {
 	ofFile := map[string]*slimcppb.GroupSecret{}
 	for _, change := range command.GetSecrets() {
@@ -116,7 +117,7 @@ func (a *applier) encryptSecrets(command *slimcppb.EncryptSecrets) Result {
 			a.secrets.set(secretFromProto(secret, stored.Index))
 		}
 	}
-	a.fleet = proto.CloneOf(a.fleet) // older views share it
+	a.fleet = proto.CloneOf(a.fleet) // older views share the fleet configuration
 	for i, secret := range a.fleet.GetSecrets() {
 		if changed, ok := ofFile[secret.GetGroup()]; ok {
 			a.fleet.Secrets[i] = changed
@@ -125,7 +126,8 @@ func (a *applier) encryptSecrets(command *slimcppb.EncryptSecrets) Result {
 	return Result{}
 }
 
-// mapSecrets replaces every secret. It leaves alone what the tables share with others.
+// mapSecrets replaces every secret by the result of replace. It copies the table and the fleet
+// configuration first, since views share them.
 func (t *tables) mapSecrets(replace func(*slimcppb.GroupSecret) *slimcppb.GroupSecret) {
 	before := t.secrets
 	t.secrets, t.fleet = newTables().secrets, proto.CloneOf(t.fleet)
@@ -137,7 +139,7 @@ func (t *tables) mapSecrets(replace func(*slimcppb.GroupSecret) *slimcppb.GroupS
 	}
 }
 
-// Backup returns the snapshot as it leaves the cluster: without the membership keys and the
+// Backup returns the snapshot as it is exported from the cluster: without the membership keys and the
 // invitations, which no restore needs.
 func (s *Snapshot) Backup() *Snapshot {
 	backup := *s
@@ -145,13 +147,13 @@ func (s *Snapshot) Backup() *Snapshot {
 	return &backup
 }
 
-// Redacted returns a backup without the values of secrets, and without the hashes by which
-// somebody could test a guess: those of tokens, sessions, requests and files.
+// Redacted returns a backup without the values of secrets. It also omits every hash with which somebody
+// could test a guessed secret: those of tokens, sessions, requests and configuration files.
 func (s *Snapshot) Redacted() *Snapshot {
 	redacted, empty := s.Backup(), newTables()
 	t := &redacted.tables
 	t.mapSecrets(func(secret *slimcppb.GroupSecret) *slimcppb.GroupSecret {
-		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKey}
+		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKeyID}
 	})
 	t.tokens, t.requestOrder, t.replicas = empty.tokens, empty.requestOrder, empty.replicas
 	t.nodes = empty.nodes
@@ -171,12 +173,12 @@ func (s *Snapshot) Redacted() *Snapshot {
 	return redacted
 }
 
-// importSecrets gives the secrets of a file the form in which the cluster stores them. A
-// redacted one becomes the secret that its group has now.
+// importSecrets converts the secrets of a snapshot to the form in which this cluster stores them. A
+// redacted secret is replaced by its group's current secret.
 func (t *tables) importSecrets(present *View, convert SecretImporter) (first error) {
 	t.mapSecrets(func(secret *slimcppb.GroupSecret) *slimcppb.GroupSecret {
 		var err error
-		if secret.GetKeyId() == redactedKey {
+		if secret.GetKeyId() == redactedKeyID {
 			if kept, ok := present.Secret(secret.GetGroup()); ok {
 				return kept.Proto()
 			}
@@ -192,12 +194,13 @@ func (t *tables) importSecrets(present *View, convert SecretImporter) (first err
 	return first
 }
 
-// secretsTakenBack returns the groups whose present secret a file with imported secrets lacks, and
-// those to which it gives back an old secret that was ended.
-func (t *tables) secretsTakenBack(present *View, options RestoreOptions) (groups []string) {
+// revertedSecretGroups returns the groups whose secrets a restore of the snapshot t would revert: t
+// lacks the group's current secret, or would make a retired previous secret valid again. importSecrets
+// must have been called on t.
+func (t *tables) revertedSecretGroups(present *View, options RestoreOptions) (groups []string) {
 	for _, group := range present.SecretGroups() {
 		active, _ := present.Secret(group)
-		if options.Secrets != nil { // Equal secrets look alike only under the same key.
+		if options.Secrets != nil { // Equal secrets have equal ciphertexts only under the same key.
 			if converted, err := options.Secrets(present, active.Proto()); err == nil {
 				active.Value = converted.GetSecret()
 			}
@@ -212,6 +215,6 @@ func (t *tables) secretsTakenBack(present *View, options RestoreOptions) (groups
 	return groups
 }
 
-// SecretImporter returns a secret of a snapshot as a cluster has to store it, or says why
-// the cluster cannot use it.
+// SecretImporter converts a secret of a snapshot to the form in which the cluster stores it. It returns
+// an error if the cluster cannot use the secret.
 type SecretImporter func(present *View, secret *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error)

@@ -8,29 +8,30 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// MaxFaultyRoutes bounds the names, and the siblings, that one FaultyRoutes lists.
+// MaxFaultyRoutes is the most names, and the most siblings, that one FaultyRoutes lists.
 const MaxFaultyRoutes = 32
 
-// SiblingFaults says what is wrong with a node's routes to its siblings (protocol N12).
+// SiblingFaults lists the missing and stale routes from a node to its siblings (protocol N12).
 type SiblingFaults struct {
-	// Index is that of the state when the lists were read. Later names were not looked at.
+	// Index is the log index at which the route lists were read. Names announced later were not checked.
 	Index uint64
-	// Missing are names that a sibling offers, and for which the node has no route to it.
+	// Missing are the names that a sibling serves or forwards, and for which the node has no route to
+	// that sibling.
 	Missing FaultyRoutes
-	// Stale are names that the node routes to a sibling which does not offer them.
+	// Stale are the names that the node routes to a sibling that neither serves nor forwards them.
 	Stale FaultyRoutes
 }
 
 // FaultyRoutes are routes between siblings with the same fault.
 type FaultyRoutes struct {
-	// Count is the number of names, of which Names has the first ones.
+	// Count is the number of affected names. Names has only the first MaxFaultyRoutes.
 	Count uint64
 	Names []Name
-	// Siblings are full ids. A list of MaxFaultyRoutes may lack some.
+	// Siblings are the full ids of the affected siblings. A list of length MaxFaultyRoutes may be incomplete.
 	Siblings []string
 }
 
-// Proto returns the faults as they stand in commands and snapshots; nil for nil.
+// Proto returns the faults in the form that commands and snapshots use, or nil if f is nil.
 func (f *SiblingFaults) Proto() *slimcppb.SiblingFaults {
 	if f == nil {
 		return nil
@@ -72,8 +73,8 @@ func faultyRoutesFromProto(message *slimcppb.FaultyRoutes) (FaultyRoutes, error)
 	return routes, nil
 }
 
-// setSiblingFaults replaces what is known of a node's routes to its siblings. A new session keeps
-// it, because a node that only reconnects keeps its routes.
+// setSiblingFaults replaces the recorded faults of a node's routes to its siblings. They outlast the
+// session, because a node that only reconnects keeps its routes.
 func (a *applier) setSiblingFaults(command *slimcppb.SetSiblingFaults) Result {
 	faults, err := siblingFaultsFromProto(command.GetFaults())
 	old, known := a.Node(command.GetNodeId())
@@ -87,6 +88,6 @@ func (a *applier) setSiblingFaults(command *slimcppb.SetSiblingFaults) Result {
 	}
 	node := *old
 	node.SiblingFaults = faults
-	a.nodes.set(&node) // no index knows this field
+	a.nodes.set(&node) // the field is in no index, so setNode is not needed
 	return Result{NodeID: node.ID}
 }

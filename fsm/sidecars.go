@@ -7,15 +7,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// defaultHold is how long a held node may be cut off, unless the fleet configuration sets a limit.
-const defaultHold = 24 * time.Hour
+// defaultHoldTime is how long a node with a sidecar may be cut off, unless the fleet configuration sets
+// sessions.hold.
+const defaultHoldTime = 24 * time.Hour
 
-// Hold returns how long a held node may be cut off; 0 means without a limit (protocol H4).
+// Hold returns the hold time: how long a node with a sidecar may be cut off. 0 means no limit (protocol H4).
 func (t *tables) Hold() time.Duration {
 	if graces := t.fleet.GetGraces(); graces != nil && graces.HoldMs != nil {
 		return time.Duration(graces.GetHoldMs()) * time.Millisecond
 	}
-	return defaultHold
+	return defaultHoldTime
 }
 
 // HasSidecar reports whether a sidecar keeps the node's stream open, as far as the cluster knows. A
@@ -32,8 +33,9 @@ func (n *Node) HasSidecar() bool {
 // Deprecated: Use HasSidecar.
 func (n *Node) Held() bool { return n.HasSidecar() }
 
-// holdSession marks a session that a sidecar opened before schema 6.
-func (a *applier) holdSession(command *slimcppb.HoldSession) Result {
+// markSessionHasSidecar applies a HoldSession command. It records that a session was opened by a
+// sidecar, which the state did not store for sessions opened before schema 6.
+func (a *applier) markSessionHasSidecar(command *slimcppb.HoldSession) Result {
 	name := sessionNameFromProto(command.GetSession())
 	old, ok := a.SessionNode(name)
 	if !ok {
@@ -43,25 +45,26 @@ func (a *applier) holdSession(command *slimcppb.HoldSession) Result {
 	node.Sessions = slices.Clone(old.Sessions)
 	node.Sessions[old.sessionIndex(name)].Held = true
 	a.setNode(&node)
-	a.nodeChanged(node.ID)
+	a.addNodeToFeed(node.ID)
 	return Result{NodeID: node.ID}
 }
 
-// sessionIndex returns the place of a session in Sessions, or -1.
+// sessionIndex returns the position of a session in Sessions, or -1.
 func (n *Node) sessionIndex(name SessionName) int {
 	return slices.IndexFunc(n.Sessions, func(s Session) bool { return s.Name == name })
 }
 
-// SessionHeld reports whether the state has a session, and a sidecar as its holder.
+// SessionHeld reports whether a session has a sidecar. It is false for a session that is not in the state.
 func (t *tables) SessionHeld(name SessionName) bool {
 	node, ok := t.SessionNode(name)
 	return ok && node.Sessions[node.sessionIndex(name)].Held
 }
 
-// nodeGone ends the hold of a node whose sidecar has lost it. The leader may have ended the session
-// that brings the news already. And an older session may outlast it, if its replica has died.
-// The session of another process with the same id keeps its hold.
-func (a *applier) nodeGone(id string, name SessionName) {
+// applyNodeGone handles a sidecar's report that its node's process has ended. It clears the flag Held
+// (has a sidecar), so that the node does not count as cut off. The leader may already have ended the
+// reporting session. The flag is cleared on older sessions too, since one may remain if its replica has
+// died. The session of another process with the same id keeps its flag.
+func (a *applier) applyNodeGone(id string, name SessionName) {
 	old, ok := a.Node(id)
 	if !ok || !old.HasSidecar() {
 		return
@@ -74,5 +77,5 @@ func (a *applier) nodeGone(id string, name SessionName) {
 	}
 	node.LastSession.Held = node.LastSession.Held && node.LastSession.Name != name
 	a.setNode(&node)
-	a.nodeChanged(id)
+	a.addNodeToFeed(id)
 }

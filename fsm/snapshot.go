@@ -26,11 +26,10 @@ import (
 const (
 	snapshotMagic  = "SLIMCPS\x01"
 	snapshotFormat = 1
-	// snapshotBuffer is what writing or reading a snapshot holds of it, in bytes,
-	// beside the record at hand.
-	snapshotBuffer = 64 << 10
-	// maxFrame bounds a record, so that a damaged length is no allocation.
-	maxFrame = 64 << 20
+	// snapshotBufferBytes is the size of the buffer for writing or reading a snapshot.
+	snapshotBufferBytes = 64 << 10
+	// maxFrameBytes is the maximum size of a record, so that a corrupt length cannot cause a huge allocation.
+	maxFrameBytes = 64 << 20
 )
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
@@ -38,21 +37,21 @@ var crcTable = crc32.MakeTable(crc32.Castagnoli)
 // ErrSnapshot is wrapped by the errors of reading a snapshot.
 var ErrSnapshot = errors.New("snapshot cannot be read")
 
-// Snapshot is the state at one index, to be written. It costs O(1) to take and
-// may be written while the store goes on.
+// Snapshot is the state at one log index, ready to be written. It costs O(1) to take, and may be
+// written while the store applies further entries.
 type Snapshot struct {
-	tables     tables
-	distrusted string
+	tables         tables
+	distrustReason string
 }
 
-// Distrusted returns the snapshot with the reason why its replica does not use this state. A restore
-// of it must be forced.
+// Distrusted returns a copy of the snapshot that is marked as not to be trusted, with the reason why
+// the replica that saves it refuses to use this state. A restore of it must be forced.
 func (s *Snapshot) Distrusted(reason string) *Snapshot {
-	return &Snapshot{tables: s.tables, distrusted: reason}
+	return &Snapshot{tables: s.tables, distrustReason: reason}
 }
 
-// Capture returns the state after the last applied entry. It is called by the
-// goroutine that applies.
+// Capture returns a snapshot of the state after the last applied entry. It must be called by the
+// goroutine that applies the log.
 func (s *Store) Capture() *Snapshot { return &Snapshot{tables: s.state.copy()} }
 
 // Index returns the log index of the last command in the snapshot.
@@ -60,22 +59,22 @@ func (s *Snapshot) Index() uint64 { return s.tables.meta.Index }
 
 // Write writes the snapshot. It blocks as long as w does.
 func (s *Snapshot) Write(w io.Writer) error {
-	buffered := bufio.NewWriterSize(w, snapshotBuffer)
-	out := &frameWriter{w: buffered, sum: sha256.New()}
-	out.raw([]byte(snapshotMagic))
+	buffered := bufio.NewWriterSize(w, snapshotBufferBytes)
+	out := &frameWriter{w: buffered, checksum: sha256.New()}
+	out.writeRaw([]byte(snapshotMagic))
 	t := &s.tables
-	out.frame(&slimcppb.SnapshotHeader{
-		// A binary that knows the active schema can read the snapshot, so that until
-		// an upgrade is finalized the old one can come back (protocol X5).
-		Format: snapshotFormat, Schema: t.meta.ActiveSchema, Distrusted: s.distrusted,
+	out.writeFrame(&slimcppb.SnapshotHeader{
+		// The header has the active schema, not this binary's. So the old binary can read the snapshot,
+		// and can be rolled back to, until an upgrade is finalized (protocol X5).
+		Format: snapshotFormat, Schema: t.meta.ActiveSchema, Distrusted: s.distrustReason,
 		ClusterId: t.meta.ClusterID, Generation: t.meta.Generation, Index: t.meta.Index, Term: t.meta.Term,
 	})
 	for record := range t.records() {
-		out.frame(record)
-		out.records++
+		out.writeFrame(record)
+		out.recordCount++
 	}
-	out.raw(make([]byte, 4))
-	out.frame(&slimcppb.SnapshotTrailer{Records: out.records, Sha256: out.sum.Sum(nil)})
+	out.writeRaw(make([]byte, 4))
+	out.writeFrame(&slimcppb.SnapshotTrailer{Records: out.recordCount, Sha256: out.checksum.Sum(nil)})
 	if out.err != nil {
 		return out.err
 	}
@@ -92,57 +91,57 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			TreesChangedUnixNanos: timeToProto(t.meta.TreesChangedAt),
 			ImportedDatabase:      t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
 		}
-		var described *service // at its first instance
+		var described *service // a service is written once, with its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&
 			yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Fleet{Fleet: t.fleet}}) &&
 			(t.rendered == nil ||
 				yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_RenderedSegments{RenderedSegments: t.rendered}})) &&
-			each(t.nodes, yield, func(n *Node) *slimcppb.SnapshotRecord {
+			yieldRecords(t.nodes, yield, func(n *Node) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Node{Node: n.proto()}}
 			}) &&
-			each(t.links, yield, func(l *Link) *slimcppb.SnapshotRecord {
+			yieldRecords(t.links, yield, func(l *Link) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Link{Link: l.proto()}}
 			}) &&
-			each(t.names, yield, func(r *NameRecord) *slimcppb.SnapshotRecord {
+			yieldRecords(t.names, yield, func(r *NameRecord) *slimcppb.SnapshotRecord {
 				name := r.proto()
 				if s := t.serviceOf(&r.Name); s != nil && s != described {
 					name.ServiceRevision, name.ServiceRoot, described = s.revision, s.root, s
 				}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Name{Name: name}}
 			}) &&
-			each(t.tombstones, yield, func(t *Tombstone) *slimcppb.SnapshotRecord {
+			yieldRecords(t.tombstones, yield, func(t *Tombstone) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Tombstone{Tombstone: t.proto()}}
 			}) &&
-			each(t.ended, yield, func(e endedSession) *slimcppb.SnapshotRecord {
+			yieldRecords(t.ended, yield, func(e endedSession) *slimcppb.SnapshotRecord {
 				record := &slimcppb.EndedSessionRecord{Session: e.name.Proto(), Index: e.index}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_EndedSession{EndedSession: record}}
 			}) &&
-			each(t.segments, yield, func(s *Segment) *slimcppb.SnapshotRecord {
+			yieldRecords(t.segments, yield, func(s *Segment) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Segment{Segment: s.proto()}}
 			}) &&
-			each(t.secrets, yield, func(s *Secret) *slimcppb.SnapshotRecord {
+			yieldRecords(t.secrets, yield, func(s *Secret) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Secret{Secret: s.record()}}
 			}) &&
-			each(t.tokens, yield, func(u usedToken) *slimcppb.SnapshotRecord {
+			yieldRecords(t.tokens, yield, func(u usedToken) *slimcppb.SnapshotRecord {
 				record := &slimcppb.TokenRecord{
 					Hash: []byte(u.hash), Session: u.session.Proto(), ExpiresUnixNanos: timeToProto(u.expires),
 				}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Token{Token: record}}
 			}) &&
-			each(t.replicas, yield, func(r *Replica) *slimcppb.SnapshotRecord {
+			yieldRecords(t.replicas, yield, func(r *Replica) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Replica{Replica: r.proto()}}
 			}) &&
-			each(t.requestOrder, yield, func(r requestByAge) *slimcppb.SnapshotRecord {
+			yieldRecords(t.requestOrder, yield, func(r requestByAge) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Request{Request: r.proto()}}
 			}) &&
-			each(t.unlinked, yield, func(u UnlinkedGroup) *slimcppb.SnapshotRecord {
+			yieldRecords(t.unlinked, yield, func(u UnlinkedGroup) *slimcppb.SnapshotRecord {
 				record := &slimcppb.UnlinkedGroupRecord{Group: u.Group, NextPeer: u.NextPeer}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_UnlinkedGroup{UnlinkedGroup: record}}
 			}) &&
-			each(t.evictions, yield, func(e Eviction) *slimcppb.SnapshotRecord {
-				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Eviction{Eviction: e.record()}}
+			yieldRecords(t.evictions, yield, func(e Eviction) *slimcppb.SnapshotRecord {
+				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Eviction{Eviction: e.proto()}}
 			}) &&
-			each(t.evictionCounts, yield, func(e evictionCount) *slimcppb.SnapshotRecord {
+			yieldRecords(t.evictionCounts, yield, func(e evictionCount) *slimcppb.SnapshotRecord {
 				record := &slimcppb.EvictionCountRecord{Group: e.group, Count: e.count}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_EvictionCount{EvictionCount: record}}
 			}) &&
@@ -152,7 +151,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 	}
 }
 
-func each[T any](records table[T], yield func(*slimcppb.SnapshotRecord) bool, convert func(T) *slimcppb.SnapshotRecord) bool {
+func yieldRecords[T any](records table[T], yield func(*slimcppb.SnapshotRecord) bool, convert func(T) *slimcppb.SnapshotRecord) bool {
 	for record := range scan(records) {
 		if !yield(convert(record)) {
 			return false
@@ -162,21 +161,21 @@ func each[T any](records table[T], yield func(*slimcppb.SnapshotRecord) bool, co
 }
 
 type frameWriter struct {
-	w       io.Writer
-	sum     hash.Hash
-	records uint64
-	err     error
+	w           io.Writer
+	checksum    hash.Hash
+	recordCount uint64
+	err         error
 }
 
-func (f *frameWriter) raw(data []byte) {
+func (f *frameWriter) writeRaw(data []byte) {
 	if f.err != nil {
 		return
 	}
-	f.sum.Write(data)
+	f.checksum.Write(data)
 	_, f.err = f.w.Write(data)
 }
 
-func (f *frameWriter) frame(message proto.Message) {
+func (f *frameWriter) writeFrame(message proto.Message) {
 	data, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
 	if err != nil {
 		f.err = errors.Join(f.err, err)
@@ -185,14 +184,14 @@ func (f *frameWriter) frame(message proto.Message) {
 	var head [8]byte
 	binary.LittleEndian.PutUint32(head[:4], uint32(len(data)))
 	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(data, crcTable))
-	f.raw(head[:])
-	f.raw(data)
+	f.writeRaw(head[:])
+	f.writeRaw(data)
 }
 
 // Restore replaces the state by a snapshot's. The snapshot is read and checked
 // completely first; on an error the state stays as it was.
 func (s *Store) Restore(r io.Reader) error {
-	restored, err := readSnapshot(r, s.known, false)
+	restored, err := readSnapshot(r, s.knownSchema, false)
 	if err != nil {
 		return err
 	}
@@ -201,45 +200,46 @@ func (s *Store) Restore(r io.Reader) error {
 	return nil
 }
 
-// ReadSnapshot reads and judges a whole snapshot that comes from outside. Of a content
-// that cannot be a state's the error wraps a StateError, which lists all problems.
+// ReadSnapshot reads and validates a whole external snapshot. If its contents are not a valid state,
+// the error wraps a StateError that lists all problems.
 func ReadSnapshot(r io.Reader) (*Snapshot, error) { return readSnapshot(r, SchemaVersion, true) }
 
-// readSnapshot reads a snapshot. What the replicas have agreed on already is not judged
-// as what comes from outside is: its configuration is active, whatever it says.
-func readSnapshot(r io.Reader, known uint32, outside bool) (*Snapshot, error) {
-	in := &frameReader{r: bufio.NewReaderSize(r, snapshotBuffer), sum: sha256.New()}
+// readSnapshot reads and validates a snapshot. The fleet configuration is validated only if the
+// snapshot is external: one that the replicas have already agreed on is active, whatever it contains.
+func readSnapshot(r io.Reader, knownSchema uint32, external bool) (*Snapshot, error) {
+	in := &frameReader{r: bufio.NewReaderSize(r, snapshotBufferBytes), checksum: sha256.New()}
 	magic := make([]byte, len(snapshotMagic))
-	if err := in.raw(magic); err != nil || string(magic) != snapshotMagic {
+	if err := in.readRaw(magic); err != nil || string(magic) != snapshotMagic {
 		return nil, fmt.Errorf("%w: not a slim-cp snapshot (bad header)", ErrSnapshot)
 	}
 	header := &slimcppb.SnapshotHeader{}
-	if more, err := in.frame(header); err != nil || !more {
+	if more, err := in.readFrame(header); err != nil || !more {
 		return nil, fmt.Errorf("%w: header: %w", ErrSnapshot, errors.Join(err, io.ErrUnexpectedEOF))
 	}
 	if header.GetFormat() != snapshotFormat {
 		return nil, fmt.Errorf("%w: format %d, this binary reads %d", ErrSnapshot, header.GetFormat(), snapshotFormat)
 	}
-	loader, newer := newLoader(header), header.GetSchema() > known
-	records, err := in.records(loader, newer)
+	loader, newer := newLoader(header), header.GetSchema() > knownSchema
+	records, err := in.readRecords(loader, newer)
 	if err != nil {
 		return nil, fmt.Errorf("%w: record %d: %w", ErrSnapshot, records+1, err)
 	}
-	if err := in.trailer(records); err != nil {
+	if err := in.verifyTrailer(records); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	if newer {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, &newerSnapshotError{schemaError("it", header.GetSchema(), known), SnapshotInfo{
+		return nil, fmt.Errorf("%w: %w", ErrSnapshot, &newerSnapshotError{schemaError("it", header.GetSchema(), knownSchema), SnapshotInfo{
 			ClusterID: header.GetClusterId(), Generation: header.GetGeneration(), Index: header.GetIndex(), Term: header.GetTerm(), Schema: header.GetSchema(),
 		}})
 	}
-	if err := loader.finish(outside); err != nil {
+	if err := loader.finish(external); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	return &Snapshot{tables: loader.tables, distrusted: header.GetDistrusted()}, nil
+	return &Snapshot{tables: loader.tables, distrustReason: header.GetDistrusted()}, nil
 }
 
-// newerSnapshotError is about a file whose checksums are right, and whose records this version cannot read.
+// newerSnapshotError is the error for a snapshot whose checksums are right, but whose schema is too new
+// for this version.
 type newerSnapshotError struct {
 	error
 	info SnapshotInfo
@@ -248,54 +248,53 @@ type newerSnapshotError struct {
 func (e *newerSnapshotError) Unwrap() error { return e.error }
 
 type frameReader struct {
-	r   io.Reader
-	sum hash.Hash
+	r        io.Reader
+	checksum hash.Hash
 }
 
-func (f *frameReader) raw(data []byte) error {
+func (f *frameReader) readRaw(data []byte) error {
 	if _, err := io.ReadFull(f.r, data); err != nil {
 		return fmt.Errorf("it ends too early: %w", err)
 	}
-	f.sum.Write(data)
+	f.checksum.Write(data)
 	return nil
 }
 
-// frame reads one message; false is the frame of length zero that ends the
-// records.
-func (f *frameReader) frame(message proto.Message) (bool, error) {
+// readFrame reads one message. It returns false at the frame of length zero that ends the records.
+func (f *frameReader) readFrame(message proto.Message) (bool, error) {
 	var length, checksum [4]byte
-	if err := f.raw(length[:]); err != nil {
+	if err := f.readRaw(length[:]); err != nil {
 		return false, err
 	}
 	size := binary.LittleEndian.Uint32(length[:])
 	if size == 0 {
 		return false, nil
 	}
-	if size > maxFrame {
-		return false, fmt.Errorf("length %d, at most %d are accepted", size, maxFrame)
+	if size > maxFrameBytes {
+		return false, fmt.Errorf("length %d, at most %d are accepted", size, maxFrameBytes)
 	}
-	if err := f.raw(checksum[:]); err != nil {
+	if err := f.readRaw(checksum[:]); err != nil {
 		return false, err
 	}
-	data, err := io.ReadAll(io.LimitReader(f.r, int64(size))) // grows with what is there
+	data, err := io.ReadAll(io.LimitReader(f.r, int64(size))) // allocates only as much as the input has, whatever size claims
 	if err != nil {
 		return false, err
 	}
 	if len(data) != int(size) {
 		return false, fmt.Errorf("it ends too early: %w", io.ErrUnexpectedEOF)
 	}
-	f.sum.Write(data)
+	f.checksum.Write(data)
 	if crc32.Checksum(data, crcTable) != binary.LittleEndian.Uint32(checksum[:]) {
 		return false, errors.New("checksum differs")
 	}
 	return true, proto.Unmarshal(data, message)
 }
 
-// records loads the records, or with skip only checks and counts them.
-func (f *frameReader) records(loader *loader, skip bool) (uint64, error) {
+// readRecords loads all records and returns their number. With skip it only verifies and counts them.
+func (f *frameReader) readRecords(loader *loader, skip bool) (uint64, error) {
 	for count := uint64(0); ; count++ {
 		record := &slimcppb.SnapshotRecord{}
-		more, err := f.frame(record)
+		more, err := f.readFrame(record)
 		if err != nil || !more {
 			return count, err
 		}
@@ -309,10 +308,10 @@ func (f *frameReader) records(loader *loader, skip bool) (uint64, error) {
 	}
 }
 
-func (f *frameReader) trailer(records uint64) error {
-	sum := f.sum.Sum(nil)
+func (f *frameReader) verifyTrailer(records uint64) error {
+	sum := f.checksum.Sum(nil)
 	trailer := &slimcppb.SnapshotTrailer{}
-	if more, err := f.frame(trailer); err != nil || !more {
+	if more, err := f.readFrame(trailer); err != nil || !more {
 		return fmt.Errorf("trailer: %w", errors.Join(err, io.ErrUnexpectedEOF))
 	}
 	if trailer.GetRecords() != records {

@@ -32,7 +32,9 @@ type target struct {
 	buffer *bufio.Reader
 }
 
-func newTarget(store *Store) target { return target{store, bufio.NewReaderSize(nil, snapshotBuffer)} }
+func newTarget(store *Store) target {
+	return target{store, bufio.NewReaderSize(nil, snapshotBufferBytes)}
+}
 
 // refuses checks that the store refuses a damaged snapshot and stays as it was.
 func (s target) refuses(t *testing.T, damaged []byte, what string) {
@@ -77,16 +79,16 @@ func TestEveryTruncationIsNoticed(t *testing.T) {
 // framed writes a snapshot whose checksums are right, whatever is in it.
 func framed(header *slimcppb.SnapshotHeader, records ...[]byte) []byte {
 	var buffer bytes.Buffer
-	out := &frameWriter{w: &buffer, sum: sha256.New()}
-	out.raw([]byte(snapshotMagic))
-	out.frame(header)
+	out := &frameWriter{w: &buffer, checksum: sha256.New()}
+	out.writeRaw([]byte(snapshotMagic))
+	out.writeFrame(header)
 	for _, record := range records {
 		message := &slimcppb.SnapshotRecord{}
 		message.ProtoReflect().SetUnknown(record) // written as it is
-		out.frame(message)
+		out.writeFrame(message)
 	}
-	out.raw(make([]byte, 4))
-	out.frame(&slimcppb.SnapshotTrailer{Records: uint64(len(records)), Sha256: out.sum.Sum(nil)})
+	out.writeRaw(make([]byte, 4))
+	out.writeFrame(&slimcppb.SnapshotTrailer{Records: uint64(len(records)), Sha256: out.checksum.Sum(nil)})
 	return buffer.Bytes()
 }
 

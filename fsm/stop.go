@@ -9,23 +9,25 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// This file says whether a hub can stop now, for a drain and for a sidecar that asks (protocol B1, B2).
+// This file decides whether a hub can stop now, both for a drain and for a sidecar that requests it
+// (protocol B1, B2).
 
 // works reports whether messages pass a link, as far as the state knows.
-func (l *Link) works() bool { return l.Status == LinkApplied && !l.shunned() }
+func (l *Link) works() bool { return l.Status == LinkApplied && !l.blocksPair() }
 
 // Relays reports whether a group lies between two of its neighbours that have no working link with each other.
 func (v *View) Relays(group string) bool { return v.graph.Relays(group) }
 
-// waysBeside returns the ways that are left to a hub's neighbours, over working links that end at none of
-// some groups. It costs the links of the fleet.
+// reachabilityAroundHub returns which groups reach each other over working links, without the links of the
+// groups for which avoided is true. It visits every link of the fleet.
 //
-// A group without a connected node can be given no new routes, and the loss of its idle links is found only
-// by a sweep. So only its link with the hub counts. Another group that goes down does not count at all.
-func (v *View) waysBeside(hub string, avoided func(group string) bool) *topology.Ways {
+// Of a group without a connected node, only the link with hub counts: such a group can be given no new
+// routes, and only a sweep would find that its idle links are lost. Groups other than hub that are
+// stopping or unreachable do not count at all.
+func (v *View) reachabilityAroundHub(hub string, avoided func(group string) bool) *topology.Ways {
 	usable := func(group, peer string) bool {
 		record, _ := v.Group(group)
-		goesDown := group != hub && v.goesDown(group)
+		goesDown := group != hub && v.groupStoppingOrUnreachable(group)
 		return !goesDown && !avoided(group) && (record.Connected > 0 || peer == hub)
 	}
 	return v.graph.Ways(func(a, b string) bool {
@@ -44,53 +46,56 @@ func (v *View) workingNeighbours(group string) (neighbours []string) {
 	return neighbours
 }
 
-// HasWayAround reports whether any two neighbours of a group reach each other without it. It costs the
-// links of the fleet.
+// HasWayAround reports whether there is a detour around a group: at least two of its neighbours reach
+// each other without it. It visits every link of the fleet.
 func (v *View) HasWayAround(group string) bool {
-	return v.waysBeside(group, func(other string) bool { return other == group }).JoinsAnyTwo(v.workingNeighbours(group))
+	return v.reachabilityAroundHub(group, func(other string) bool { return other == group }).JoinsAnyTwo(v.workingNeighbours(group))
 }
 
-// Separates returns two groups that only this one joins. It costs the links of the fleet.
+// Separates returns two groups that reach each other only through this group. It visits every link of the fleet.
 func (v *View) Separates(group string) (pair [2]string, found bool) {
-	return v.waysBeside(group, func(string) bool { return false }).SeparatedBy(group, nil)
+	return v.reachabilityAroundHub(group, func(string) bool { return false }).SeparatedBy(group, nil)
 }
 
-// StillJoins returns two groups whose paths pass a bypassed group: every other way passes a group that is
-// less fit, or is too long. It costs the links of the fleet.
+// StillJoins takes a group that paths avoid because it is drained or has stepped aside. It returns two
+// groups whose path still passes that group, because every detour is too long or passes a group that is
+// avoided at least as strongly. It visits every link of the fleet.
 func (v *View) StillJoins(group string) (pair [2]string, found bool) {
 	bypassed := v.graph.Bypassed()
 	noFitter := func(other string) bool { return other != group && bypassed[other].Compare(bypassed[group]) >= 0 }
-	if pair, found = v.waysBeside(group, noFitter).SeparatedBy(group, nil); found {
+	if pair, found = v.reachabilityAroundHub(group, noFitter).SeparatedBy(group, nil); found {
 		return pair, true
 	}
 	return v.graph.LongWayAround(group)
 }
 
-// SoleService returns a service of a hub's node that some neighbour would lose with it: that neighbour
-// reaches no other instance on a connected node that is not marked. It costs the links of the fleet.
+// SoleService returns a service of a hub's node that some neighbour would lose if the node stopped:
+// that neighbour reaches no other instance on a node that is connected and neither drained nor aside.
+// It visits every link of the fleet.
 func (v *View) SoleService(node *Node) (service string, found bool) {
 	neighbours := v.workingNeighbours(node.Group)
 	ways := sync.OnceValue(func() *topology.Ways {
-		return v.waysBeside(node.Group, func(other string) bool { return other == node.Group })
+		return v.reachabilityAroundHub(node.Group, func(other string) bool { return other == node.Group })
 	})
 	for name := range v.NamesOf(node.ID) {
-		record, at, ok := v.announcement(name, node.ID)
-		if !ok || ServiceOf(name) == service || !v.serves(name, record.Announcers[at]) {
+		record, at, ok := v.findAnnouncer(name, node.ID)
+		if !ok || ServiceOf(name) == service || !v.isServing(name, record.Announcers[at]) {
 			continue
 		}
 		service = ServiceOf(name)
-		if others := v.unmarkedServers(name); len(others) == 0 || !ways().EachReachesOne(neighbours, others) {
+		if others := v.groupsStillServing(name); len(others) == 0 || !ways().EachReachesOne(neighbours, others) {
 			return service, true
 		}
 	}
 	return "", false
 }
 
-// unmarkedServers returns the groups in which a connected node that is not marked has an instance of a service.
-func (v *View) unmarkedServers(service Name) (groups []string) {
+// groupsStillServing returns the groups that have an instance of a service on a node that is connected
+// and neither drained nor aside.
+func (v *View) groupsStillServing(service Name) (groups []string) {
 	for record := range v.Instances(service) {
 		for _, announcer := range record.Announcers {
-			if node, _ := v.Node(announcer.NodeID); isCandidate(node) && !isMarked(node) && v.serves(record.Name, announcer) {
+			if node, _ := v.Node(announcer.NodeID); isPresentAndConnected(node) && !isDrainedOrAside(node) && v.isServing(record.Name, announcer) {
 				groups = append(groups, announcer.Group)
 			}
 		}
@@ -99,16 +104,18 @@ func (v *View) unmarkedServers(service Name) (groups []string) {
 	return slices.Compact(groups)
 }
 
-// Unconfirmed returns the neighbours of a node that may still send the messages of others to it. One
-// that reaches no replica keeps its old routes, so it is among them for as long as its link works. So is
-// another gateway of a neighbour's group that has yet to set the routes which take their place.
+// Unconfirmed returns the nodes of neighbouring groups that may still send messages through a node,
+// because they have not confirmed their routes for the current paths. A node that reaches no replica
+// keeps its old routes, so it is included for as long as its link works. Another gateway of a
+// neighbouring group is included until it has set the routes that replace the old ones.
 func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 	for _, link := range v.GatewayLinks(node) {
 		peer, ok := v.Node(link.PeerOf(node.ID))
 		if !ok || !link.works() || peer.GoesDown() {
 			continue
 		}
-		// Under an older schema the leader may be of a version that makes no such confirmation.
+		// Wait for a gateway without routes only from PlacementSchema on. Before that, the leader may
+		// run a version that never records that such a gateway has confirmed the paths.
 		owes := v.meta.ActiveSchema >= PlacementSchema && v.OwesConfirmation(peer)
 		if !v.FollowsPaths(peer) || owes || slices.Contains(peer.StaleLinks, link.ID) {
 			neighbours = append(neighbours, peer)
@@ -145,8 +152,10 @@ func (v *View) otherGateways(node *Node) iter.Seq[*Node] {
 	}
 }
 
-// OwesConfirmation reports whether a gateway has to confirm the present paths even if they give it no route. All
-// its names may have moved to another gateway, and nothing else says that it has deleted their routes.
+// OwesConfirmation reports whether a node is one of several gateways of its group, and has yet to
+// confirm its routes since the paths last changed. It must do so even if the new paths give it no
+// route: all its names may have moved to another gateway, and only its confirmation shows that it has
+// deleted their routes.
 func (v *View) OwesConfirmation(node *Node) bool {
 	if node.Acked >= v.meta.TreesRevision {
 		return false
@@ -187,8 +196,9 @@ func (v *View) FollowsPaths(node *Node) bool {
 	return true
 }
 
-// LacksLink reports whether a link of a node's group with a connected neighbour does not work. One that still
-// ends at a sibling which has gone down only seems to: nobody reports the loss of a link without routes.
+// LacksLink reports whether some link between the node's group and a connected neighbour does not work.
+// That includes a link that still ends at a stopping or unreachable sibling: it only seems to work,
+// since no node reports the loss of a link without routes.
 func (v *View) LacksLink(node *Node) bool {
 	if v.AnyMember(node.Group, func(other *Node) bool {
 		return other.ID != node.ID && other.GoesDown() && len(v.GatewayLinks(other)) > 0
@@ -204,8 +214,9 @@ func (v *View) LacksLink(node *Node) bool {
 	return false
 }
 
-// ReturningHub returns a node of another group that is about to step back. One that is held down, or whose
-// id two processes use, counts only until it has its links and routes.
+// ReturningHub returns a hub's node that is back after stepping aside and is about to relay again. It
+// skips the group besides. A node that is held down, or whose id two processes use, counts only until
+// it has its links and routes.
 func (v *View) ReturningHub(besides string) (*Node, bool) {
 	for _, group := range slices.Sorted(maps.Keys(v.graph.Bypassed())) {
 		for id := range v.ConnectedMembers(group) {

@@ -13,29 +13,30 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// meta holds the state's single values.
+// meta holds the scalar values of the state.
 type meta struct {
 	ClusterID  string
 	Generation uint64
-	// Index and Term are those of the last command applied.
+	// Index and Term are the log index and term of the last command applied.
 	Index uint64
 	Term  uint64
-	// Clock is the highest stamped time seen. Only SetClockBack lowers it (protocol D6).
+	// Clock is the highest time that a leader has stamped on a command. Only SetClockBack lowers it
+	// (protocol D6).
 	Clock time.Time
-	// LeaderTerm, LeaderReplica and LeaderBoot are the last LeaderStarted's.
+	// LeaderTerm, LeaderReplica and LeaderBoot identify the leader of the last LeaderStarted command.
 	LeaderTerm    uint64
 	LeaderReplica string
 	LeaderBoot    string
-	// TreesRevision is the index of the last change after which the path between
-	// two groups that were there before may differ.
+	// TreesRevision is the log index of the last change that may have changed the path between two
+	// existing groups.
 	TreesRevision uint64
-	// TreesChangedAt is the time of that change.
+	// TreesChangedAt is the time of the change at TreesRevision.
 	TreesChangedAt time.Time
 	// FleetRevision is the index of the last SetFleetConfig.
 	FleetRevision uint64
 	// ActiveSchema is the newest schema that a command may need (protocol X5).
 	ActiveSchema uint32
-	// ImportedDatabase is the hash of the file that ImportDatabase came from.
+	// ImportedDatabase is the SHA-256 of the upstream database that ImportDatabase has imported, or empty.
 	ImportedDatabase string
 }
 
@@ -49,14 +50,15 @@ func pairOf(a, b string) pairKey {
 	return pairKey{a: a, b: b}
 }
 
-// formerKey is a deleted link of a pair; the one deleted last is the highest.
-type formerKey struct {
+// deletedLinkKey is the index key of a deleted link. Within a pair of groups, the link that was deleted
+// last sorts highest.
+type deletedLinkKey struct {
 	pairKey
 	revision uint64
 }
 
-func formerOf(link *Link) formerKey {
-	key := formerKey{pairKey: pairOf(link.SourceGroup, link.DestGroup), revision: link.SourceRevision}
+func deletedLinkKeyOf(link *Link) deletedLinkKey {
+	key := deletedLinkKey{pairKey: pairOf(link.SourceGroup, link.DestGroup), revision: link.SourceRevision}
 	key.linkID = link.ID
 	return key
 }
@@ -77,15 +79,14 @@ type endedSession struct {
 	index uint64
 }
 
-// tables is the state: records and the indexes that a rule needs. Its methods
-// only read.
+// tables is the whole state: the records, and the indexes over them. Its exported methods only read.
 type tables struct {
 	meta  meta
 	fleet *slimcppb.FleetConfig
-	// rendered is what the template of the fleet configuration was rendered to.
+	// rendered is the last output of the fleet configuration's template.
 	rendered *slimcppb.RenderedSegments
 	graph    *topology.Graph
-	rules    *namerules.Set // of the fleet configuration
+	rules    *namerules.Set // compiled from the fleet configuration
 
 	nodes      table[*Node]
 	links      table[*Link]
@@ -93,45 +94,45 @@ type tables struct {
 	services   table[serviceEntry]
 	tombstones table[*Tombstone]
 	groups     table[*Group]
-	// ended holds names of sessions that were lost, so that a registration under
-	// way does not revive them (protocol S2).
+	// ended has the names of ended sessions, so that a registration that is still in flight does not
+	// revive them (protocol S2).
 	ended      table[endedSession]
-	endedOrder table[endedSession] // the oldest first
+	endedOrder table[endedSession] // the same sessions, oldest first
 	segments   table[*Segment]     // of the API-managed topology
 	secrets    table[*Secret]      // set through the API
 	replicas   table[*Replica]
 	evictions  table[Eviction]
-	// evictionCounts also has the groups whose evictions have ended.
+	// evictionCounts counts the evictions of each group, including evictions that have ended.
 	evictionCounts table[evictionCount]
-	// tokens that were used, by hash, and by time of expiry.
+	// tokens has the used registration tokens by hash, and tokenExpires has them by time of expiry.
 	tokens       table[usedToken]
 	tokenExpires table[usedToken]
-	// requests are results of operators' commands, by request id, and the oldest
+	// requests has the results of operators' commands by request id, and requestOrder has them oldest
 	// first (protocol X1).
 	requests     table[requestByID]
 	requestOrder table[requestByAge]
-	// unlinked are groups with links that have yet to be compared with the topology.
+	// unlinked are the groups whose links have yet to be created or deleted to match the topology.
 	unlinked table[UnlinkedGroup]
-	// history are the last changes that somebody asked for. Its elements are never
-	// overwritten, so copies share them: a table would cost a copy with every command.
+	// history is the audit history. Its elements are never overwritten, so copies of the state share
+	// the slice; a table would cost a copy with every command.
 	history []*ChangeRecord
-	// These lists are replaced too, never changed.
+	// The following lists are shared between copies too. They are replaced, never changed in place.
 	membershipKeys []*slimcppb.MembershipKey
 	lockouts       Lockouts
 	invitations    []*slimcppb.Invitation
-	nameLimit      *slimcppb.NameLimit // nil: there is none
+	nameLimit      *slimcppb.NameLimit // nil if memory sets no limit
 
-	sessions    table[sessionKey]   // live sessions
-	members     table[groupNodeKey] // nodes of a group
-	connected   table[groupNodeKey] // nodes of a group with a session
-	pairs       table[pairKey]      // live link of a pair of groups
-	former      table[formerKey]    // deleted links of a pair, while they are listed
-	groupLinks  table[groupLinkKey] // groups that a group has a live link with
-	linksOfNode table[nodeLinkKey]  // links by each node that holds an end
-	namesOfNode table[nodeNameKey]  // names by announcing node
-	lost        table[lostKey]      // departed nodes by each service that was lost with them
-	present     int                 // groups with a present node
-	blocked     topology.Pairs      // pairs that names are led around
+	sessions    table[sessionKey]     // live sessions
+	members     table[groupNodeKey]   // nodes of a group
+	connected   table[groupNodeKey]   // nodes of a group that have a session
+	pairs       table[pairKey]        // live link of a pair of groups
+	former      table[deletedLinkKey] // deleted links by pair of groups, until they are purged
+	groupLinks  table[groupLinkKey]   // groups that a group has a live link with
+	linksOfNode table[nodeLinkKey]    // links by the node at each end
+	namesOfNode table[nodeNameKey]    // names by announcing node
+	lost        table[lostServiceKey] // index of the departed nodes, by each service that lost its last instance with them
+	present     int                   // number of groups with a present node
+	blocked     topology.Pairs        // pairs of groups that paths avoid
 }
 
 func newTables() tables {
@@ -168,8 +169,8 @@ func newTables() tables {
 		sessions: newTable(func(a, b sessionKey) bool { return a.name.Compare(b.name) < 0 }),
 		members:  newTable(lessGroupNode), connected: newTable(lessGroupNode),
 		pairs: newTable(lessPair),
-		lost:  newTable(lessLost),
-		former: newTable(func(a, b formerKey) bool {
+		lost:  newTable(lessLostService),
+		former: newTable(func(a, b deletedLinkKey) bool {
 			return cmp.Or(strings.Compare(a.a, b.a), strings.Compare(a.b, b.b),
 				cmp.Compare(a.revision, b.revision), strings.Compare(a.linkID, b.linkID)) < 0
 		}),
@@ -195,8 +196,8 @@ func lessPair(a, b pairKey) bool {
 	return cmp.Or(strings.Compare(a.a, b.a), strings.Compare(a.b, b.b)) < 0
 }
 
-// copy costs O(1) a table. The blocked pairs are shared: who changes them copies
-// them first.
+// copy returns an independent copy of the state, in O(1) for each table. The blocked pairs stay shared,
+// so a writer must copy them before it changes them.
 func (t *tables) copy() tables {
 	c := *t
 	c.history = slices.Clip(t.history) // only the original may append in place
@@ -215,7 +216,7 @@ func (t *tables) copy() tables {
 
 // Node returns a node by its full id.
 func (t *tables) Node(id string) (*Node, bool) {
-	return lookUp(t.nodes, &nodeKeys, func(key *Node) { key.ID = id })
+	return lookUp(t.nodes, &nodeKeyPool, func(key *Node) { key.ID = id })
 }
 
 // Nodes yields all nodes by id.
@@ -229,7 +230,7 @@ func (t *tables) GroupCount() int { return t.groups.len() }
 
 // Link returns a link by its id, also one that is being deleted.
 func (t *tables) Link(id string) (*Link, bool) {
-	return lookUp(t.links, &linkKeys, func(key *Link) { key.ID = id })
+	return lookUp(t.links, &linkKeyPool, func(key *Link) { key.ID = id })
 }
 
 // Links yields all links by id, also those being deleted.
@@ -244,19 +245,18 @@ func (t *tables) LinkBetween(a, b string) (*Link, bool) {
 	return t.Link(pair.linkID)
 }
 
-// formerLinkBetween returns the link of two groups that was deleted last, while
+// deletedLinkBetween returns the link of two groups that was deleted last, while
 // it is still listed.
-func (t *tables) formerLinkBetween(a, b string) (*Link, bool) {
+func (t *tables) deletedLinkBetween(a, b string) (*Link, bool) {
 	pair := pairOf(a, b)
-	last, ok := lastBefore(t.former, formerKey{pairKey: pair, revision: math.MaxUint64})
+	last, ok := lastAtOrBefore(t.former, deletedLinkKey{pairKey: pair, revision: math.MaxUint64})
 	if !ok || last.a != pair.a || last.b != pair.b {
 		return nil, false
 	}
 	return t.Link(last.linkID)
 }
 
-// LinksOf yields the links of which the node holds an end, also those being
-// deleted, by id.
+// LinksOf yields the links that end at the node, deleted ones included, sorted by id.
 func (t *tables) LinksOf(nodeID string) iter.Seq[*Link] {
 	return func(yield func(*Link) bool) {
 		for key := range scanFrom(t.linksOfNode, nodeLinkKey{node: nodeID}) {
@@ -270,15 +270,15 @@ func (t *tables) LinksOf(nodeID string) iter.Seq[*Link] {
 	}
 }
 
-// NameRecord returns an announced name.
+// NameRecord returns the record of an announced name.
 func (t *tables) NameRecord(name Name) (*NameRecord, bool) {
-	return lookUp(t.names, &recordKeys, func(key *NameRecord) { key.Name = name })
+	return lookUp(t.names, &nameKeyPool, func(key *NameRecord) { key.Name = name })
 }
 
 // Names yields all announced names in order.
 func (t *tables) Names() iter.Seq[*NameRecord] { return scan(t.names) }
 
-// Instances yields the announced names that differ from a name in their instance id at most.
+// Instances yields all announced instances of a name's service: the names with the same three components.
 func (t *tables) Instances(name Name) iter.Seq[*NameRecord] {
 	name.ID = InstanceID{}
 	return func(yield func(*NameRecord) bool) {
@@ -301,7 +301,7 @@ func (t *tables) NamesOf(nodeID string) iter.Seq[Name] {
 // Tombstones yields all tombstones by name, then node.
 func (t *tables) Tombstones() iter.Seq[*Tombstone] { return scan(t.tombstones) }
 
-// LastTombstone returns the newest withdrawal of a name that is still remembered.
+// LastTombstone returns the newest tombstone of a name, if it has one.
 func (t *tables) LastTombstone(name Name) (last *Tombstone, ok bool) {
 	for tombstone := range t.tombstonesOf(name) {
 		if !ok || tombstone.Revision > last.Revision {
@@ -327,7 +327,7 @@ func (t *tables) Group(name string) (*Group, bool) { return t.groups.get(&Group{
 // Members yields the ids of a group's nodes.
 func (t *tables) Members(group string) iter.Seq[string] { return idsOf(t.members, group) }
 
-// AnyMember reports whether some node of a group passes a test.
+// AnyMember reports whether passes is true for some node of a group.
 func (t *tables) AnyMember(group string, passes func(*Node) bool) bool {
 	for id := range t.Members(group) {
 		if node, ok := t.Node(id); ok && passes(node) {
@@ -347,10 +347,10 @@ func idsOf(index table[groupNodeKey], group string) iter.Seq[string] {
 }
 
 // LinkedGroups yields the groups that a group has a live link with, in order.
-func (t *tables) LinkedGroups(group string) iter.Seq[string] { return t.linkedFrom(group, "") }
+func (t *tables) LinkedGroups(group string) iter.Seq[string] { return t.linkedGroupsFrom(group, "") }
 
-// linkedFrom yields the groups from a peer on that a group has a live link with.
-func (t *tables) linkedFrom(group, peer string) iter.Seq[string] {
+// linkedGroupsFrom yields, in order, the groups that a group has a live link with, starting at the name peer.
+func (t *tables) linkedGroupsFrom(group, peer string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		ascend(t.groupLinks, groupLinkKey{group: group, peer: peer}, func(key groupLinkKey) bool { return key.group == group && yield(key.peer) })
 	}
@@ -371,19 +371,19 @@ func (t *tables) Index() uint64 { return t.meta.Index }
 // Term returns the term of the entry at Index.
 func (t *tables) Term() uint64 { return t.meta.Term }
 
-// Generation changes with each restore of a snapshot (protocol X3).
+// Generation returns a number that grows with each restore of a snapshot (protocol X3).
 func (t *tables) Generation() uint64 { return t.meta.Generation }
 
-// ClusterID is empty until the cluster was initialised.
+// ClusterID returns the cluster's id, or "" until the cluster is initialised.
 func (t *tables) ClusterID() string { return t.meta.ClusterID }
 
-// LeaderTerm returns the term of the last leadership that started its work.
+// LeaderTerm returns the term of the last leader that has committed its LeaderStarted command.
 func (t *tables) LeaderTerm() uint64 { return t.meta.LeaderTerm }
 
 // LeaderReplica returns the id of the replica that led in LeaderTerm.
 func (t *tables) LeaderReplica() string { return t.meta.LeaderReplica }
 
-// Clock returns the highest time that a leader stamped.
+// Clock returns the state's clock: the latest time that a leader has stamped on a command.
 func (t *tables) Clock() time.Time { return t.meta.Clock }
 
 // Fleet returns the fleet configuration; the caller must not change it.
@@ -393,8 +393,9 @@ func (t *tables) Fleet() *slimcppb.FleetConfig { return t.fleet }
 // configuration, 0 if there was none.
 func (t *tables) FleetRevision() uint64 { return t.meta.FleetRevision }
 
-// TreesRevision returns the index of the last change after which paths between groups may differ.
+// TreesRevision returns the log index of the last change that may have changed a path between groups.
 func (t *tables) TreesRevision() uint64 { return t.meta.TreesRevision }
 
-// TreesChangedAt returns the time of that change. It is zero for one before schema 7 or a restore.
+// TreesChangedAt returns the time of the change at TreesRevision. It is zero if that was before schema
+// 7 or before a restore.
 func (t *tables) TreesChangedAt() time.Time { return t.meta.TreesChangedAt }

@@ -15,40 +15,42 @@ import (
 )
 
 const (
-	// TemplateSchema is another name of HistorySchema, which commands with a template need.
+	// TemplateSchema is the schema that commands with a template need. It equals HistorySchema.
 	TemplateSchema = HistorySchema
-	// MaxRenderedSegments bounds the segments that a template is rendered to.
+	// MaxRenderedSegments is the most segments that a template may render.
 	MaxRenderedSegments = 10_000
-	// maxRenderedBytes bounds them encoded: they have to fit into a command, together
-	// with the rest of a fleet configuration.
+	// maxRenderedBytes is the maximum encoded size of the rendered segments. They have to fit into one
+	// command, together with the rest of a fleet configuration.
 	maxRenderedBytes = 256 << 10
-	// maxRenderedError bounds the text of an error.
-	maxRenderedError = 1 << 10
+	// maxRenderedErrorBytes is the maximum length of the stored error of a template.
+	maxRenderedErrorBytes = 1 << 10
 )
 
-// ErrGroupsChanged says that a template was rendered for another set of groups. It is
-// to be rendered again.
+// ErrGroupsChanged means that a template was rendered for another set of groups. The caller should
+// render it again.
 var ErrGroupsChanged = errors.New("the topology's template was rendered for other groups")
 
-// NewRenderedSegments is what a template was rendered to for groups, which must be in
-// order. Apply accepts it only as long as they are the present ones. It is an error if
-// the segments are too many.
+// NewRenderedSegments wraps the output of a topology template for use in a command. source is the
+// template's text, and groups are the sorted groups for which it was rendered. Apply accepts the result
+// only while those are the present groups. It returns an error if the segments exceed a limit.
 func NewRenderedSegments(source string, groups []string, segments []*slimcppb.Segment) (*slimcppb.RenderedSegments, error) {
-	if err := checkRendered(segments, len(groups)); err != nil {
+	if err := checkRenderedSegments(segments, len(groups)); err != nil {
 		return nil, err
 	}
 	return &slimcppb.RenderedSegments{Template: templateHash(source), Groups: groupsHash(groups), Segments: segments}, nil
 }
 
-// FailedSegments says that a template could not be rendered for groups.
+// FailedSegments returns what is stored in place of a template's output if rendering it for groups has
+// failed with err.
 func FailedSegments(source string, groups []string, err error) *slimcppb.RenderedSegments {
 	return &slimcppb.RenderedSegments{
-		Template: templateHash(source), Groups: groupsHash(groups), Error: shorten.Beginning(err.Error(), maxRenderedError),
+		Template: templateHash(source), Groups: groupsHash(groups), Error: shorten.Beginning(err.Error(), maxRenderedErrorBytes),
 	}
 }
 
-// checkRendered bounds what the segments cost every replica.
-func checkRendered(segments []*slimcppb.Segment, groups int) error {
+// checkRenderedSegments returns an error if rendered segments are too many, too large, or too costly for every
+// replica to expand.
+func checkRenderedSegments(segments []*slimcppb.Segment, groups int) error {
 	if len(segments) > MaxRenderedSegments {
 		return fmt.Errorf("segments-template rendered %d segments, at most %d are accepted", len(segments), MaxRenderedSegments)
 	}
@@ -62,8 +64,8 @@ func checkRendered(segments []*slimcppb.Segment, groups int) error {
 	return nil
 }
 
-// CheckTopology refuses segments of a file that would cost every replica too much with
-// the groups that are present.
+// CheckTopology returns an error if the segments of a file would be too costly for every replica to
+// expand over the present groups.
 func (t *tables) CheckTopology(wanted *slimcppb.Topology) error {
 	if err := topology.CheckCost(wanted.GetSegments(), len(t.presentGroups())); err != nil {
 		return fmt.Errorf("the topology has %w", err)
@@ -71,13 +73,13 @@ func (t *tables) CheckTopology(wanted *slimcppb.Topology) error {
 	return nil
 }
 
-// templateHash tells templates apart.
+// templateHash returns the hash that identifies a template's source.
 func templateHash(source string) []byte {
 	sum := sha256.Sum256([]byte(source))
 	return sum[:]
 }
 
-// groupsHash tells sets of groups, which must be in order, apart.
+// groupsHash returns the hash that identifies a set of groups, which must be sorted.
 func groupsHash(groups []string) []byte {
 	hash := sha256.New()
 	for _, group := range groups {
@@ -87,25 +89,24 @@ func groupsHash(groups []string) []byte {
 	return hash.Sum(nil)
 }
 
-// UsesTemplate reports whether the topology of a document is made from a template.
+// UsesTemplate reports whether the topology of a fleet configuration comes from a template.
 func UsesTemplate(config *slimcppb.FleetConfig) bool {
 	return config.GetTopology().GetSegmentsTemplate() != ""
 }
 
-// TemplateGroups returns the groups that a template of the topology is rendered for,
-// in order: those with a node that has not departed. Nodes without a group count as
-// one with an empty name.
+// TemplateGroups returns the groups that a template of the topology is rendered for, in order: those
+// with a present node. Nodes without a group count as one with an empty name.
 func (t *tables) TemplateGroups() []string {
 	return t.groupsWhere(func(group *Group) bool { return group.Present > 0 })
 }
 
-// Rendered returns what the topology's template was rendered to last, nil if it never
-// was or there is none. It belongs to the state.
+// Rendered returns the last output of the topology's template, or nil if there is no template or it was
+// never rendered. The caller must not change it.
 func (t *tables) Rendered() *slimcppb.RenderedSegments { return t.rendered }
 
-// TemplateOutdated reports whether the topology's template is to be rendered, since
-// the groups are others than it was rendered for. Without groups there is nothing to
-// link, and what was rendered last stays.
+// TemplateOutdated reports whether the topology's template must be rendered again, because the template
+// or the present groups have changed. It is false while there are no groups: there is nothing to link,
+// and the last output stays.
 func (t *tables) TemplateOutdated() bool {
 	source := t.fleet.GetTopology().GetSegmentsTemplate()
 	if source == "" {
@@ -116,9 +117,10 @@ func (t *tables) TemplateOutdated() bool {
 		!bytes.Equal(t.rendered.GetTemplate(), templateHash(source)))
 }
 
-// acceptRendered judges what comes with a document that has a template: without it
-// the new topology would be empty until the leader has rendered it.
-func (a *applier) acceptRendered(config *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) error {
+// validateTemplateOutput checks that a fleet configuration with a template comes with that template's
+// output for the present groups. Without it, the new topology would be empty until the leader had
+// rendered it.
+func (a *applier) validateTemplateOutput(config *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) error {
 	source := config.GetTopology().GetSegmentsTemplate()
 	groups := a.TemplateGroups()
 	switch {
@@ -138,8 +140,8 @@ func (a *applier) acceptRendered(config *slimcppb.FleetConfig, rendered *slimcpp
 	return nil
 }
 
-// setRenderedSegments takes over what the leader rendered, unless the template or the
-// groups have changed meanwhile. A failure keeps the segments of before.
+// setRenderedSegments stores the leader's output of the template, unless the template or the groups
+// have changed meanwhile. If rendering failed, the previous segments stay.
 func (a *applier) setRenderedSegments(command *slimcppb.RenderedSegments) Result {
 	source := a.fleet.GetTopology().GetSegmentsTemplate()
 	switch {
@@ -158,7 +160,7 @@ func (a *applier) setRenderedSegments(command *slimcppb.RenderedSegments) Result
 	}
 	a.changes.Fleet = true
 	if !sameSegments(before, a.rendered) {
-		a.topologyChanged()
+		a.onTopologyChanged()
 	}
 	return Result{}
 }

@@ -243,8 +243,8 @@ func TestSegmentsOfBeforeAreRestored(t *testing.T) {
 
 // TestTheTextOfAFailureIsOneOfAMessage, wherever it is cut.
 func TestTheTextOfAFailureIsOneOfAMessage(t *testing.T) {
-	text := FailedSegments("", nil, errors.New("x"+strings.Repeat("ö", maxRenderedError))).GetError()
-	if len(text) > maxRenderedError || !utf8.ValidString(text) {
+	text := FailedSegments("", nil, errors.New("x"+strings.Repeat("ö", maxRenderedErrorBytes))).GetError()
+	if len(text) > maxRenderedErrorBytes || !utf8.ValidString(text) {
 		t.Errorf("%d bytes, valid: %t", len(text), utf8.ValidString(text))
 	}
 }

@@ -7,26 +7,25 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxTokens bounds the used tokens that are remembered. Each is kept until it
-// could not be used any more, an hour at most.
+// maxTokens is the most used tokens that the state keeps. Each is kept until it expires, which takes an
+// hour at most.
 const maxTokens = 200_000
 
 // Errors that refuse a registration.
 var (
 	ErrNoSecret = errors.New("no registration secret is configured for the group")
 	ErrReplayed = errors.New("registration token was used before")
-	// ErrReauthenticate: nodes began to prove their group after the replica had judged the
-	// registration, or the group has another secret since. It is to be judged again,
-	// with a state that holds the change, and proposed with the token that it proves
-	// (protocol A6).
+	// ErrReauthenticate means that authentication was turned on, or the group's secret changed, after
+	// the replica had verified the registration. The replica must verify it again against a state that
+	// has the change, and propose it with the verified token (protocol A6).
 	ErrReauthenticate = errors.New("registration was judged by what nodes had to prove before")
 )
 
-// authenticate decides what of a registration's credentials only the log can: that the
-// group may still register, and that a token opens one session only. A
-// registration of a stream that goes on was admitted before (protocol S5); one that
-// was answered provisionally was not.
-func (a *applier) authenticate(name SessionName, command *slimcppb.RegisterNode) error {
+// checkSecretAndToken makes those checks of a registration's credentials that depend on the order of
+// the log: that the group still has its secret, and that a token opens only one session. It skips a
+// stream that was admitted before and only registers again (protocol S5), unless a replica admitted it
+// provisionally, before its registration was applied.
+func (a *applier) checkSecretAndToken(name SessionName, command *slimcppb.RegisterNode) error {
 	if a.fleet.GetRegistrationAuth() != SharedSecret ||
 		command.GetResumed() && command.GetProvisionalEpoch() == 0 {
 		return nil
@@ -35,8 +34,8 @@ func (a *applier) authenticate(name SessionName, command *slimcppb.RegisterNode)
 	if !ok || command.GetGroup() == "" {
 		return ErrNoSecret
 	}
-	judgedBy := command.GetSecretIndex()
-	if len(command.GetTokenHash()) == 0 || judgedBy != 0 && judgedBy != secret.Index {
+	verifiedAtIndex := command.GetSecretIndex()
+	if len(command.GetTokenHash()) == 0 || verifiedAtIndex != 0 && verifiedAtIndex != secret.Index {
 		return ErrReauthenticate
 	}
 	a.expireTokens()

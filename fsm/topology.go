@@ -11,19 +11,18 @@ import (
 // DefaultSegment is the segment of a topology that is written as links.
 const DefaultSegment = "default"
 
-// ConfigManaged reports whether a file gives the topology. Otherwise it is managed
-// through the API, whose segments stay dormant meanwhile (protocol T2).
+// ConfigManaged reports whether a file manages the topology. The segments that were made through the
+// API then stay dormant. Otherwise the API manages it (protocol T2).
 func (t *tables) ConfigManaged() bool { return FileTopology(t.fleet) }
 
-// FileTopology reports whether a fleet configuration gives the topology.
+// FileTopology reports whether a fleet configuration contains a topology, as segments or as a template.
 func FileTopology(config *slimcppb.FleetConfig) bool {
 	return len(config.GetTopology().GetSegments()) > 0 || UsesTemplate(config)
 }
 
-// expand builds the graph of the active topology over groups, which must be in
-// order.
-func (t *tables) expand(groups []string) *topology.Graph {
-	options := topology.Options{KeepsRoots: t.flows(), KeepsSegments: t.guards(), IgnoresTransit: !t.comparesTransit()}
+// buildGraph expands the active topology over groups, which must be sorted.
+func (t *tables) buildGraph(groups []string) *topology.Graph {
+	options := topology.Options{KeepsRoots: t.hasFlowSchema(), KeepsSegments: t.hasGuardSchema(), IgnoresTransit: !t.hasTransitSchema()}
 	var segments []*slimcppb.Segment
 	switch {
 	case UsesTemplate(t.fleet):
@@ -32,21 +31,21 @@ func (t *tables) expand(groups []string) *topology.Graph {
 		segments, options.Templates = t.fleet.GetTopology().GetSegments(), true
 	default:
 		for segment := range scan(t.segments) {
-			if len(segment.Edges) > 0 { // others link nobody
-				segments = append(segments, segment.asInFile())
+			if len(segment.Edges) > 0 { // a segment without edges links no groups
+				segments = append(segments, segment.toFileForm())
 			}
 		}
 	}
-	return topology.Build(segments, groups, t.blocked, options).Bypassing(t.graph.Bypassed()).Trusting(t.enforcers())
+	return topology.Build(segments, groups, t.blocked, options).Bypassing(t.graph.Bypassed()).Trusting(t.guardEnforcingGroups())
 }
 
-// GraphOver returns the topology as it would be if just these groups, which must be in order, were
-// present. It costs as much as a change of the topology.
-func (v *View) GraphOver(groups []string) *topology.Graph { return v.expand(groups) }
+// GraphOver returns the graph that the topology would give if exactly these groups, which must be
+// sorted, were present. It costs as much as a change of the topology.
+func (v *View) GraphOver(groups []string) *topology.Graph { return v.buildGraph(groups) }
 
-// asInFile returns a segment of the API-managed topology as a file would give it. Its names are
-// groups whatever they look like, and no group has the wildcard's name.
-func (s *Segment) asInFile() *slimcppb.Segment {
+// toFileForm converts a segment of the API-managed topology to adjacency lists, as a file has them. Its
+// group names are literal, so it drops edges with "*", which no group can be named.
+func (s *Segment) toFileForm() *slimcppb.Segment {
 	given := &slimcppb.Segment{Name: s.Name}
 	var last *slimcppb.Adjacency
 	for _, edge := range s.Edges {
@@ -65,19 +64,18 @@ func (s *Segment) asInFile() *slimcppb.Segment {
 // SegmentInfo is a segment as listings show it.
 type SegmentInfo struct {
 	Name   string
-	Groups []string    // with at least one edge, in order
-	Edges  [][2]string // each ordered, in order
+	Groups []string    // that have at least one edge, sorted
+	Edges  [][2]string // sorted; the two groups of each edge are sorted too
 }
 
-// Segments returns the topology's segments by name. Those of a file are expanded
-// for every group that has a node record; those of the API are shown as they
-// were made.
+// Segments returns the topology's segments, sorted by name. A file's segments are expanded over every
+// group that has a node record. The API's segments are returned as they were created.
 func (t *tables) Segments() []SegmentInfo {
 	if !t.ConfigManaged() {
 		return t.managedSegments()
 	}
 	var infos []SegmentInfo
-	for _, segment := range t.expand(t.groupNames()).Segments() {
+	for _, segment := range t.buildGraph(t.groupNames()).Segments() {
 		info := SegmentInfo{Name: segment.Name}
 		for _, group := range segment.Graph.Vertices() {
 			if segment.Graph.HasEdges(group) {
@@ -92,8 +90,8 @@ func (t *tables) Segments() []SegmentInfo {
 	return infos
 }
 
-// segmentCount returns how many segments a list shows: before the first node nothing
-// of a file has an edge.
+// segmentCount returns how many segments a listing shows. For a file's topology that is 0 until the
+// first node registers, since no segment has an edge before.
 func (t *tables) segmentCount() int {
 	switch {
 	case !t.ConfigManaged():
@@ -106,7 +104,7 @@ func (t *tables) segmentCount() int {
 	return len(topology.Expand(t.fleet.GetTopology(), t.groupNames()))
 }
 
-// groupNames returns the groups that have a record, in order.
+// groupNames returns the sorted names of the groups that have a node, departed or not.
 func (t *tables) groupNames() []string {
 	return t.groupsWhere(func(group *Group) bool { return group.Name != "" })
 }
@@ -120,21 +118,20 @@ func (t *tables) groupsWhere(wanted func(*Group) bool) (names []string) {
 	return names
 }
 
-// AllowedPairs yields the pairs of present groups that the topology links, each
-// ordered and once, in order.
+// AllowedPairs yields each pair of present groups that the topology links, once, with the smaller name
+// first, in sorted order.
 func (t *tables) AllowedPairs() iter.Seq2[string, string] { return pairsOf(t.graph, t.groupNames()) }
 
-// WantedPairs yields the pairs of groups that the topology links, each ordered and
-// once, in order: also those of which a group has no present node, as long as it has
-// a record, or an operator has linked it by name.
+// WantedPairs yields each pair of groups that the topology links. Unlike AllowedPairs, it includes
+// groups without a present node, as long as the state still has one of their nodes or an operator has
+// linked them by name.
 func (t *tables) WantedPairs() iter.Seq2[string, string] {
-	groups := t.wantedGroups()
-	return pairsOf(t.expand(groups), groups)
+	groups := t.knownOrConfiguredGroups()
+	return pairsOf(t.buildGraph(groups), groups)
 }
 
-// wantedGroups returns the groups that have a record or an end of a link of the
-// API-managed topology, in order.
-func (t *tables) wantedGroups() []string {
+// knownOrConfiguredGroups returns, sorted, the groups that have a node record or an edge in the API-managed topology.
+func (t *tables) knownOrConfiguredGroups() []string {
 	groups := t.groupNames()
 	if !t.ConfigManaged() {
 		for segment := range scan(t.segments) {
@@ -147,7 +144,7 @@ func (t *tables) wantedGroups() []string {
 	return slices.Compact(groups)
 }
 
-// pairsOf yields each edge of a graph at these groups once, in order.
+// pairsOf yields each edge that these groups have in a graph, once, in order.
 func pairsOf(graph *topology.Graph, groups []string) iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		for _, group := range groups {

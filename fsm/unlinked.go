@@ -6,27 +6,26 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A group that comes gets its links, and a topology that changes ends some and asks for
-// others. In a mesh of n groups that is n links for each of them, and whatever else the
-// log holds would wait behind all of them. So an entry makes and ends a bounded number
-// of links (from schema 2 on). Groups whose turn did not come are remembered in the
-// state, and the leader has the log go on with them, an entry at a time (MakeLinks).
+// A new group needs links, and a changed topology deletes some links and requires others. In a mesh of
+// n groups that is n links for each group, and all later log entries would wait for them. So from
+// schema 2 on, one entry creates and deletes a bounded number of links. The state stores the groups
+// that are left, and the leader continues with them, one MakeLinks entry at a time.
 
 const (
-	// entryLinkBudget bounds what one entry spends on comparing links with the topology:
-	// one for each pair of groups that it looks at and for each further segment in which
-	// it looks for them, and linkCost for each link that it makes or ends.
+	// entryLinkBudget is how much work one entry may spend on comparing links with the topology. Each
+	// pair of groups that it compares costs 1, and so does each additional segment that it searches.
+	// Each link that it creates or deletes costs linkCost.
 	entryLinkBudget = 16_384
 	linkCost        = 128
 )
 
-// UnlinkedGroups returns how many groups have links that have yet to be compared with
+// UnlinkedGroups returns the number of groups whose links have yet to be created or deleted to match
 // the topology.
 func (t *tables) UnlinkedGroups() int { return t.unlinked.len() }
 
-// unlinkedPair reports whether the link of two groups has yet to be compared with the
-// topology.
-func (t *tables) unlinkedPair(a, b string) bool {
+// awaitsTopologySync reports whether a later MakeLinks command has yet to check the link of two groups
+// against the topology.
+func (t *tables) awaitsTopologySync(a, b string) bool {
 	for _, pair := range [][2]string{{a, b}, {b, a}} {
 		if rest, ok := t.unlinked.get(UnlinkedGroup{Group: pair[0]}); ok && rest.NextPeer <= pair[1] {
 			return true
@@ -35,39 +34,41 @@ func (t *tables) unlinkedPair(a, b string) bool {
 	return false
 }
 
-// makeLinks goes on where earlier entries stopped.
+// makeLinks goes on creating and deleting links to match the topology, where earlier log entries ran
+// out of budget.
 func (a *applier) makeLinks(*slimcppb.MakeLinks) Result {
 	for *a.linkBudget > 0 {
 		rest, ok := a.unlinked.first()
 		if !ok {
 			break
 		}
-		a.compareLinks(rest, "")
-		*a.linkBudget-- // for a group that lacks nothing, too
+		a.syncGroupWithTopology(rest, "")
+		*a.linkBudget-- // a group costs something even if it lacks no link
 	}
 	return Result{}
 }
 
-// compareLinks ends the links of a group that the topology does not allow and makes
-// those that the group lacks, in order of the peers' names, as far as the entry's
-// budget goes; the rest is left to MakeLinks. The preferred node, if any, dials.
-func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
+// syncGroupWithTopology deletes the links of a group that the topology does not allow, and creates
+// those that the group lacks, in the order of the other groups' names. Work beyond the log entry's
+// budget is left to a later MakeLinks command. prefer, which may be empty, is the id of the node that
+// should dial if it can.
+func (a *applier) syncGroupWithTopology(rest UnlinkedGroup, prefer string) {
 	group := rest.Group
 	if *a.linkBudget <= 0 {
 		a.unlinked.set(rest)
 		return
 	}
-	// The group's segments are asked for its neighbours; versions before FlowSchema charge all
-	// segments. This comes afterwards, so that each entry gets on.
+	// Finding the group's neighbours uses up budget for each of the group's segments, or before schema
+	// 5 for all segments. That cost is subtracted at the end, so that every log entry makes progress.
 	segments := a.graph.SegmentCount()
-	if a.flows() {
+	if a.hasFlowSchema() {
 		segments = a.graph.SegmentCount(group)
 	}
 	defer func() { *a.linkBudget -= max(0, segments-1) }()
 	wanted := a.graph.Neighbors(group)
 	at, _ := slices.BinarySearch(wanted, rest.NextPeer)
 	wanted = wanted[at:]
-	linked := slices.Collect(a.linkedFrom(group, rest.NextPeer))
+	linked := slices.Collect(a.linkedGroupsFrom(group, rest.NextPeer))
 	for len(wanted)+len(linked) > 0 {
 		peer := nextPeer(wanted, linked)
 		if *a.linkBudget <= 0 {
@@ -78,15 +79,15 @@ func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
 		allowed, exists := len(wanted) > 0 && wanted[0] == peer, len(linked) > 0 && linked[0] == peer
 		switch {
 		case allowed && exists:
-			a.turnLink(group, peer)
+			a.reverseLinkIfForbidden(group, peer)
 		case exists:
 			if link, ok := a.LinkBetween(group, peer); ok {
-				a.deleteLink(link, notAllowed)
+				a.deleteLink(link, reasonNotAllowed)
 				*a.linkBudget -= linkCost
 			}
 		case a.LinksFull():
-			a.linksLimited = true
-		case a.mayLink(group, peer):
+			a.hitLinkLimit = true
+		case a.canCreateLink(group, peer):
 			a.createLink(group, peer, prefer)
 			*a.linkBudget -= linkCost
 		}
@@ -100,10 +101,10 @@ func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
 	a.unlinked.delete(UnlinkedGroup{Group: group})
 }
 
-// notAllowed is why a link ends that the topology no longer asks for.
-const notAllowed = "the topology no longer links the groups"
+// reasonNotAllowed is the status message of a link that is deleted because the topology no longer has its edge.
+const reasonNotAllowed = "the topology no longer links the groups"
 
-// nextPeer returns the first of two ascending lists, of which one may be empty.
+// nextPeer returns the smaller first element of two sorted lists, one of which may be empty.
 func nextPeer(wanted, linked []string) string {
 	switch {
 	case len(wanted) == 0:
@@ -114,9 +115,9 @@ func nextPeer(wanted, linked []string) string {
 	return min(wanted[0], linked[0])
 }
 
-// mayLink reports whether createLink may make a link of two groups, without a look at
-// their nodes.
-func (t *tables) mayLink(group, peer string) bool {
+// canCreateLink reports whether createLink may succeed for two groups. It uses only the groups'
+// counters, and visits none of their nodes.
+func (t *tables) canCreateLink(group, peer string) bool {
 	ours, known := t.Group(group)
 	theirs, peerKnown := t.Group(peer)
 	if !known || !peerKnown || ours.Connected == 0 || theirs.Connected == 0 {

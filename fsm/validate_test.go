@@ -55,7 +55,7 @@ func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
 		says   string
 	}{
 		"index without end":      {func(s *tables) { s.meta.Index = math.MaxUint64 - 100 }, "the index is 18446744073709551515"},
-		"index beyond all":       {func(s *tables) { s.meta.Index = maxNumber + 1 }, "the index is"},
+		"index beyond all":       {func(s *tables) { s.meta.Index = maxCounterValue + 1 }, "the index is"},
 		"generation without end": {func(s *tables) { s.meta.Generation = math.MaxUint64 }, "the generation is"},
 		"no generation":          {func(s *tables) { s.meta.Generation = 0 }, "the generation is 0"},
 		"term without end":       {func(s *tables) { s.meta.Term = math.MaxUint64 }, "the term is"},
@@ -92,7 +92,7 @@ func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
 		}, "are mutually exclusive"},
 		"an error without end": {func(s *tables) {
 			withTemplate(s, testTemplate, nil)
-			s.rendered.Error = strings.Repeat("x", maxRenderedError+1)
+			s.rendered.Error = strings.Repeat("x", maxRenderedErrorBytes+1)
 		}, "the error of the template has 1025 bytes"},
 		"too many segments": {func(s *tables) {
 			withTemplate(s, testTemplate, make([]*slimcppb.Segment, MaxRenderedSegments+1))
@@ -154,10 +154,10 @@ func TestAFileIsJudgedByTheCluster(t *testing.T) {
 		good   bool
 	}{
 		"as it is":           {func(*meta) {}, true},
-		"index at the limit": {func(m *meta) { m.Index = own.Index + maxRestoreStep }, true},
-		"index above it":     {func(m *meta) { m.Index = own.Index + maxRestoreStep + 1 }, false},
-		"generation above":   {func(m *meta) { m.Generation = own.Generation + maxRestoreStep + 1 }, false},
-		"term above":         {func(m *meta) { m.Term = own.Term + maxRestoreStep + 1 }, false},
+		"index at the limit": {func(m *meta) { m.Index = own.Index + maxRestoreLead }, true},
+		"index above it":     {func(m *meta) { m.Index = own.Index + maxRestoreLead + 1 }, false},
+		"generation above":   {func(m *meta) { m.Generation = own.Generation + maxRestoreLead + 1 }, false},
+		"term above":         {func(m *meta) { m.Term = own.Term + maxRestoreLead + 1 }, false},
 		"clock far ahead":    {func(m *meta) { m.Clock = fresh.clock.AddDate(10, 0, 0) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {

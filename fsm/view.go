@@ -6,17 +6,16 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// View is the whole state at one log index. It is immutable and may be used by
-// any number of goroutines for as long as they like; an old one keeps the
-// memory of what has changed since.
+// View is the whole state at one log index. It is immutable, and any number of goroutines may use it
+// for any length of time. An old view retains the old version of every record that has changed since.
 type View struct {
 	tables
 
-	// recentGraph is made when a listing first needs it.
-	recentOnce  sync.Once
-	recentGraph *topology.Graph
-	// forwarders has the results of connectedForwarders, by forest.
-	forwarders sync.Map
+	// graphWithDepartedOnce builds graphWithDepartedCache when a listing first needs it.
+	graphWithDepartedOnce  sync.Once
+	graphWithDepartedCache *topology.Graph
+	// forwardersCache caches the results of connectedForwarders, by forest.
+	forwardersCache sync.Map
 }
 
 // Snapshot returns the view as a snapshot to be written.

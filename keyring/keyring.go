@@ -20,27 +20,28 @@ var ErrNoKey = errors.New("encryption key is missing")
 // Keyring holds a replica's keys, the preferred one first. The zero value has none, and
 // leaves secrets in plaintext. Any goroutine may use it.
 type Keyring struct {
-	keys    []key
-	replica func() string
+	keys      []key
+	replicaID func() string
 }
 
 type key struct {
-	id     string
-	aead   cipher.AEAD
-	nonces []byte // the key from which they are derived
+	id       string
+	aead     cipher.AEAD
+	nonceKey []byte // HMAC key from which nonces are derived
 }
 
-// New returns a keyring. replica returns the id of the replica that has it.
+// New returns a keyring with the given keys, the preferred one first. replica returns the id of the
+// local replica.
 func New(replica func() string, keys ...[]byte) Keyring {
-	k := Keyring{replica: replica}
+	k := Keyring{replicaID: replica}
 	for _, material := range keys {
-		aead, _ := chacha20poly1305.NewX(derive(material, "encryption")) // the length is right
-		k.keys = append(k.keys, key{id: hex.EncodeToString(derive(material, "id")[:8]), aead: aead, nonces: derive(material, "nonces")})
+		aead, _ := chacha20poly1305.NewX(deriveHMAC(material, "encryption")) // cannot fail: the derived key has the right length
+		k.keys = append(k.keys, key{id: hex.EncodeToString(deriveHMAC(material, "id")[:8]), aead: aead, nonceKey: deriveHMAC(material, "nonces")})
 	}
 	return k
 }
 
-func derive(key []byte, from ...string) []byte {
+func deriveHMAC(key []byte, from ...string) []byte {
 	mac := hmac.New(sha256.New, key)
 	fmt.Fprintf(mac, "slim-cp %x", from)
 	return mac.Sum(nil)
@@ -55,15 +56,15 @@ func (k Keyring) IDs() []string {
 	return ids
 }
 
-// encrypt binds a secret to its group. The nonce is derived from both, so a request that is
-// sent again, to any replica, is the same command (protocol X1). All that this reveals is
+// encrypt encrypts a secret, with its group as associated data. The nonce is derived from both, so a
+// request that is retried at any replica gives the same command (protocol X1). That reveals only
 // whether a group got the same secret twice.
 func (k key) encrypt(group string, value []byte) *slimcppb.GroupSecret {
-	nonce := slices.Clip(derive(k.nonces, group, string(value))[:chacha20poly1305.NonceSizeX])
+	nonce := slices.Clip(deriveHMAC(k.nonceKey, group, string(value))[:chacha20poly1305.NonceSizeX])
 	return &slimcppb.GroupSecret{Group: group, KeyId: k.id, Secret: k.aead.Seal(nonce, nonce, value, []byte(group))}
 }
 
-// keyOf returns the key of an encrypted secret.
+// keyOf returns the key with the given id, which a group's secret needs, or ErrNoKey.
 func (k Keyring) keyOf(group, id string) (key, error) {
 	at := slices.IndexFunc(k.keys, func(key key) bool { return key.id == id })
 	if at < 0 {

@@ -13,16 +13,16 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// others returns the other members, as they have described themselves.
-func (k Keyring) others(view *fsm.View) []*fsm.Replica {
+// otherReplicas returns the records of the other replicas that have started and were not removed.
+func (k Keyring) otherReplicas(view *fsm.View) []*fsm.Replica {
 	return slices.DeleteFunc(slices.Collect(view.Replicas()), func(r *fsm.Replica) bool {
-		return r.Removed || r.BootID == "" || k.replica != nil && r.ID == k.replica()
+		return r.Removed || r.BootID == "" || k.replicaID != nil && r.ID == k.replicaID()
 	})
 }
 
-// lacking returns a member that does not have a key, "" if all have it.
-func (k Keyring) lacking(view *fsm.View, key key) string {
-	for _, replica := range k.others(view) {
+// replicaLacking returns the id of another replica that does not have the key, or "" if all have it.
+func (k Keyring) replicaLacking(view *fsm.View, key key) string {
+	for _, replica := range k.otherReplicas(view) {
 		if !slices.Contains(replica.EncryptionKeys, key.id) {
 			return replica.ID
 		}
@@ -30,18 +30,18 @@ func (k Keyring) lacking(view *fsm.View, key key) string {
 	return ""
 }
 
-// shared returns the first key that all members have. Without one it returns the first
-// key, and false. There must be a key.
-func (k Keyring) shared(view *fsm.View) (key, bool) {
-	at := slices.IndexFunc(k.keys, func(key key) bool { return k.lacking(view, key) == "" })
+// firstSharedKey returns the first key that all replicas have. If there is none, it returns the first
+// key and false. The keyring must not be empty.
+func (k Keyring) firstSharedKey(view *fsm.View) (key, bool) {
+	at := slices.IndexFunc(k.keys, func(key key) bool { return k.replicaLacking(view, key) == "" })
 	return k.keys[max(at, 0)], at >= 0
 }
 
-// Encrypt returns a secret as it is proposed. Once any member has a key, no secret is
-// proposed in plaintext. The error is ErrNoKey or fsm.ErrInactiveSchema.
+// Encrypt returns a secret in the form in which it is proposed to the log. Once any replica has a key,
+// no secret is proposed in plaintext. The error is ErrNoKey or fsm.ErrInactiveSchema.
 func (k Keyring) Encrypt(view *fsm.View, group string, value []byte) (*slimcppb.GroupSecret, error) {
 	if len(k.keys) == 0 {
-		for _, replica := range k.others(view) {
+		for _, replica := range k.otherReplicas(view) {
 			if len(replica.EncryptionKeys) > 0 {
 				return nil, fmt.Errorf("%w: %s encrypts secrets, but this replica has no encryption.keys", ErrNoKey, replica.ID)
 			}
@@ -51,14 +51,15 @@ func (k Keyring) Encrypt(view *fsm.View, group string, value []byte) (*slimcppb.
 	if view.ActiveSchema() < fsm.SecuritySchema {
 		return nil, fmt.Errorf("%w: encryption.keys needs \"slim-cp cluster finalize-upgrade\"", fsm.ErrInactiveSchema)
 	}
-	key, ok := k.shared(view)
-	if !ok { // that member would stop taking nodes
-		return nil, fmt.Errorf("%w: %s does not have key %s yet", ErrNoKey, k.lacking(view, key), key.id)
+	key, ok := k.firstSharedKey(view)
+	if !ok { // a replica without the key would stop accepting nodes
+		return nil, fmt.Errorf("%w: %s does not have key %s yet", ErrNoKey, k.replicaLacking(view, key), key.id)
 	}
 	return key.encrypt(group, value), nil
 }
 
-// Import is an fsm.SecretImporter.
+// Import decrypts a stored secret and its old secret, and encrypts them again as Encrypt does. It is an
+// fsm.SecretImporter.
 func (k Keyring) Import(view *fsm.View, secret *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error) {
 	value, err := k.Decrypt(secret)
 	if err != nil {
@@ -70,17 +71,21 @@ func (k Keyring) Import(view *fsm.View, secret *slimcppb.GroupSecret) (*slimcppb
 	}
 	imported.UntilUnixNanos = secret.GetUntilUnixNanos()
 	if old := secret.GetOld(); old != nil {
-		// An old secret whose key is lost proves nothing, and must not keep the new one back.
+		// The error is ignored: an old secret whose key is lost can verify no token, and must not block
+		// the import of the new secret.
 		imported.Old, _ = k.Import(view, old)
 	}
 	return imported, nil
 }
 
-// EncryptFleet returns a fleet configuration as it is proposed. A secret that is active
-// already keeps its stored form, so the result can be compared with the active one. One that
-// is to be kept needs no key: it is that of the active configuration, or else the one that a
-// command has set. As an old secret it is the one that the new one has replaced: after A, both
-// [B, keep] and a second [B, keep] give B and A.
+// EncryptFleet returns a fleet configuration with its secrets in the form in which they are proposed. A
+// secret that is already active keeps its stored form, so that the result can be compared with the
+// active configuration.
+//
+// A secret that is given as "keep" needs no key. It stands for the secret in the active configuration,
+// or else the one that was set through the API. In the place of the old secret, "keep" stands for the
+// secret that the new one replaces: if A is active, [B, keep] gives B and A, also when it is applied
+// twice.
 func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*slimcppb.FleetConfig, error) {
 	active := map[string]*slimcppb.GroupSecret{}
 	for _, secret := range view.Fleet().GetSecrets() {
@@ -111,7 +116,9 @@ func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*sli
 	return fleet, nil
 }
 
-// storedForm returns one secret of a file as it is proposed, nil if there is none to keep.
+// storedForm returns wanted, a secret from a configuration file, in the form in which it is proposed to
+// the log. It reuses stored, the active secret, if the value is the same or wanted is "keep". It
+// returns nil for "keep" if there is no stored secret.
 func (k Keyring) storedForm(view *fsm.View, wanted, stored *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error) {
 	if value, err := k.Decrypt(stored); !wanted.GetKeep() && (stored == nil || err != nil || !hmac.Equal(value, wanted.GetSecret())) {
 		return k.Encrypt(view, wanted.GetGroup(), wanted.GetSecret())
@@ -122,12 +129,12 @@ func (k Keyring) storedForm(view *fsm.View, wanted, stored *slimcppb.GroupSecret
 	return &slimcppb.GroupSecret{Group: stored.GetGroup(), Secret: stored.GetSecret(), KeyId: stored.GetKeyId()}, nil
 }
 
-// encrypts reports whether a key encrypts a secret, and the old one too.
-func (k key) encrypts(secret fsm.Secret) bool {
+// hasEncrypted reports whether a secret, and its old secret if any, is encrypted with this key.
+func (k key) hasEncrypted(secret fsm.Secret) bool {
 	return secret.KeyID == k.id && (secret.Old == nil || secret.Old.GetKeyId() == k.id)
 }
 
-// Check returns ErrNoKey if this replica lacks the key of a secret by which nodes register.
+// Check returns ErrNoKey if this replica lacks the key of a secret that nodes register with.
 func (k Keyring) Check(view *fsm.View) error {
 	if view.Fleet().GetRegistrationAuth() != fsm.SharedSecret {
 		return nil
@@ -143,7 +150,7 @@ func (k Keyring) Check(view *fsm.View) error {
 	return nil
 }
 
-// Lacks returns the id of a key that some secret needs and the keyring does not have, "" if there is none.
+// Lacks returns the id of a key that some secret needs and the keyring does not have, or "" if there is none.
 func (k Keyring) Lacks(view *fsm.View) string {
 	ids := k.IDs()
 	for secret := range view.Secrets() {
@@ -154,13 +161,13 @@ func (k Keyring) Lacks(view *fsm.View) string {
 	return ""
 }
 
-// Note tells an operator what is left until the first key encrypts every secret, "" if
-// nothing is.
+// Note returns a message for operators about what remains to be done until the first key encrypts every
+// secret, or "" if nothing does.
 func (k Keyring) Note(view *fsm.View) string {
 	if err := k.Check(view); err != nil {
 		return err.Error()
 	}
-	for _, replica := range k.others(view) {
+	for _, replica := range k.otherReplicas(view) {
 		if ids := replica.EncryptionKeys; len(ids) > 0 && !slices.Contains(k.IDs(), ids[0]) {
 			return fmt.Sprintf("encryption: pending until this replica has key %s, which %s lists first", ids[0], replica.ID)
 		}
@@ -172,41 +179,42 @@ func (k Keyring) Note(view *fsm.View) string {
 		return `encryption: pending until you run "slim-cp cluster finalize-upgrade"`
 	}
 	first := k.keys[0]
-	if replica := k.lacking(view, first); replica != "" {
+	if replica := k.replicaLacking(view, first); replica != "" {
 		return fmt.Sprintf("encryption: pending until %s has key %s too", replica, first.id)
 	}
 	for secret := range view.Secrets() {
-		if !first.encrypts(secret) {
+		if !first.hasEncrypted(secret) {
 			return fmt.Sprintf("encryption: pending until the leader has encrypted all secrets with key %s; list it first on every replica", first.id)
 		}
 	}
 	return ""
 }
 
-// rotationBytes of secrets end a command of Rotation.
-const rotationBytes = 64 << 10
+// maxRotationBytes is the most bytes of secrets that Rotation puts into one command, unless a single
+// secret is larger.
+const maxRotationBytes = 64 << 10
 
-// Rotation returns a command that encrypts some secrets with the first key that all members
-// have, nil if there is nothing to do.
+// Rotation returns a command that re-encrypts the next batch of secrets with the first key that all
+// replicas have, or nil if there is nothing to do.
 func (k Keyring) Rotation(view *fsm.View) *slimcppb.Command {
 	if len(k.keys) == 0 || view.ActiveSchema() < fsm.SecuritySchema {
 		return nil
 	}
-	key, ok := k.shared(view)
+	key, ok := k.firstSharedKey(view)
 	if !ok {
 		return nil
 	}
 	change, size := &slimcppb.EncryptSecrets{}, 0
 	for secret, ofFile := range view.Secrets() {
-		if key.encrypts(secret) {
+		if key.hasEncrypted(secret) {
 			continue
 		}
 		encrypted, err := k.Import(view, secret.Proto())
 		if err != nil {
-			continue // Check reports it
+			continue // Check reports the missing key
 		}
 		next := &slimcppb.EncryptedSecret{Secret: encrypted, Index: secret.Index, OfFile: ofFile}
-		if size += proto.Size(next); size > rotationBytes && len(change.Secrets) > 0 {
+		if size += proto.Size(next); size > maxRotationBytes && len(change.Secrets) > 0 {
 			break
 		}
 		change.Secrets = append(change.Secrets, next)

@@ -37,7 +37,7 @@ func TestChannelsOfTenantsAreNoDeadEnd(t *testing.T) {
 
 // The hub and tenant b share one service or channel. Tenant c reaches the hub, but b has no way back to c.
 func TestOnlyIDsInPairsAreAChannel(t *testing.T) {
-	const long = 2 * channelids.UnpairedLimit
+	const long = 2 * channelids.UnpairedTimeout
 	for name, test := range map[string]struct {
 		ids     map[string][]int
 		age     time.Duration

@@ -90,7 +90,7 @@ func (s *sitesAwaitedAfterRestore) mayNeedRoute(view *fsm.View, node *fsm.Node, 
 	}
 	var groups []string
 	if name.Record != nil {
-		if !channelids.Of(view, name.Record.Name).Paired() {
+		if !channelids.CountOf(view, name.Record.Name).AllIDsPaired() {
 			return false // The application is known to run elsewhere. Only a channel may have members at an unread site too.
 		}
 		groups = name.Record.Groups()

@@ -106,14 +106,14 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 func hasUnpinnedEntry(entries []*controllerpb.RouteEntry, key fsm.NameKey) bool {
 	return slices.ContainsFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 		name, err := fsm.ParseName(entry.GetName())
-		return err == nil && name == key.Name() && !pin.IsMarked(entry.GetName())
+		return err == nil && name == key.Name() && !pin.IsPinned(entry.GetName())
 	})
 }
 
 func namesWithPinSuffix(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
 	hasSuffix := map[fsm.NameKey]bool{}
 	for _, entry := range entries {
-		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsMarked(entry.GetName()) {
+		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsPinned(entry.GetName()) {
 			hasSuffix[name.Key()] = true
 		}
 	}

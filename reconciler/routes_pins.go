@@ -37,8 +37,8 @@ import (
 // route, and a temporary one that is used while a route is being pinned.
 const (
 	plainText   = ""
-	pinnedText  = pin.Mark
-	interimText = pin.Mark + pin.Mark
+	pinnedText  = pin.Suffix
+	interimText = pin.Suffix + pin.Suffix
 )
 
 func nameSuffix(isPinned bool) string {
@@ -50,7 +50,7 @@ func nameSuffix(isPinned bool) string {
 
 // pinnedBytes is the most that a pin adds to a route in an encoded command: the suffix, and one more
 // byte for each of the four enclosing length prefixes.
-const pinnedBytes = len(pin.Mark) + 4
+const pinnedBytes = len(pin.Suffix) + 4
 
 // wantsPins reports whether the node's routes of a name should be pinned.
 func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {

@@ -8,8 +8,8 @@ import (
 // Builder collects the vertices and edges of a Graph, in any order. It is not
 // safe for concurrent use.
 type Builder struct {
-	shared    *Vertices        // all of them are in the graph; nil: none are
-	ids       map[string]int32 // name to a number in order of arrival, those of shared first
+	shared    *Vertices        // vertices that the graph has from the start; may be nil
+	ids       map[string]int32 // number of each added vertex, in order of arrival, after those of shared
 	edges     []edge
 	universal map[int32]struct{}
 }
@@ -21,8 +21,8 @@ func NewBuilder() *Builder {
 	return &Builder{ids: make(map[string]int32), universal: make(map[int32]struct{})}
 }
 
-// Vertices is a set of vertices that many graphs have in common: each graph that has
-// these and no others keeps no names of its own. It never changes.
+// Vertices is an immutable set of vertices that many graphs can share. A graph with exactly these
+// vertices stores no names of its own.
 type Vertices struct {
 	names []string
 	index map[string]int32
@@ -44,7 +44,7 @@ func (v *Vertices) Has(name string) bool {
 	return ok
 }
 
-// VertexSet returns the graph's vertices, for another graph that has the same.
+// VertexSet returns the graph's vertices, so that another graph can share them.
 func (g *Graph) VertexSet() *Vertices { return &Vertices{names: g.names, index: g.index} }
 
 // NewBuilderWith returns a builder of a graph that has these vertices, and no edges yet.
@@ -55,12 +55,12 @@ func NewBuilderWith(vertices *Vertices) *Builder {
 }
 
 // AddVertex adds a vertex. A vertex that exists is left as it is.
-func (b *Builder) AddVertex(name string) { b.id(name) }
+func (b *Builder) AddVertex(name string) { b.vertexID(name) }
 
 // AddEdge adds an undirected edge and those of its ends that are missing. An
 // edge that exists is left as it is, and a vertex gets no edge to itself.
 func (b *Builder) AddEdge(from, to string) {
-	f, t := b.id(from), b.id(to)
+	f, t := b.vertexID(from), b.vertexID(to)
 	if f != t {
 		b.edges = append(b.edges, edge{f, t})
 	}
@@ -70,10 +70,10 @@ func (b *Builder) AddEdge(from, to string) {
 // other vertex, also to those that are added later. This is the form for a
 // group whose neighbours are "*": it costs one flag and not an edge per group.
 func (b *Builder) AddUniversal(name string) {
-	b.universal[b.id(name)] = struct{}{}
+	b.universal[b.vertexID(name)] = struct{}{}
 }
 
-func (b *Builder) id(name string) int32 {
+func (b *Builder) vertexID(name string) int32 {
 	shared := 0
 	if b.shared != nil {
 		if id, ok := b.shared.index[name]; ok {
@@ -89,23 +89,23 @@ func (b *Builder) id(name string) int32 {
 	return id
 }
 
-// Build returns the graph of what was added so far. The builder may be used on.
+// Build returns the graph of what was added so far. The builder remains usable.
 func (b *Builder) Build() *Graph {
-	vertices, rank := b.vertices()
+	vertices, rank := b.sortedVertices()
 	g := &Graph{names: vertices.names, index: vertices.index}
 	g.isUniversal = make([]bool, len(g.names))
-	for id := range b.universal { // any order: each sets a place of its own
-		g.isUniversal[ranked(rank, id)] = true
+	for id := range b.universal { // any order: each iteration sets its own element
+		g.isUniversal[sortedID(rank, id)] = true
 	}
 	explicit := b.adjacency(rank, g.isUniversal)
-	g.promote(explicit)
-	g.pack(explicit)
+	g.markUniversal(explicit)
+	g.packEdges(explicit)
 	return g
 }
 
-// vertices returns the vertices, and for each number in order of arrival its place among
-// them, nil if they are the same.
-func (b *Builder) vertices() (all *Vertices, rank []int32) {
+// sortedVertices returns all vertices, and rank, which maps each vertex's number in the builder to its
+// position in sorted order. rank is nil if the two are the same.
+func (b *Builder) sortedVertices() (all *Vertices, rank []int32) {
 	if b.shared != nil && len(b.ids) == 0 {
 		return b.shared, nil
 	}
@@ -119,29 +119,29 @@ func (b *Builder) vertices() (all *Vertices, rank []int32) {
 	for id, name := range shared {
 		rank[id] = all.index[name]
 	}
-	for name, id := range b.ids { // any order: each sets a place of its own
+	for name, id := range b.ids { // any order: each iteration sets its own element
 		rank[id] = all.index[name]
 	}
 	return all, rank
 }
 
-func ranked(rank []int32, id int32) int32 {
+func sortedID(rank []int32, id int32) int32 {
 	if rank == nil {
 		return id
 	}
 	return rank[id]
 }
 
-// adjacency lists for each vertex its explicit neighbours, ascending and
-// without duplicates; no lists at all if there are no edges. Edges at a universal vertex
-// are implied and left out.
+// adjacency returns for each vertex its explicit neighbours, ascending and without duplicates. It
+// returns no lists at all if there are no edges. Edges at a universal vertex, one that is adjacent to
+// all others, are implied and left out.
 func (b *Builder) adjacency(rank []int32, universal []bool) [][]int32 {
 	if len(b.edges) == 0 {
 		return nil
 	}
 	lists := make([][]int32, len(universal))
 	for _, e := range b.edges {
-		x, y := ranked(rank, e.a), ranked(rank, e.b)
+		x, y := sortedID(rank, e.a), sortedID(rank, e.b)
 		if universal[x] || universal[y] {
 			continue
 		}
@@ -155,9 +155,9 @@ func (b *Builder) adjacency(rank []int32, universal []bool) [][]int32 {
 	return lists
 }
 
-// promote marks the vertices as universal whose explicit edges reach everybody,
-// so that a graph has one form however it was described.
-func (g *Graph) promote(explicit [][]int32) {
+// markUniversal marks each vertex that is adjacent to all others as universal, so that a graph has one
+// representation however it was described.
+func (g *Graph) markUniversal(explicit [][]int32) {
 	declared := 0
 	for _, universal := range g.isUniversal {
 		if universal {
@@ -176,9 +176,9 @@ func (g *Graph) promote(explicit [][]int32) {
 	}
 }
 
-// pack copies the edges between vertices that are not universal into one array, of which
-// there is none without such edges.
-func (g *Graph) pack(explicit [][]int32) {
+// packEdges copies the edges between vertices that are not universal into targets and offsets. Both
+// stay nil if there are no such edges.
+func (g *Graph) packEdges(explicit [][]int32) {
 	keep := func(v int, w int32) bool { return !g.isUniversal[v] && !g.isUniversal[w] }
 	total := 0
 	for v, list := range explicit {
@@ -203,8 +203,8 @@ func (g *Graph) pack(explicit [][]int32) {
 	}
 }
 
-// Induced returns the part of the graph between those of its vertices that are among some names,
-// which must be in order. It costs the graph, not the names.
+// Induced returns the subgraph of those vertices that are in names, which must be sorted. Its cost
+// depends on the size of the graph, not on the number of names.
 func (g *Graph) Induced(names []string) *Graph {
 	kept := &Vertices{index: make(map[string]int32, min(len(names), len(g.names)))}
 	rank := make([]int32, len(g.names))
@@ -226,7 +226,7 @@ func (g *Graph) Induced(names []string) *Graph {
 		if g.isUniversal[v] {
 			b.universal[id] = struct{}{}
 		}
-		for _, w := range g.explicit(int32(v)) {
+		for _, w := range g.explicitNeighbors(int32(v)) {
 			if rank[w] > id {
 				b.edges = append(b.edges, edge{id, rank[w]})
 			}

@@ -8,8 +8,8 @@ import (
 // Graph is an undirected graph of named vertices. It never changes, so it may
 // be read by any number of goroutines. The zero value is an empty graph.
 type Graph struct {
-	names []string         // ascending; a vertex is its place in here, so that order of numbers = order of names
-	index map[string]int32 // name to place
+	names []string         // sorted; a vertex's number is its position here, so numbers sort like names
+	index map[string]int32 // maps a name to its vertex number
 
 	universal   []int32 // the vertices that are adjacent to all others, ascending
 	isUniversal []bool
@@ -37,13 +37,13 @@ func (g *Graph) Adjacent(a, b string) bool {
 	return okX && okY && x != y && g.adjacent(x, y)
 }
 
-// adjacent is Adjacent for two different vertices of the graph.
+// adjacent reports whether an edge joins two vertices, given by number. They must be different.
 func (g *Graph) adjacent(x, y int32) bool {
 	if g.isUniversal[x] || g.isUniversal[y] {
 		return true
 	}
-	list, want := g.explicit(x), y
-	if other := g.explicit(y); len(other) < len(list) {
+	list, want := g.explicitNeighbors(x), y
+	if other := g.explicitNeighbors(y); len(other) < len(list) {
 		list, want = other, x
 	}
 	_, found := slices.BinarySearch(list, want)
@@ -59,7 +59,7 @@ func (g *Graph) Degree(name string) int {
 	case g.isUniversal[v]:
 		return len(g.names) - 1
 	default:
-		return len(g.universal) + len(g.explicit(v))
+		return len(g.universal) + len(g.explicitNeighbors(v))
 	}
 }
 
@@ -85,7 +85,7 @@ func (g *Graph) Neighbors(name string) iter.Seq[string] {
 // Vertices returns a copy of the vertices' names in ascending order.
 func (g *Graph) Vertices() []string { return slices.Clone(g.names) }
 
-// EdgeCount returns the number of edges, without a look at each.
+// EdgeCount returns the number of edges, in constant time.
 func (g *Graph) EdgeCount() int {
 	all, universal := len(g.names), len(g.universal)
 	return universal*(universal-1)/2 + universal*(all-universal) + len(g.targets)/2
@@ -120,9 +120,9 @@ func (g *Graph) Simplicial(name string) bool {
 	if g.isUniversal[v] {
 		return len(g.universal) == len(g.names)
 	}
-	list := g.explicit(v)
+	list := g.explicitNeighbors(v)
 	for _, w := range list {
-		if len(g.explicit(w)) < len(list) { // w lacks an edge to v or to one of the others
+		if len(g.explicitNeighbors(w)) < len(list) { // w lacks an edge to v or to one of the others
 			return false
 		}
 	}
@@ -136,9 +136,9 @@ func (g *Graph) Simplicial(name string) bool {
 	return true
 }
 
-// explicit returns the neighbours of a vertex that is not universal, as far as
-// they are not universal either.
-func (g *Graph) explicit(v int32) []int32 {
+// explicitNeighbors returns the stored neighbours of a vertex: those of its edges at which neither end
+// is universal.
+func (g *Graph) explicitNeighbors(v int32) []int32 {
 	if len(g.targets) == 0 {
 		return nil
 	}
@@ -156,7 +156,7 @@ func (g *Graph) neighborsFrom(v, low int32) iter.Seq[int32] {
 			}
 		}
 	}
-	return merge(atLeast(g.universal, low), atLeast(g.explicit(v), low))
+	return mergeSorted(atLeast(g.universal, low), atLeast(g.explicitNeighbors(v), low))
 }
 
 func atLeast(list []int32, low int32) []int32 {
@@ -164,8 +164,8 @@ func atLeast(list []int32, low int32) []int32 {
 	return list[at:]
 }
 
-// merge yields the elements of two ascending lists without a common element.
-func merge(a, b []int32) iter.Seq[int32] {
+// mergeSorted yields the elements of two disjoint ascending lists, in ascending order.
+func mergeSorted(a, b []int32) iter.Seq[int32] {
 	return func(yield func(int32) bool) {
 		a, b := a, b
 		for len(a) > 0 || len(b) > 0 {

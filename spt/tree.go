@@ -26,7 +26,7 @@ func (g *Graph) Tree(root string) (*Tree, bool) {
 	if !ok {
 		return nil, false
 	}
-	depth, reached := g.search(r)
+	depth, reached := g.breadthFirst(r)
 	t := &Tree{graph: g, root: r, parent: make([]int32, len(depth))}
 	for v := range depth {
 		t.parent[v] = g.parentOf(int32(v), r, depth)
@@ -36,11 +36,10 @@ func (g *Graph) Tree(root string) (*Tree, bool) {
 	return t, true
 }
 
-// search returns each vertex's distance from the root, and the vertices that
-// have one in the order in which they were found, level by level. It stops in
-// the middle of a level once everybody is reached: parents are chosen from the
-// distances afterwards, so no smaller name is missed.
-func (g *Graph) search(root int32) (depth, reached []int32) {
+// breadthFirst returns each vertex's distance from the root, and the reached vertices in the order in
+// which they were found, level by level. It stops in the middle of a level once all vertices are
+// reached. Parents are chosen from the distances afterwards, so no smaller name is missed.
+func (g *Graph) breadthFirst(root int32) (depth, reached []int32) {
 	depth = make([]int32, len(g.names))
 	for v := range depth {
 		depth[v] = unreached
@@ -68,7 +67,7 @@ func (g *Graph) search(root int32) (depth, reached []int32) {
 				visit(w, d)
 			}
 		}
-		for _, w := range g.explicit(v) {
+		for _, w := range g.explicitNeighbors(v) {
 			visit(w, d)
 		}
 	}
@@ -83,13 +82,14 @@ func (g *Graph) parentOf(v, root int32, depth []int32) int32 {
 	case 0, 1:
 		return root
 	}
-	// v is two steps away or more, so neither v nor the root is universal, and
-	// all universal vertices, if there are any, are at depth one and v at two.
+	// v is at least two steps from the root, so neither of them is universal (adjacent to all). If
+	// there are universal vertices, they are at depth one and v is at depth two, so the smallest of
+	// them is a possible parent.
 	limit := int32(len(depth))
 	if len(g.universal) > 0 {
 		limit = g.universal[0]
 	}
-	for _, w := range g.explicit(v) {
+	for _, w := range g.explicitNeighbors(v) {
 		if w > limit {
 			break
 		}
@@ -100,11 +100,11 @@ func (g *Graph) parentOf(v, root int32, depth []int32) int32 {
 	return limit
 }
 
-// sortLevels puts vertices that stand in order of depth into order of name
-// within each depth. It is a counting sort, linear in the size of the graph.
+// sortLevels sorts the reached vertices, which are in order of depth, by name within each depth. It is
+// a counting sort, linear in the size of the graph.
 func sortLevels(reached, depth []int32) {
 	deepest := depth[reached[len(reached)-1]]
-	next := make([]int32, deepest+1) // per depth the place of its next vertex
+	next := make([]int32, deepest+1) // by depth, the position for its next vertex
 	for i, v := range slices.Backward(reached) {
 		next[depth[v]] = int32(i)
 	}
@@ -119,10 +119,10 @@ func sortLevels(reached, depth []int32) {
 // Root returns the name of the root.
 func (t *Tree) Root() string { return t.graph.names[t.root] }
 
-// Parent returns the next vertex on the way to the root. It is false for the
-// root itself and for a vertex without a path to it.
+// Parent returns the next vertex on the path to the root. It returns false for the root itself, and for
+// a vertex without a path to it.
 func (t *Tree) Parent(v string) (string, bool) {
-	at, ok := t.at(v)
+	at, ok := t.reachedVertex(v)
 	if !ok || at == t.root {
 		return "", false
 	}
@@ -131,14 +131,14 @@ func (t *Tree) Parent(v string) (string, bool) {
 
 // Reached reports whether v is the root or has a path to it.
 func (t *Tree) Reached(v string) bool {
-	_, ok := t.at(v)
+	_, ok := t.reachedVertex(v)
 	return ok
 }
 
 // Depth returns the number of edges between v and the root, false if there is
 // no path. It walks that path.
 func (t *Tree) Depth(v string) (int, bool) {
-	at, ok := t.at(v)
+	at, ok := t.reachedVertex(v)
 	if !ok {
 		return 0, false
 	}
@@ -163,7 +163,7 @@ func (t *Tree) Reach() iter.Seq[string] {
 // Path returns the vertices from v up to the root, both included, nil if there
 // is no path.
 func (t *Tree) Path(v string) []string {
-	at, ok := t.at(v)
+	at, ok := t.reachedVertex(v)
 	if !ok {
 		return nil
 	}
@@ -175,8 +175,8 @@ func (t *Tree) Path(v string) []string {
 	return path
 }
 
-// at returns the number of a reached vertex.
-func (t *Tree) at(v string) (int32, bool) {
+// reachedVertex returns the number of a vertex, and false if the tree does not reach it.
+func (t *Tree) reachedVertex(v string) (int32, bool) {
 	at, ok := t.graph.index[v]
 	return at, ok && t.parent[at] != unreached
 }

@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// removed is the state of an object that no longer exists.
-	removed = "REMOVED"
-	// maxAnnouncers bounds the nodes in the event of a name.
+	// stateRemoved is the state in the event of an object that no longer exists.
+	stateRemoved = "REMOVED"
+	// maxAnnouncers is the most nodes that the event of a name lists.
 	maxAnnouncers = 8
-	// maxGroups bounds its groups.
+	// maxGroups is the most announcing groups that the event of a name lists.
 	maxGroups = 100
 )
 
-// NodeState returns the code of a node's state.
+// NodeState returns a node's state as events show it, such as "CONNECTED".
 func NodeState(node *fsm.Node) string {
 	switch {
 	case node.State == fsm.NodeDeparted:
@@ -37,22 +37,22 @@ func NodeState(node *fsm.Node) string {
 	return "CONNECTED"
 }
 
-// describer returns the event of one object in a view.
-type describer func(*fsm.View) *slimcppb.Event
+// eventBuilder returns the event that describes one object's state in a view.
+type eventBuilder func(*fsm.View) *slimcppb.Event
 
-// touched yields each object that the changes may have touched, once. The feed does not
-// name replicas, but there are few.
-func touched(changes fsm.Changes, before, view *fsm.View) iter.Seq[describer] {
-	return func(yield func(describer) bool) {
-		_ = each(yield, slices.Values(changes.Nodes), func(id string) string { return id }, nodeEvent) &&
-			each(yield, slices.Values(changes.Links), func(c fsm.LinkChange) string { return c.LinkID }, linkEvent) &&
-			each(yield, touchedNames(changes, before, view), func(name fsm.Name) fsm.Name { return name }, nameEvent) &&
-			each(yield, view.Replicas(), func(r *fsm.Replica) string { return r.ID }, replicaEvent)
+// touchedObjects yields one eventBuilder for each node, link, name or replica that the changes may have
+// affected. It includes all replicas, since the feed does not report their changes and there are few.
+func touchedObjects(changes fsm.Changes, before, view *fsm.View) iter.Seq[eventBuilder] {
+	return func(yield func(eventBuilder) bool) {
+		_ = yieldEventBuilders(yield, slices.Values(changes.Nodes), func(id string) string { return id }, nodeEvent) &&
+			yieldEventBuilders(yield, slices.Values(changes.Links), func(c fsm.LinkChange) string { return c.LinkID }, linkEvent) &&
+			yieldEventBuilders(yield, touchedNames(changes, before, view), func(name fsm.Name) fsm.Name { return name }, nameEvent) &&
+			yieldEventBuilders(yield, view.Replicas(), func(r *fsm.Replica) string { return r.ID }, replicaEvent)
 	}
 }
 
-// touchedNames yields the names whose announcers changed and, if the rules did, those that are or
-// were refused.
+// touchedNames yields the names whose announcers changed. If the rules for names changed, it also
+// yields the names that are or were refused.
 func touchedNames(changes fsm.Changes, before, view *fsm.View) iter.Seq[fsm.Name] {
 	return func(yield func(fsm.Name) bool) {
 		for _, change := range changes.Names {
@@ -73,7 +73,7 @@ func touchedNames(changes fsm.Changes, before, view *fsm.View) iter.Seq[fsm.Name
 	}
 }
 
-func each[T any, K comparable](yield func(describer) bool, items iter.Seq[T], keyOf func(T) K, event func(*fsm.View, K) *slimcppb.Event) bool {
+func yieldEventBuilders[T any, K comparable](yield func(eventBuilder) bool, items iter.Seq[T], keyOf func(T) K, event func(*fsm.View, K) *slimcppb.Event) bool {
 	seen := map[K]bool{}
 	for item := range items {
 		key := keyOf(item)
@@ -86,7 +86,7 @@ func each[T any, K comparable](yield func(describer) bool, items iter.Seq[T], ke
 }
 
 func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
-	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NODE, Id: id, State: removed}
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NODE, Id: id, State: stateRemoved}
 	if node, ok := view.Node(id); ok {
 		event.State = NodeState(node)
 		if node.Group != "" {
@@ -113,7 +113,7 @@ func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
 }
 
 func linkEvent(view *fsm.View, id string) *slimcppb.Event {
-	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: id, State: removed}
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: id, State: stateRemoved}
 	if link, ok := view.Link(id); ok {
 		event.State, event.Nodes = link.Status.String(), []string{link.SourceNode, link.DestNode}
 		event.Groups = []string{link.SourceGroup, link.DestGroup}
@@ -126,7 +126,7 @@ func linkEvent(view *fsm.View, id string) *slimcppb.Event {
 }
 
 func nameEvent(view *fsm.View, name fsm.Name) *slimcppb.Event {
-	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NAME, Id: name.String(), State: removed}
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NAME, Id: name.String(), State: stateRemoved}
 	if record, ok := view.NameRecord(name); ok {
 		nodes, text := Announcers(record)
 		event.State, event.Nodes, event.Detail = "ANNOUNCED", nodes, "by "+text
@@ -142,7 +142,8 @@ func nameEvent(view *fsm.View, name fsm.Name) *slimcppb.Event {
 	return event
 }
 
-// Announcers returns the oldest announcers of a name, and a text that also counts the others.
+// Announcers returns the oldest maxAnnouncers announcers of a name, and a text that lists them and
+// counts the rest.
 func Announcers(record *fsm.NameRecord) (nodes []string, text string) {
 	for _, announcer := range record.Announcers[:min(len(record.Announcers), maxAnnouncers)] {
 		nodes = append(nodes, announcer.NodeID)
@@ -157,7 +158,7 @@ func Announcers(record *fsm.NameRecord) (nodes []string, text string) {
 func replicaEvent(view *fsm.View, id string) *slimcppb.Event {
 	replica, ok := view.Replica(id)
 	if !ok || replica.Removed {
-		return clusterEvent(id, removed, "")
+		return clusterEvent(id, stateRemoved, "")
 	}
 	if replica.Failure != "" {
 		return clusterEvent(id, "FAILED", replica.Failure)
@@ -176,7 +177,7 @@ func clusterEvent(id, state, detail string) *slimcppb.Event {
 	return &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_CLUSTER, Id: id, State: state, Detail: detail}
 }
 
-// LockoutState returns the code of a lockout.
+// LockoutState returns a lockout's state as events show it: "HELD_BACK" or "REFUSED".
 func LockoutState(lockout *slimcppb.Lockout) string {
 	if lockout.GetHeldBack() {
 		return "HELD_BACK"
@@ -184,8 +185,8 @@ func LockoutState(lockout *slimcppb.Lockout) string {
 	return "REFUSED"
 }
 
-// lockoutEvent is no event of the node: that may not exist, or be connected while another process
-// claims its id.
+// lockoutEvent returns a lockout, a refused or delayed registration, as a cluster event. It is not a
+// node event, since the node may not exist, or may be connected while another process claims its id.
 func lockoutEvent(lockout *slimcppb.Lockout) *slimcppb.Event {
 	event := clusterEvent("registration", LockoutState(lockout), fmt.Sprintf("%s from %s on %s: %s",
 		cmp.Or(lockout.GetNodeId(), "a node"), lockout.GetAddress(), fsm.ReplicaName(lockout.GetReplicaId()), lockout.GetReason()))
@@ -207,7 +208,8 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	for _, lockout := range after.Lockouts(after.Clock()).Without(before.Lockouts(before.Clock())...) {
 		events = append(events, lockoutEvent(lockout))
 	}
-	// Readers may watch, and may not list the audit history: who asked, and for what, stays out.
+	// The event names only the actions, not their callers or subjects: the role reader may watch, but
+	// may not list the audit history.
 	var actions []string
 	for _, change := range slices.Backward(after.History()) {
 		if change.Index <= before.Index() {
@@ -223,9 +225,9 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	return events
 }
 
-// addFormer tells an event whom its object concerned before the change, so that a filter finds
-// a link that has left a node, and a name that is gone.
-func addFormer(event, before *slimcppb.Event) {
+// addFormerNodesAndGroups adds to an event the nodes and groups that its object had before the change. A
+// filter then also finds a link that has left a node, and a name that is gone.
+func addFormerNodesAndGroups(event, before *slimcppb.Event) {
 	for _, id := range before.Nodes {
 		if id != "" && !slices.Contains(event.Nodes, id) {
 			event.FormerNodes = append(event.FormerNodes, id)
@@ -238,4 +240,4 @@ func addFormer(event, before *slimcppb.Event) {
 	}
 }
 
-func same(a, b *slimcppb.Event) bool { return a.State == b.State && a.Detail == b.Detail }
+func sameStateAndDetail(a, b *slimcppb.Event) bool { return a.State == b.State && a.Detail == b.Detail }

@@ -11,16 +11,17 @@ import (
 const (
 	// lossWindow is how long the loss of a link is remembered.
 	lossWindow = time.Hour
-	// maxLosses bounds the losses that a replica remembers, and maxLossReason the text of each.
-	maxLosses     = 50_000
-	maxLossReason = 300
-	// maxToldLosses bounds those of one answer.
-	maxToldLosses = 100
+	// maxLosses is the most losses that a replica keeps, and maxLossReasonRunes the maximum length of
+	// each reason.
+	maxLosses          = 50_000
+	maxLossReasonRunes = 300
+	// maxReportedLosses is the most losses that one response lists.
+	maxReportedLosses = 100
 )
 
-// loss is a link that stood and went down. Losses are kept apart from the events, which merge
-// quick changes and make room for those of busy names.
-type loss struct {
+// linkLoss records that a link that was up went down. Losses are stored apart from the events, since
+// events merge quick changes, and are pushed out of the history by the events of busy names.
+type linkLoss struct {
 	pair           [2]string
 	at             time.Time
 	linkID, reason string
@@ -28,9 +29,10 @@ type loss struct {
 
 func pairOf(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
-// lossesIn returns the losses in a batch of changes, the oldest first. The state after a change
-// is the one before the link's next change, or else that of the view.
-func lossesIn(changes []fsm.LinkChange, view *fsm.View) (losses []loss) {
+// lossesIn returns the cases in a batch of changes in which a link that was up went down, oldest first.
+// A change has only the link's state before it. The state after it is taken from the link's next change
+// or, for its last change, from the view.
+func lossesIn(changes []fsm.LinkChange, view *fsm.View) (losses []linkLoss) {
 	next := map[string]*fsm.Link{}
 	for _, change := range slices.Backward(changes) {
 		after, ok := next[change.LinkID]
@@ -41,9 +43,9 @@ func lossesIn(changes []fsm.LinkChange, view *fsm.View) (losses []loss) {
 		next[change.LinkID] = before
 		if before != nil && after != nil && before.Status == fsm.LinkApplied && after.Status != fsm.LinkApplied {
 			reason := []rune(after.StatusMessage)
-			losses = append(losses, loss{
+			losses = append(losses, linkLoss{
 				pair: pairOf(before.SourceGroup, before.DestGroup), at: after.UpdatedAt,
-				linkID: before.ID, reason: string(reason[:min(len(reason), maxLossReason)]),
+				linkID: before.ID, reason: string(reason[:min(len(reason), maxLossReasonRunes)]),
 			})
 		}
 	}
@@ -51,8 +53,8 @@ func lossesIn(changes []fsm.LinkChange, view *fsm.View) (losses []loss) {
 	return losses
 }
 
-// addLosses keeps the losses of a batch, and drops the oldest.
-func (h *History) addLosses(losses []loss, now time.Time) {
+// addLosses appends the losses of a batch, and drops those that are too old or too many.
+func (h *History) addLosses(losses []linkLoss, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.losses = append(h.losses, losses...)
@@ -64,10 +66,11 @@ func (h *History) addLosses(losses []loss, now time.Time) {
 	}
 }
 
-// Losses says how often the link of two groups went down in the hour before a time.
+// Losses returns how often the link of two groups went down in the hour before now, and the latest of
+// these losses.
 func (h *History) Losses(a, b string, now time.Time) *slimcppb.LinkLosses {
 	h.mu.Lock()
-	losses, since := h.losses, h.lossesSince // elements are never overwritten
+	losses, since := h.losses, h.lossesSince // safe to read after the unlock: elements are never overwritten
 	h.mu.Unlock()
 	if hourAgo := now.Add(-lossWindow); since.Before(hourAgo) {
 		since = hourAgo
@@ -77,7 +80,7 @@ func (h *History) Losses(a, b string, now time.Time) *slimcppb.LinkLosses {
 		if l.pair != pair || l.at.Before(since) {
 			continue
 		}
-		if answer.Count++; answer.Count <= maxToldLosses {
+		if answer.Count++; answer.Count <= maxReportedLosses {
 			answer.Latest = append(answer.Latest, &slimcppb.LinkLoss{TimeUnixNanos: l.at.UnixNano(), LinkId: l.linkID, Reason: l.reason})
 		}
 	}

@@ -7,21 +7,22 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Watcher is a position in a history. One goroutine uses it; it needs no closing.
+// Watcher reads events from a position in a history. It is not safe for concurrent use, and needs no closing.
 type Watcher struct {
 	history           *History
 	kinds             []slimcppb.EventKind
 	index, generation uint64
-	begun             uint64 // the index at its start: its client may have seen any state up to there
-	next              int    // the number of the next part
+	stateIndexAtStart uint64 // the client may have seen any state up to this index
+	nextPartNumber    int    // position of the next part to read, among all parts that were ever added to the history
 }
 
 // Watch returns a watcher of the changes after an index. Without kinds it gets all events.
 func (h *History) Watch(index, generation uint64, kinds ...slimcppb.EventKind) *Watcher {
-	return &Watcher{history: h, kinds: kinds, index: index, generation: generation, begun: h.store.View().Index()}
+	return &Watcher{history: h, kinds: kinds, index: index, generation: generation, stateIndexAtStart: h.store.View().Index()}
 }
 
-// Progress returns a response without events, from which a caller can resume.
+// Progress returns a response without events. It has the index and generation from which a client can
+// resume the watch.
 func (w *Watcher) Progress() *slimcppb.WatchResponse {
 	return &slimcppb.WatchResponse{Index: w.index, Generation: w.generation}
 }
@@ -29,12 +30,12 @@ func (w *Watcher) Progress() *slimcppb.WatchResponse {
 // Next blocks until there are events. The error is ErrTooOld, ErrStopped or the context's.
 func (w *Watcher) Next(ctx context.Context) (*slimcppb.WatchResponse, error) {
 	for {
-		p, grown, err := w.take()
+		p, grown, err := w.nextPart()
 		if err != nil {
 			return nil, err
 		}
 		if p != nil {
-			if response := w.pass(p); len(response.Events) > 0 {
+			if response := w.consumePart(p); len(response.Events) > 0 {
 				return response, nil
 			}
 			continue
@@ -49,34 +50,36 @@ func (w *Watcher) Next(ctx context.Context) (*slimcppb.WatchResponse, error) {
 	}
 }
 
-// take returns the next part, or else what to wait for.
-func (w *Watcher) take() (*part, <-chan struct{}, error) {
+// nextPart returns the watcher's next part. If there is none yet, it returns a channel that is closed
+// when the history grows.
+func (w *Watcher) nextPart() (*batchPart, <-chan struct{}, error) {
 	h := w.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if w.index > h.index {
-		return nil, h.grown, nil // the history is a moment behind the state
+	if w.index > h.newestIndex {
+		return nil, h.batchAdded, nil // the history is a moment behind the state
 	}
-	if w.index < h.oldest || w.generation != h.generation {
+	if w.index < h.oldestIndex || w.generation != h.generation {
 		return nil, nil, ErrTooOld
 	}
-	for w.next = max(w.next, h.first); w.next < h.first+len(h.parts); {
-		p := h.parts[w.next-h.first]
-		if w.next++; p.upTo > w.index {
+	for w.nextPartNumber = max(w.nextPartNumber, h.firstPartNumber); w.nextPartNumber < h.firstPartNumber+len(h.parts); {
+		p := h.parts[w.nextPartNumber-h.firstPartNumber]
+		if w.nextPartNumber++; p.upToIndex > w.index {
 			return p, nil, nil
 		}
 	}
-	return nil, h.grown, nil
+	return nil, h.batchAdded, nil
 }
 
-// pass moves the watcher over a part. Its index moves only at the end of a batch.
-func (w *Watcher) pass(p *part) *slimcppb.WatchResponse {
-	events := slices.Clone(p.changed)
-	if w.begun > p.after {
-		events = append(events, p.touched...)
+// consumePart returns the response for a part, with the kinds of events that the watcher wants. The
+// watcher's index advances only at the end of a batch.
+func (w *Watcher) consumePart(p *batchPart) *slimcppb.WatchResponse {
+	events := slices.Clone(p.changedEvents)
+	if w.stateIndexAtStart > p.afterIndex {
+		events = append(events, p.unchangedEvents...)
 	}
-	if p.last {
-		w.index = p.upTo
+	if p.endsBatch {
+		w.index = p.upToIndex
 	}
 	response := w.Progress()
 	response.Events = slices.DeleteFunc(events, func(event *slimcppb.Event) bool {

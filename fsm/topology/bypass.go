@@ -10,43 +10,48 @@ import (
 	"github.com/slim-cp/slim-cp/spt"
 )
 
-// A bypassed group keeps its links, and is a leaf of every tree, unless no other working path
-// reaches the groups behind it (protocol B1).
+// A group is bypassed if all its nodes are drained or have stepped aside. It keeps its links, and is a
+// leaf of every tree of paths, unless no other working path reaches the groups behind it (protocol B1).
 //
 // Say that the hubs a and b are each linked with the sites x and y, and that a is bypassed. The tree of
 // x reaches a and b at once, and then y through b. Now y loses its link with b. The tree of x still
 // grows from b first, finds nothing, and reaches y through a.
 //
-// To block a's pairs instead would not do. Trees could then not tell a from a hub that is dead.
+// Treating all links of a as broken (blocked pairs) instead would not work, since trees could then not
+// distinguish a from a dead hub.
 
-// maxPathLinks is as many links as a message can pass. A longer way around a group is no working way.
+// maxPathLinks is the most links that a message can pass. A longer detour does not work.
 const maxPathLinks = 5
 
-// Bypass says how much paths shun a group. It is zero for a group that they do not shun.
+// Bypass is how strongly paths avoid a group whose nodes are all drained or have stepped aside. It is
+// zero for any other group.
 type Bypass struct {
-	// Degree is higher for a group that is less fit to pass messages on.
+	// Degree is higher for a group that is less suitable for relaying messages.
 	Degree int
-	// Since orders the groups of one degree. The latest is the fittest, so that a second drain moves no
-	// message back to a group that its operator may be stopping.
+	// Since orders the groups of one degree: paths prefer the higher value, normally the group that was
+	// bypassed last. So a second drain moves no message back to a group that its operator may be
+	// stopping.
 	Since uint64
 }
 
-// Compare orders groups, the fittest first.
+// Compare returns a negative number if paths prefer the group of b to that of other, a positive number
+// if they prefer the other group, and 0 if neither.
 func (b Bypass) Compare(other Bypass) int {
 	return cmp.Or(cmp.Compare(b.Degree, other.Degree), cmp.Compare(other.Since, b.Since))
 }
 
-func worse(a, b Bypass) Bypass {
+func worseBypass(a, b Bypass) Bypass {
 	if b.Compare(a) > 0 {
 		return b
 	}
 	return a
 }
 
-// Bypassed has the groups that paths lead around. Graphs share it, so it is not changed once they have it.
+// Bypassed maps each group that paths avoid to its Bypass. Graphs share the map, so it must not be
+// changed once a graph has it.
 type Bypassed map[string]Bypass
 
-// With returns a copy in which a group has another bypass.
+// With returns a copy with the group's Bypass replaced. A zero Bypass removes the group.
 func (b Bypassed) With(group string, bypass Bypass) Bypassed {
 	changed := Bypassed{}
 	maps.Copy(changed, b)
@@ -56,19 +61,22 @@ func (b Bypassed) With(group string, bypass Bypass) Bypassed {
 	return changed
 }
 
-// bestFirst returns the groups of a service's instances, the fittest first and otherwise in their order.
+// sortBestFirst sorts the groups of a service's instances, so that the groups that paths avoid least
+// come first. The sort is stable.
 //
-// A channel keeps its oldest member as the root, bypassed or not. Any other root would change as members
-// leave, and a node whose member has left cannot delete its old routes: messages would circle (protocol N13).
-func (b Bypassed) bestFirst(groups []string) []string {
+// It is not used for a channel, which keeps its oldest member as the root, bypassed or not. Any other
+// root would change as members leave, and a node whose member has left cannot delete its old routes, so
+// messages would circle (protocol N13).
+func (b Bypassed) sortBestFirst(groups []string) []string {
 	if len(b) == 0 || len(groups) < 2 {
 		return groups
 	}
 	return slices.SortedStableFunc(slices.Values(groups), func(x, y string) int { return b[x].Compare(b[y]) })
 }
 
-// inside reports whether a path of a tree passes a bypassed group.
-func (b Bypassed) inside(tree *spt.Tree) bool {
+// anyRelaysIn reports whether a group that paths should avoid relays messages in a tree: it has a
+// child, and is not the root.
+func (b Bypassed) anyRelaysIn(tree *spt.Tree) bool {
 	if len(b) == 0 {
 		return false
 	}
@@ -80,38 +88,41 @@ func (b Bypassed) inside(tree *spt.Tree) bool {
 	return false
 }
 
-// Bypassing returns the same topology with other bypassed groups, which become its own.
+// Bypassing returns a copy of the graph whose paths avoid the groups in bypassed. The copy takes
+// ownership of the map.
 func (g *Graph) Bypassing(bypassed Bypassed) *Graph {
 	e := g.expansion
 	e.bypassed = bypassed
 	return newGraph(e, g.blocked)
 }
 
-// Bypassed returns the groups that paths lead around. They belong to the graph.
+// Bypassed returns the groups that paths avoid. The caller must not change the map.
 func (g *Graph) Bypassed() Bypassed { return g.bypassed }
 
-// Relays reports whether a segment has two neighbours of a group that have no usable link with each other.
-// A tenant does not relay between them.
+// Relays reports whether a group has two neighbours in one segment that have no usable link with each
+// other. It is false for a tenant, which does not relay.
 func (g *Graph) Relays(group string) bool {
 	return !g.IsTenant(group) && slices.ContainsFunc(g.segmentsOf(group), func(s Segment) bool {
 		return s.Usable().Degree(group) > 1 && !s.Usable().Simplicial(group)
 	})
 }
 
-// hasCentre reports whether a group that is not bypassed, other than the given one, has a usable link with
-// all others. No way around a bypassed group is then too long, whichever groups come and go.
-func (s Segment) hasCentre(besides string) bool {
+// hasRelayLinkedToAll reports whether some group other than besides has a usable link with all others,
+// and is neither bypassed (drained or aside) nor a tenant. No detour around a bypassed group is then
+// too long, whichever groups come and go.
+func (s Segment) hasRelayLinkedToAll(besides string) bool {
 	usable := s.Usable()
 	return slices.ContainsFunc(usable.Vertices(), func(group string) bool {
-		return group != besides && !s.of.IsTenant(group) && s.of.bypassed[group] == Bypass{} && usable.Degree(group) == usable.Len()-1
+		return group != besides && !s.topology.IsTenant(group) && s.topology.bypassed[group] == Bypass{} && usable.Degree(group) == usable.Len()-1
 	})
 }
 
-// LongWayAround returns two groups whose path passes a bypassed group in a segment where the way around
-// it may be too long. In such a segment it costs a tree for each group.
+// LongWayAround takes a group that paths should avoid. It returns two groups whose path still passes
+// that group, in a segment where the detour may be too long. In such a segment it builds a tree for
+// each group.
 func (g *Graph) LongWayAround(group string) (pair [2]string, found bool) {
 	for _, segment := range g.segmentsOf(group) {
-		if segment.hasCentre(group) {
+		if segment.hasRelayLinkedToAll(group) {
 			continue
 		}
 		for _, goal := range segment.Graph.Vertices() {
@@ -125,61 +136,63 @@ func (g *Graph) LongWayAround(group string) (pair [2]string, found bool) {
 	return pair, false
 }
 
-// around returns the groups of a shortest path tree but its root, each after its parent, with paths that
-// avoid bypassed groups. The tree grows from such a group only when it cannot grow from a fitter one.
-// It is false if that puts a group out of a message's range, which would be worse than any stop.
-func (b Bypassed) around(usable *spt.Graph, shortest *spt.Tree) (grown []tip, ok bool) {
+// detourTree builds a tree with the same root and groups as shortest, but with paths that avoid the
+// bypassed groups in b: it extends the tree from such a group only when no less avoided group is left.
+// It returns all groups but the root, each after its parent. It returns false if that puts a group more
+// than maxPathLinks from the root, which would be worse than the stop of any hub.
+func (b Bypassed) detourTree(usable *spt.Graph, shortest *spt.Tree) (grown []frontierGroup, ok bool) {
 	size, reached := len(slices.Collect(shortest.Reach())), map[string]bool{shortest.Root(): true}
-	for tips := (&tips{{group: shortest.Root()}}); tips.Len() > 0; {
-		from, _ := heap.Pop(tips).(tip)
-		if least, _ := shortest.Depth(from.group); from.links > maxPathLinks && least <= maxPathLinks {
+	for queue := (&frontier{{group: shortest.Root()}}); queue.Len() > 0; {
+		from, _ := heap.Pop(queue).(frontierGroup)
+		if least, _ := shortest.Depth(from.group); from.depth > maxPathLinks && least <= maxPathLinks {
 			return nil, false
 		}
 		grown = append(grown, from)
 		if len(reached) == size {
-			continue // In a mesh, the neighbours of all other groups would cost its edges.
+			continue // All groups are reached. In a mesh, scanning the remaining neighbours would visit every edge.
 		}
 		for peer := range usable.Neighbors(from.group) {
 			if !reached[peer] {
 				reached[peer] = true
-				heap.Push(tips, tip{group: peer, parent: from.group, links: from.links + 1, bypass: b[peer]})
+				heap.Push(queue, frontierGroup{group: peer, parent: from.group, depth: from.depth + 1, bypass: b[peer]})
 			}
 		}
 	}
 	return grown[1:], true
 }
 
-// tip is a group that a growing tree has reached.
-type tip struct {
+// frontierGroup is a group that a growing tree has reached.
+type frontierGroup struct {
 	group, parent string
-	links         int // between the group and the root
+	depth         int // number of links between the group and the root
 	bypass        Bypass
 }
 
-// tips is a heap. Without bypassed groups its order is that of a shortest path tree.
-type tips []tip
+// frontier is a heap of the groups from which a tree can grow next. Without bypassed groups, its order
+// gives a shortest path tree.
+type frontier []frontierGroup
 
-func (h tips) Len() int      { return len(h) }
-func (h tips) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
-func (h *tips) Push(x any)   { *h = append(*h, x.(tip)) }
+func (h frontier) Len() int      { return len(h) }
+func (h frontier) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *frontier) Push(x any)   { *h = append(*h, x.(frontierGroup)) }
 
-func (h tips) Less(i, j int) bool {
+func (h frontier) Less(i, j int) bool {
 	a, b := h[i], h[j]
-	return cmp.Or(a.bypass.Compare(b.bypass), cmp.Compare(a.links, b.links), strings.Compare(a.group, b.group)) < 0
+	return cmp.Or(a.bypass.Compare(b.bypass), cmp.Compare(a.depth, b.depth), strings.Compare(a.group, b.group)) < 0
 }
 
-func (h *tips) Pop() any {
+func (h *frontier) Pop() any {
 	last := (*h)[len(*h)-1]
 	*h = (*h)[:len(*h)-1]
 	return last
 }
 
-// JoinsAnyTwo reports whether two of some groups reach each other.
+// JoinsAnyTwo reports whether at least two of the given groups reach each other.
 func (w *Ways) JoinsAnyTwo(groups []string) bool {
-	now, seen := w.without("", nil), map[*place]string{} // by the root of a connected part; looked up only
+	now, seen := w.afterLossOf("", nil), map[*dfsVertex]string{} // by the root of a connected component; never iterated
 	for _, group := range groups {
-		for _, s := range w.of[group] {
-			for _, root := range now.pieces(s, group) {
+		for _, s := range w.searchesByGroup[group] {
+			for _, root := range now.componentsOf(s, group) {
 				if other, ok := seen[root]; ok && other != group {
 					return true
 				}
@@ -190,10 +203,10 @@ func (w *Ways) JoinsAnyTwo(groups []string) bool {
 	return false
 }
 
-// EachReachesOne reports whether each of some groups is one of the goals, or reaches one.
+// EachReachesOne reports whether every one of groups is among the goals, or reaches one of them.
 func (w *Ways) EachReachesOne(groups, goals []string) bool {
-	now := w.without("", nil)
+	now := w.afterLossOf("", nil)
 	return !slices.ContainsFunc(groups, func(group string) bool {
-		return !slices.ContainsFunc(goals, func(goal string) bool { return goal == group || now.joined(group, goal) })
+		return !slices.ContainsFunc(goals, func(goal string) bool { return goal == group || now.joinedInAnySegment(group, goal) })
 	})
 }

@@ -7,16 +7,16 @@ import (
 )
 
 const (
-	// maxPairs bounds the pairs of groups that the segments of a file or of a template
-	// link, each counted in every segment, and maxPlaces the groups of all segments, each
-	// counted in every one. All replicas expand them whenever a group comes or goes: a
-	// place costs 0.4 microseconds.
-	maxPairs  = 16 << 20
-	maxPlaces = 256 << 10
+	// maxPairs is the most pairs of groups that the segments of a file or template may link, and
+	// maxMemberships the most groups that they may contain. Both are summed over all segments. Every
+	// replica expands the segments whenever a group comes or goes, which takes 0.4 microseconds for
+	// each membership.
+	maxPairs       = 16 << 20
+	maxMemberships = 256 << 10
 )
 
-// CheckCost bounds what the expansion of segments costs: "*" stands for all groups, and
-// a segment with "$group" has an instance for each.
+// CheckCost returns an error if expanding the segments over that many groups would be too costly. "*"
+// stands for all groups, and a segment with "$group" has an instance for each group.
 func CheckCost(segments []*slimcppb.Segment, groups int) error {
 	number := func(group string) int {
 		if group == Wildcard {
@@ -24,17 +24,17 @@ func CheckCost(segments []*slimcppb.Segment, groups int) error {
 		}
 		return 1
 	}
-	places, pairs := 0, 0
+	memberships, pairs := 0, 0
 	for _, segment := range segments {
 		instances := 1
 		if isTemplate(segment) {
 			instances = groups
 		}
 		for range segmentGroups(segment) {
-			places += instances
+			memberships += instances
 		}
 		if namesGroup(segment, Wildcard) {
-			places += instances * groups
+			memberships += instances * groups
 		}
 		for _, adjacency := range segment.GetLinks() {
 			for _, neighbor := range adjacency.GetNeighbors() {
@@ -43,8 +43,8 @@ func CheckCost(segments []*slimcppb.Segment, groups int) error {
 				}
 			}
 		}
-		if places > maxPlaces {
-			return fmt.Errorf("segments in which groups have more than %d places together, with %d groups", maxPlaces, groups)
+		if memberships > maxMemberships {
+			return fmt.Errorf("segments in which groups have more than %d places together, with %d groups", maxMemberships, groups)
 		}
 	}
 	return nil

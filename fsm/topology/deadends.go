@@ -2,12 +2,12 @@ package topology
 
 import "slices"
 
-// A session needs a way there and a way back (protocol N10). Say that tenants c and e each have a
-// segment with the hubs a and b, and a service runs in both hubs. Now e loses its link with a. Its
-// first messages come to b, which passes them on through c to a. But a has no way back to e. That
-// is a dead end, and b could have served e. So b loses its route to the instance in a.
+// A session needs a path to the instance and a path back (protocol N10). Say that tenants c and e each
+// have a segment with the hubs a and b, and a service runs in both hubs. Now e loses its link with a.
+// Its first messages reach b, which forwards them through c to a. But a has no path back to e. That is
+// a dead end, and b could have served e. So b loses its route to the instance in a.
 //
-// Segments alone can make a dead end too. That one stays: the name may be that of clients, which
+// Segments alone can make a dead end too. Such a dead end stays: the name may belong to clients, which
 // nobody calls, and whose replies need every route.
 
 // Reaches reports whether a group has a path without blocked pairs to the names of another.
@@ -24,25 +24,27 @@ func (g *Graph) Reaches(from, to string) bool {
 	return path != nil
 }
 
-// replies is Reaches for a server that a caller has a path to. In one segment the answer is the
-// same both ways, and the few forests of the servers cost less than those of all callers.
-func (g *Graph) replies(server, caller string) bool {
+// canReply reports whether the group server has a path back to a caller that reaches it, without
+// passing a blocked pair. With one segment the result is the same in both directions. The path to the
+// server is then checked, since computing the paths to a few servers is cheaper than those to all
+// callers.
+func (g *Graph) canReply(server, caller string) bool {
 	if g.SegmentCount() == 1 {
 		return g.Reaches(caller, server)
 	}
 	return g.Reaches(server, caller)
 }
 
-// avoidDeadEnds takes routes from instances that blocked pairs keep from answering. It returns, by
-// the group of an instance, a caller for whose sake it has lost routes that are not blocked
-// themselves. Each instance has one group, in the order of groups.
-func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) map[string]string {
+// avoidDeadEnds removes routes to instances that cannot reply because a link on the path back does not
+// work. all[i] has the paths to the instance in groups[i]. If an instance loses working routes that
+// way, the result maps its group to a caller that it could not reply to.
+func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instancePaths) map[string]string {
 	g.dropBlockedPaths(service, groups, all)
 	if !g.HasBorders() {
-		return nil // every path that is left is also a way back
+		return nil // with one segment and no guard, every remaining path also works in reverse
 	}
-	onwards, spared, repairs := onwardsOf(groups, all), map[string]string{}, 0
-	for _, caller := range service.callers(anyHop(onwards)) {
+	onwards, spared, repairs := nextPeersOf(groups, all), map[string]string{}, 0
+	for _, caller := range service.callers(anyNextHops(onwards)) {
 		answers := func(group string) bool { return slices.Contains(groups, group) && g.Reaches(group, caller) }
 		cutOff := func(group string) bool {
 			return !g.Reaches(group, caller) && g.Forest([]string{caller}).Path(group, caller) != nil
@@ -53,11 +55,11 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) 
 		tried := slices.Clone(all)
 		for i, goal := range groups {
 			if cutOff(goal) {
-				tried[i] = instance{goal: all[i][goal].avoiding(service, answers)}
+				tried[i] = instancePaths{goal: all[i][goal].pathsAvoiding(service, answers)}
 			}
 		}
-		// No route is taken in vain.
-		after := onwardsOf(groups, tried)
+		// The routes are removed only if every instance that the caller then reaches can reply.
+		after := nextPeersOf(groups, tried)
 		if !slices.ContainsFunc(Servers(after, caller), func(end string) bool { return !answers(end) }) {
 			for i, goal := range groups {
 				if len(tried[i][goal]) < len(all[i][goal]) {
@@ -66,22 +68,23 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) 
 			}
 			onwards = after
 		}
-		if repairs++; repairs == maxRepairs {
+		if repairs++; repairs == maxRepairAttempts {
 			break
 		}
 	}
 	return spared
 }
 
-// dropBlockedPaths takes the paths over blocked pairs from the callers that another instance can serve.
-func (g *Graph) dropBlockedPaths(service Service, groups []string, all []instance) {
-	served := map[string]bool{} // by caller; looked up only
+// dropBlockedPaths removes a caller's path to an instance if it passes a link that does not work (a
+// blocked pair), and another instance can serve that caller.
+func (g *Graph) dropBlockedPaths(service Service, groups []string, all []instancePaths) {
+	served := map[string]bool{} // by caller; never iterated
 	canBeServed := func(caller string) bool {
 		if _, known := served[caller]; !known {
 			served[caller] = false
 			for i, goal := range groups {
-				w := all[i][goal]
-				if caller == goal || w[caller] != "" && g.distance(w, caller) < unreachable && g.replies(goal, caller) {
+				hops := all[i][goal]
+				if caller == goal || hops[caller] != "" && g.distance(hops, caller) < unreachableBit && g.canReply(goal, caller) {
 					served[caller] = true
 					break
 				}
@@ -90,40 +93,41 @@ func (g *Graph) dropBlockedPaths(service Service, groups []string, all []instanc
 		return served[caller]
 	}
 	for i, goal := range groups {
-		whole, kept := all[i][goal], way{}
+		whole, kept := all[i][goal], nextHops{}
 		for _, caller := range service.callers(whole) {
 			at := caller
-			for g.distance(whole, at) >= unreachable && !canBeServed(at) {
+			for g.distance(whole, at) >= unreachableBit && !canBeServed(at) {
 				at = whole[at]
 			}
-			if g.distance(whole, at) < unreachable {
+			if g.distance(whole, at) < unreachableBit {
 				kept.copyPath(whole, caller)
 			}
 		}
-		all[i] = instance{goal: kept}
+		all[i] = instancePaths{goal: kept}
 	}
 }
 
-// avoiding returns the paths of a service's callers that neither begin at certain groups nor pass them.
-func (w way) avoiding(service Service, shunned func(group string) bool) way {
-	kept := way{}
-	for _, caller := range service.callers(w) {
+// pathsAvoiding returns the paths of a service's callers that neither begin at nor pass a group for
+// which avoided is true.
+func (hops nextHops) pathsAvoiding(service Service, avoided func(group string) bool) nextHops {
+	kept := nextHops{}
+	for _, caller := range service.callers(hops) {
 		at := caller
-		for w[at] != "" && !shunned(at) {
-			at = w[at]
+		for hops[at] != "" && !avoided(at) {
+			at = hops[at]
 		}
-		if w[at] == "" {
-			kept.copyPath(w, caller)
+		if hops[at] == "" {
+			kept.copyPath(hops, caller)
 		}
 	}
 	return kept
 }
 
-// onwardsOf returns for each group the peers to which it has a route of any instance.
-func onwardsOf(groups []string, all []instance) map[string][]string {
+// nextPeersOf returns, for each group, the peers to which it routes any instance of the service.
+func nextPeersOf(groups []string, all []instancePaths) map[string][]string {
 	onwards := map[string][]string{}
 	for i, goal := range groups {
-		for from, to := range all[i][goal] { // any order: each has a list of its own
+		for from, to := range all[i][goal] { // any order: each group has its own list
 			if !slices.Contains(onwards[from], to) {
 				onwards[from] = append(onwards[from], to)
 			}
@@ -132,17 +136,18 @@ func onwardsOf(groups []string, all []instance) map[string][]string {
 	return onwards
 }
 
-// anyHop returns a way that has a hop for each group with a route.
-func anyHop(onwards map[string][]string) way {
-	hops := way{}
-	for from, peers := range onwards { // any order: each sets a place of its own
+// anyNextHops returns one next hop for each group that has a route.
+func anyNextHops(onwards map[string][]string) nextHops {
+	hops := nextHops{}
+	for from, peers := range onwards { // any order: each iteration sets its own key
 		hops[from] = peers[0]
 	}
 	return hops
 }
 
-// Servers returns the groups at which a caller's first messages end: they have no route but back.
-// Onwards has for each group the peers to which it routes any instance of the service.
+// Servers returns the groups at which the first message of a caller's session can end up, because they
+// have no route for it except back to where it came from. onwards has, for each group, the neighbours
+// to which it routes any instance of the service.
 func Servers(onwards map[string][]string, caller string) (ends []string) {
 	seen := map[[2]string]bool{}
 	for queue := [][2]string{{"", caller}}; len(queue) > 0; queue = queue[1:] {
@@ -160,8 +165,9 @@ func Servers(onwards map[string][]string, caller string) (ends []string) {
 	return ends
 }
 
-// Alone reports whether a group is at most a leaf in a segment of two, and that pair is not blocked.
-// An instance there makes no dead end: only its neighbour has a route to it.
+// Alone reports whether a group has at most one edge, in a segment of just two groups, and that edge is
+// not blocked. An instance in such a group can reply to every caller, since only its neighbour has a
+// route to it.
 func (g *Graph) Alone(group string) bool {
 	for range g.blocked.Of(group) {
 		return false

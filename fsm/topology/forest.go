@@ -5,26 +5,26 @@ import (
 	"strings"
 )
 
-// maxForests bounds the cache of forests. A fleet needs one for each list of
-// groups that announce a name together, mostly one a group.
+// maxForests is the most forests that a graph caches. A fleet needs one for each list of groups that
+// announce a name together, which is mostly one for each group.
 const maxForests = 4096
 
-// Forest says where a name goes, for all names that the same groups announce in
-// the same order of age: in each segment up the shortest path tree of its oldest
-// announcer, and from there down to the others (protocol N3). Blocked pairs are in
-// it only where nothing else joins the groups.
+// Forest has the paths towards one list of announcing groups, oldest first. All names with that list
+// share it. In each segment a message goes up the shortest path tree of the oldest announcer, and from
+// there down to the other announcers (protocol N3). It uses a pair of groups whose link does not work
+// only where nothing else joins the groups.
 type Forest struct {
-	hops map[string][]Hop // by group, each list by peer
+	hops map[string][]Hop // by group; each list is sorted by peer
 }
 
-// Hop is one step: the group forwards the name over its link with the peer.
+// Hop is one step of a path: a group forwards the name over its link with Peer.
 type Hop struct {
 	Peer string
-	// Groups are the announcing groups that are reached over it.
+	// Groups are the announcing groups that are reached over this hop.
 	Groups []string
 }
 
-// Forest returns the forest of an ordered list of announcing groups.
+// Forest returns the paths of the names that these groups announce. The oldest announcer comes first in groups.
 func (g *Graph) Forest(groups []string) *Forest {
 	if len(groups) == 0 {
 		return &Forest{}
@@ -45,7 +45,7 @@ func (g *Graph) Forest(groups []string) *Forest {
 
 func (g *Graph) buildForest(groups []string) *Forest {
 	f := &Forest{hops: map[string][]Hop{}}
-	var parts []part
+	var parts []segmentTree
 	for _, segment := range g.segmentsOf(groups...) {
 		var members []string
 		for _, group := range groups {
@@ -53,18 +53,17 @@ func (g *Graph) buildForest(groups []string) *Forest {
 				members = append(members, group)
 			}
 		}
-		// A segment may fall apart into groups that cannot reach each other: each
-		// part has a tree of its own.
+		// A segment may consist of several connected components. Each one with an announcer gets its own tree.
 		for len(members) > 0 {
-			var p part
-			p, members = g.partOf(segment, members)
+			var p segmentTree
+			p, members = g.buildSegmentTree(segment, members)
 			parts = append(parts, p)
 		}
 	}
-	if len(parts) == 1 { // one tree has no cycle
+	if len(parts) == 1 { // a single tree has no cycle, so no edge has to be left out
 		f.addTree(parts[0])
 	} else if len(parts) > 1 {
-		f.addParts(parts, g.unite(parts))
+		f.addSegmentTrees(parts, g.mergeTrees(parts))
 	}
 	f.sortHops()
 	return f
@@ -76,11 +75,12 @@ func (f *Forest) sortHops() {
 	}
 }
 
-// addParts adds the hops of several parts over the edges that are used.
-func (f *Forest) addParts(parts []part, joined *union) {
-	var broken []part
+// addSegmentTrees adds the hops of a name's trees in several segments. It uses only the edges in
+// joined, which has left out those that would close a cycle.
+func (f *Forest) addSegmentTrees(parts []segmentTree, joined *edgeUnion) {
+	var broken []segmentTree
 	for _, p := range parts {
-		if joined.usesAll(p.tree) {
+		if joined.hasAllEdgesOf(p.tree) {
 			f.addTree(p)
 		} else {
 			broken = append(broken, p)
@@ -91,50 +91,50 @@ func (f *Forest) addParts(parts []part, joined *union) {
 	}
 }
 
-// part is a tree of a segment with the announcing groups in it, the oldest
-// first; it is the root.
-type part struct {
-	tree    pathTree
-	members []string
-	// leaves has the parent of each tenant in the tree that does not announce the name.
-	leaves map[string]perch
+// segmentTree is a name's tree of paths in one connected component of a segment. announcers are the
+// announcing groups in it, oldest first; the first is the root.
+type segmentTree struct {
+	tree       pathTree
+	announcers []string
+	// tenantLeaves has the parent of each tenant in the tree that does not announce the name.
+	tenantLeaves map[string]leafParent
 }
 
-// partOf returns the part in which the first member is, and the members of the
-// other parts.
-func (g *Graph) partOf(segment Segment, members []string) (part, []string) {
+// buildSegmentTree returns a name's tree of paths in a segment. members are the announcing groups, and
+// the first is the root. It also returns the members that the tree does not reach.
+func (g *Graph) buildSegmentTree(segment Segment, members []string) (segmentTree, []string) {
 	graph, usable, hasTenants := segment.Graph, segment.Usable(), len(g.trusted) > 0
 	if hasTenants {
-		graph = g.relaysOf(graph, members)
+		graph = g.relaySubgraph(graph, members)
 		usable = usableGraph(graph, g.blocked)
 	}
-	if g.keepsRoots && len(members) == 1 { // two members must not meet at a root that is cut off
-		usable = usableTowards(graph, usable, g.blocked, members[0])
+	if g.keepsRoots && len(members) == 1 { // only for a single announcing group: the paths between two must not meet at a root whose links are down
+		usable = usablePlusRootEdges(graph, usable, g.blocked, members[0])
 	}
 	tree, ok := usableTree(graph, usable, members[0], g.bypassed)
 	if !ok {
-		return part{}, nil
+		return segmentTree{}, nil
 	}
-	p := part{tree: tree}
+	p := segmentTree{tree: tree}
 	var others []string
 	for _, member := range members {
 		if tree.Reached(member) {
-			p.members = append(p.members, member)
+			p.announcers = append(p.announcers, member)
 		} else {
 			others = append(others, member)
 		}
 	}
 	if hasTenants {
-		p = g.withLeaves(p, segment.Graph)
+		p = g.withTenantLeaves(p, segment.Graph)
 	}
 	return p, others
 }
 
-// addTree adds the hops of a part all of whose edges are used: up to the root
-// everywhere, and down towards the other announcing groups.
-func (f *Forest) addTree(p part) {
-	below := map[string][]string{} // announcing groups at or under a group
-	for _, member := range p.members {
+// addTree adds the hops of a tree that has kept all its edges: from every group up to the root, and
+// down towards the other announcing groups.
+func (f *Forest) addTree(p segmentTree) {
+	below := map[string][]string{} // by group, the announcing groups in its subtree
+	for _, member := range p.announcers {
 		for _, group := range p.tree.Path(member) {
 			below[group] = append(below[group], member)
 		}
@@ -145,21 +145,21 @@ func (f *Forest) addTree(p part) {
 			continue
 		}
 		under := below[group]
-		above := p.members
+		above := p.announcers
 		if len(under) > 0 {
-			above = slices.DeleteFunc(slices.Clone(p.members), func(member string) bool { return slices.Contains(under, member) })
+			above = slices.DeleteFunc(slices.Clone(p.announcers), func(member string) bool { return slices.Contains(under, member) })
 			f.addHop(parent, group, under)
 		}
 		f.addHop(group, parent, above)
 	}
 }
 
-// addDetours adds the hops of a part some of whose edges were left out, because
-// other segments connect their groups for this name already: each group goes to
-// each announcing one over the edges that are used.
-func (f *Forest) addDetours(p part, joined *union) {
-	for _, member := range p.members {
-		towards := joined.towards(member)
+// addDetours adds the hops of a tree that has lost edges, because other segments already connect those
+// groups for this name. Each group of the tree reaches each announcing group over the edges that were
+// kept.
+func (f *Forest) addDetours(p segmentTree, joined *edgeUnion) {
+	for _, member := range p.announcers {
+		towards := joined.nextHopsTo(member)
 		for group := range p.tree.Reach() {
 			for at := group; at != member; at = towards[at] {
 				f.addHop(at, towards[at], []string{member})
@@ -180,10 +180,10 @@ func (f *Forest) addHop(from, to string, groups []string) {
 	f.hops[from] = append(f.hops[from], Hop{Peer: to, Groups: groups})
 }
 
-// Hops returns the steps from a group, by peer. They belong to the forest.
+// Hops returns the hops from a group, sorted by peer. The caller must not change them.
 func (f *Forest) Hops(group string) []Hop { return f.hops[group] }
 
-// Hop returns the step from a group to a peer.
+// Hop returns the hop from a group to a peer, if there is one.
 func (f *Forest) Hop(group, peer string) (Hop, bool) {
 	hops := f.hops[group]
 	i, ok := slices.BinarySearchFunc(hops, peer, func(h Hop, peer string) int { return strings.Compare(h.Peer, peer) })
@@ -193,7 +193,7 @@ func (f *Forest) Hop(group, peer string) (Hop, bool) {
 	return hops[i], true
 }
 
-// HopsBeyond counts the steps that another forest lacks.
+// HopsBeyond counts the hops of this forest that the other forest lacks.
 func (f *Forest) HopsBeyond(other *Forest) (count int) {
 	for group, hops := range f.hops { // any order: it is a sum
 		for _, hop := range hops {
@@ -205,8 +205,8 @@ func (f *Forest) HopsBeyond(other *Forest) (count int) {
 	return count
 }
 
-// Path returns the groups that a message passes from one group to an announcing one, both
-// included; nil if no way leads there.
+// Path returns the groups that a message passes from one group to an announcing group, both included.
+// It returns nil if there is no path.
 func (f *Forest) Path(from, goal string) []string {
 	path := []string{from}
 	for from != goal {

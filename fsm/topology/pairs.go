@@ -9,9 +9,9 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// Pairs is a set of pairs of groups. Each is in it both ways round, so that
-// those of one group are neighbours. Views and graphs share it, so it is not
-// changed once they have it.
+// Pairs is a set of unordered pairs of groups. Each pair is stored in both orders, so that the pairs of
+// one group are adjacent in the tree. Views and graphs share the set, so it must not be changed once
+// they have it.
 type Pairs struct {
 	tree *btree.BTreeG[pair]
 }
@@ -26,13 +26,13 @@ func NewPairs() Pairs {
 	return Pairs{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
-// Copy costs O(1); the copy and the original are independent.
+// Copy returns an independent copy of the set, in O(1).
 func (p Pairs) Copy() Pairs { return Pairs{p.tree.IsoCopy()} }
 
-// Len counts each pair twice, once each way round.
+// Len returns twice the number of pairs, since each is stored in both orders.
 func (p Pairs) Len() int { return p.tree.Len() }
 
-// All yields the pairs each way round, in order.
+// All yields each pair in both orders, sorted.
 func (p Pairs) All() iter.Seq2[string, string] {
 	return func(yield func(string, string) bool) {
 		p.tree.Scan(func(found pair) bool { return yield(found.group, found.peer) })
@@ -54,7 +54,7 @@ func (p Pairs) Of(group string) iter.Seq[string] {
 	}
 }
 
-// Put makes a pair be in the set or not.
+// Put adds a pair to the set if in is true, and removes it otherwise.
 func (p Pairs) Put(a, b string, in bool) {
 	for _, key := range []pair{{group: a, peer: b}, {group: b, peer: a}} {
 		if in {
@@ -65,8 +65,9 @@ func (p Pairs) Put(a, b string, in bool) {
 	}
 }
 
-// among reports whether any two of a few groups are a pair of the set.
-func (p Pairs) among(groups []string) bool {
+// hasPairAmong reports whether any two of the groups form a pair in the set. Its cost is quadratic in
+// the number of groups.
+func (p Pairs) hasPairAmong(groups []string) bool {
 	for i, a := range groups {
 		if slices.ContainsFunc(groups[:i], func(b string) bool { return p.Has(a, b) }) {
 			return true

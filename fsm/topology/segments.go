@@ -16,10 +16,10 @@ const (
 	GroupPlaceholder = "$group"
 )
 
-// FromFile builds the segments that a file gives over groups, which must be in order.
-// Its templates are expanded before.
+// FromFile expands the segments of a file over groups, which must be sorted. Templates must already
+// have been replaced by their instances, see Expand.
 func FromFile(segments []*slimcppb.Segment, groups []string) []Segment {
-	exists := spt.NewVertices(groups) // once for all segments: there may be one for each group
+	exists := spt.NewVertices(groups) // shared by all segments, since there may be one segment for each group
 	built := make([]Segment, 0, len(segments))
 	for _, segment := range segments {
 		built = append(built, Segment{Name: segment.GetName(), Graph: fileGraph(segment, groups, exists)})
@@ -27,8 +27,8 @@ func FromFile(segments []*slimcppb.Segment, groups []string) []Segment {
 	return built
 }
 
-// FromEdges builds a segment that is managed through the API over groups, which must be
-// in order: its names are groups, whatever they look like.
+// FromEdges builds a segment of the API-managed topology over groups, which must be sorted. The names
+// in edges are literal: neither "*" nor "$group" is special.
 func FromEdges(name string, edges [][2]string, groups []string) Segment {
 	builder := spt.NewBuilder()
 	for _, edge := range edges {
@@ -106,11 +106,11 @@ func instantiate(segment *slimcppb.Segment, group string) *slimcppb.Segment {
 	return instance
 }
 
-// fileGraph builds the graph of a segment over the groups that exist. Of those that
-// do not, it looks at one mention only.
+// fileGraph builds the graph of a segment over the groups that exist. It skips the whole adjacency list
+// of a group that does not exist.
 func fileGraph(segment *slimcppb.Segment, groups []string, exists *spt.Vertices) *spt.Graph {
 	builder := spt.NewBuilder()
-	if namesGroup(segment, Wildcard) { // It has all groups, with or without edges.
+	if namesGroup(segment, Wildcard) { // With a wildcard the graph has all groups, even those without an edge.
 		builder = spt.NewBuilderWith(exists)
 	}
 	addUniversal := func(name string) {

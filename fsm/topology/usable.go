@@ -7,10 +7,10 @@ import (
 	"github.com/slim-cp/slim-cp/spt"
 )
 
-// usableGraph returns a segment's graph without the blocked pairs; the graph
-// itself if it has none. Groups without a blocked pair that are linked with all
-// others stay so by a flag: a mesh of which one pair is blocked costs its groups
-// and not its edges.
+// usableGraph returns a segment's graph without the edges whose link does not work (the blocked pairs),
+// or the graph itself if it has none. A group that is linked with all others and has no blocked pair
+// stays a universal vertex, stored as one flag. So a mesh with one blocked pair takes time linear in
+// its groups, not in its edges.
 func usableGraph(graph *spt.Graph, blocked Pairs) *spt.Graph {
 	if blocked.Len() == 0 {
 		return graph
@@ -44,12 +44,12 @@ func usableGraph(graph *spt.Graph, blocked Pairs) *spt.Graph {
 	return builder.Build()
 }
 
-// usableTowards returns a segment's usable graph with those blocked pairs of a root that lead
-// to groups which no usable path joins with it.
-func usableTowards(graph, usable *spt.Graph, blocked Pairs, root string) *spt.Graph {
+// usablePlusRootEdges returns a segment's graph of working links, with some broken links (blocked
+// pairs) added back: those between the root and groups to which it has no working path.
+func usablePlusRootEdges(graph, usable *spt.Graph, blocked Pairs, root string) *spt.Graph {
 	cut := slices.Collect(blocked.Of(root))
 	if len(cut) < 2 {
-		return usable // a single pair is taken where it is needed in any case
+		return usable // a tree uses a single blocked pair anyway, if it needs it
 	}
 	if tree, ok := usable.Tree(root); ok {
 		cut = slices.DeleteFunc(cut, tree.Reached)
@@ -57,7 +57,7 @@ func usableTowards(graph, usable *spt.Graph, blocked Pairs, root string) *spt.Gr
 	if len(cut) < 2 {
 		return usable
 	}
-	rest := NewPairs() // readers share the original, and even a copy would write to it
+	rest := NewPairs() // not blocked.Copy(): readers share blocked, and Copy would write to it
 	for a, b := range blocked.All() {
 		rest.Put(a, b, true)
 	}
@@ -72,49 +72,49 @@ type pathTree interface {
 	// Reach yields the groups of the tree, each after its parent.
 	Reach() iter.Seq[string]
 	Parent(group string) (string, bool)
-	// Path returns the groups from one up to the root, both included.
+	// Path returns the groups on the path from group up to the root, both included.
 	Path(group string) []string
 	Reached(group string) bool
 }
 
-// usableTree returns the tree to a root that spans all groups which the graph
-// joins with it. Groups between which a path without blocked pairs exists are
-// joined by such a path; a blocked pair is in the tree only where the configured
-// tree leads over it to groups that nothing else joins, so that they have a
-// route that can be explained and that works as soon as the pair does. Within these
-// rules, paths lead around bypassed groups.
+// usableTree returns a tree from a root over all groups that the graph connects to it. Groups that have
+// a path over working links are joined by such a path. A broken link (a blocked pair) is in the tree
+// only where the tree of the full graph uses it to reach groups that nothing else joins. That gives
+// these groups a route that can be explained, and that works as soon as the link does. Within these
+// rules, paths avoid the groups in bypassed.
 func usableTree(graph, usable *spt.Graph, root string, bypassed Bypassed) (pathTree, bool) {
 	configured, ok := graph.Tree(root)
-	if !ok || usable == graph && !bypassed.inside(configured) {
+	if !ok || usable == graph && !bypassed.anyRelaysIn(configured) {
 		return configured, ok
 	}
-	t := &joinedTree{parents: map[string]string{}, bypassed: bypassed}
-	t.join(usable, root, "")
+	t := &assembledTree{parents: map[string]string{}, bypassed: bypassed}
+	t.addComponent(usable, root, "")
 	for group := range configured.Reach() {
 		if !t.Reached(group) {
-			parent, _ := configured.Parent(group) // it was yielded before, so it is joined
-			t.join(usable, group, parent)
+			parent, _ := configured.Parent(group) // the parent was yielded earlier, so it is in the tree
+			t.addComponent(usable, group, parent)
 		}
 	}
 	return t, true
 }
 
-// joinedTree is made of shortest path trees of parts without blocked pairs.
-type joinedTree struct {
-	parents  map[string]string // of every group; empty for the root
+// assembledTree is a pathTree that is built piece by piece, from one tree for each connected component
+// of the graph of working links.
+type assembledTree struct {
+	parents  map[string]string // by group; empty for the root
 	order    []string
 	bypassed Bypassed
 }
 
-// join adds the part in which a group is, below a parent in another one.
-func (t *joinedTree) join(usable *spt.Graph, entry, parent string) {
+// addComponent adds the component of the usable graph that contains entry, with entry as a child of parent.
+func (t *assembledTree) addComponent(usable *spt.Graph, entry, parent string) {
 	t.add(entry, parent)
 	if !usable.HasEdges(entry) {
 		return
 	}
 	tree, _ := usable.Tree(entry) // A group with edges is in the graph.
-	if t.bypassed.inside(tree) {
-		if grown, ok := t.bypassed.around(usable, tree); ok {
+	if t.bypassed.anyRelaysIn(tree) {
+		if grown, ok := t.bypassed.detourTree(usable, tree); ok {
 			for _, reached := range grown {
 				t.add(reached.group, reached.parent)
 			}
@@ -128,24 +128,24 @@ func (t *joinedTree) join(usable *spt.Graph, entry, parent string) {
 	}
 }
 
-func (t *joinedTree) add(group, parent string) {
+func (t *assembledTree) add(group, parent string) {
 	t.parents[group] = parent
 	t.order = append(t.order, group)
 }
 
 // Reach implements pathTree.
-func (t *joinedTree) Reach() iter.Seq[string] {
+func (t *assembledTree) Reach() iter.Seq[string] {
 	return slices.Values(t.order)
 }
 
 // Parent implements pathTree.
-func (t *joinedTree) Parent(group string) (string, bool) {
+func (t *assembledTree) Parent(group string) (string, bool) {
 	parent := t.parents[group]
 	return parent, parent != ""
 }
 
 // Path implements pathTree.
-func (t *joinedTree) Path(group string) []string {
+func (t *assembledTree) Path(group string) []string {
 	if !t.Reached(group) {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (t *joinedTree) Path(group string) []string {
 }
 
 // Reached implements pathTree.
-func (t *joinedTree) Reached(group string) bool {
+func (t *assembledTree) Reached(group string) bool {
 	_, ok := t.parents[group]
 	return ok
 }

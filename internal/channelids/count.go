@@ -6,60 +6,63 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// UnpairedLimit is how long a node may announce an odd number of a channel's ids. It outlasts the audit of a
-// withdrawal (protocol N8).
-const UnpairedLimit = 10 * time.Second
+// UnpairedTimeout is how long a node may announce an odd number of a channel's ids before the name
+// stops counting as a channel. It is longer than the leader takes to check a withdrawal against the
+// node's route list (protocol N8).
+const UnpairedTimeout = 10 * time.Second
 
-// Count is how the ids of one name are announced.
+// Count summarises which nodes announce the instance ids of one name.
 type Count struct {
-	// ByNode has how many ids each node announces, by node id.
-	ByNode map[string]int
-	// shared counts the ids that have several announcers.
-	shared int
-	// changed is when an id last gained or lost an announcer, by the state's clock.
-	changed time.Time
+	// IDsByNode is the number of ids that each node announces, by node id.
+	IDsByNode map[string]int
+	// sharedIDCount counts the ids that have several announcers.
+	sharedIDCount int
+	// changedAt is when an id last gained or lost an announcer, by the state's clock.
+	changedAt time.Time
 }
 
-// Of counts the ids of a name. The name's own id makes no difference.
-func Of(view *fsm.View, name fsm.Name) Count {
-	count := Count{ByNode: map[string]int{}}
+// CountOf counts the announced instance ids of a name. It ignores the instance id in name itself.
+func CountOf(view *fsm.View, name fsm.Name) Count {
+	count := Count{IDsByNode: map[string]int{}}
 	for record := range view.Instances(name) {
 		if len(record.Announcers) > 1 {
-			count.shared++
+			count.sharedIDCount++
 		}
-		if record.UpdatedAt.After(count.changed) {
-			count.changed = record.UpdatedAt
+		if record.UpdatedAt.After(count.changedAt) {
+			count.changedAt = record.UpdatedAt
 		}
 		for _, announcer := range record.Announcers {
-			count.ByNode[announcer.NodeID]++
+			count.IDsByNode[announcer.NodeID]++
 		}
 	}
 	return count
 }
 
-// SharesTwo reports whether two ids each have several announcers, which is the first sign of a channel.
-func (c Count) SharesTwo() bool { return c.shared >= 2 }
+// HasTwoSharedIDs reports whether two ids each have several announcers, which is the first sign of a channel.
+func (c Count) HasTwoSharedIDs() bool { return c.sharedIDCount >= 2 }
 
-// Unpaired reports whether a node announces an odd number of the ids.
-func (c Count) Unpaired(nodeID string) bool { return c.ByNode[nodeID]%2 == 1 }
+// HasOddIDCount reports whether a node announces an odd number of the name's instance ids.
+func (c Count) HasOddIDCount(nodeID string) bool { return c.IDsByNode[nodeID]%2 == 1 }
 
-// Paired reports whether every node announces the ids in pairs.
-func (c Count) Paired() bool { return c.unpairedNodes() == 0 }
+// AllIDsPaired reports whether every node announces an even number of the name's instance ids, as the
+// members of a channel do.
+func (c Count) AllIDsPaired() bool { return c.nodesWithOddIDCount() == 0 }
 
-func (c Count) unpairedNodes() (nodes int) {
-	for nodeID := range c.ByNode {
-		if c.Unpaired(nodeID) {
+func (c Count) nodesWithOddIDCount() (nodes int) {
+	for nodeID := range c.IDsByNode {
+		if c.HasOddIDCount(nodeID) {
 			nodes++
 		}
 	}
 	return nodes
 }
 
-// IsChannel is the verdict of a reader who has one view and remembers no other. That reader cannot know for
-// how long a node has been unpaired, and allows it UnpairedLimit from the name's last change. Some node must
-// have a pair even then, since a channel has a member before the next one joins.
+// IsChannel reports whether the name is a channel, for a caller that has only one view and no history.
+// Such a caller cannot know how long a node has had an odd number of ids, so odd numbers are accepted
+// for UnpairedTimeout after the name's last change. Even then some node must have a pair of ids, since
+// a channel has a member before the next one joins.
 func (c Count) IsChannel(now time.Time) bool {
-	unpaired := c.unpairedNodes()
-	joining := unpaired < len(c.ByNode) && now.Sub(c.changed) < UnpairedLimit
-	return c.SharesTwo() && (unpaired == 0 || joining)
+	unpaired := c.nodesWithOddIDCount()
+	joining := unpaired < len(c.IDsByNode) && now.Sub(c.changedAt) < UnpairedTimeout
+	return c.HasTwoSharedIDs() && (unpaired == 0 || joining)
 }

@@ -54,8 +54,8 @@ func TestIsChannel(t *testing.T) {
 		"only one id is shared":         {"AB AC", false, false},
 	} {
 		now := time.Now()
-		count := Of(announced(t, name, test.nodes, now), name)
-		atFirst, later := count.IsChannel(now), count.IsChannel(now.Add(UnpairedLimit))
+		count := CountOf(announced(t, name, test.nodes, now), name)
+		atFirst, later := count.IsChannel(now), count.IsChannel(now.Add(UnpairedTimeout))
 		if atFirst != test.atFirst || later != test.later {
 			t.Errorf("%s: it is a channel at first: %t, and later: %t", what, atFirst, later)
 		}

@@ -1,5 +1,6 @@
-// Package channelids tells a channel from a service by the ids that nodes announce for its name (protocol N13).
-// Nodes do not say which names are channels, and the reconciler and the diagnosis must agree about that.
+// Package channelids distinguishes a channel from a service by the ids that nodes announce for its name
+// (protocol N13). Nodes do not report which names are channels, and the reconciler and the diagnosis
+// must agree about that.
 //
 // Each member of a channel announces two ids of its name: one for data, and one for control. The replicas of a
 // service that share an identity announce one. So a name looks like a channel's once two of its ids each have

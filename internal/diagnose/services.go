@@ -102,7 +102,9 @@ func (c *checker) spreadServices() iter.Seq[fsm.Name] {
 
 // isChannel reports whether a name is a channel's (protocol N13). Nobody opens a session to such a name, so it
 // has no first messages.
-func (c *checker) isChannel(name fsm.Name) bool { return channelids.Of(c.view, name).IsChannel(c.now) }
+func (c *checker) isChannel(name fsm.Name) bool {
+	return channelids.CountOf(c.view, name).IsChannel(c.now)
+}
 
 // deadEnd finds that a group's sessions come to an instance that has no way back (protocol N10). An
 // instance on their way counts too: the state does not know whether it runs in its node's process, where

@@ -30,9 +30,9 @@ func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) 
 		name := record.Name
 		rule := set.Find(name.C0, name.C1, name.C2)
 		if rule != nil {
-			used[rule.Match] = true
+			used[rule.Pattern] = true
 		}
-		if rule == nil || rule.Match == "*/*/*" {
+		if rule == nil || rule.Pattern == "*/*/*" {
 			open[[3]string{name.C0, name.C1, name.C2}] = true
 		}
 	}

@@ -1,5 +1,5 @@
-// Package namerules checks the rules for names of a fleet configuration, and finds the one that
-// counts for a name.
+// Package namerules validates and compiles the rules for names of a fleet configuration, and finds the
+// rule that applies to a name.
 //
-// It consists of pure functions. What a rule means for routes is package fsm's.
+// It consists of pure functions. Package fsm decides what a rule means for routes.
 package namerules

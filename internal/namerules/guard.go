@@ -8,7 +8,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// CheckGuard returns the key that is wrong with a guard beside these rules. The guard may be nil.
+// CheckGuard validates a guard, which may be nil, against the rules. With an error it returns the
+// configuration key that is wrong.
 func CheckGuard(guard *slimcppb.Guard, rules *Set, checkGroup func(string) error) (key string, err error) {
 	if guard == nil {
 		return "", nil
@@ -17,7 +18,7 @@ func CheckGuard(guard *slimcppb.Guard, rules *Set, checkGroup func(string) error
 		return "trusted", errors.New("no group is trusted, so none would guard: name the hubs")
 	}
 	for _, group := range guard.GetTrusted() {
-		if group == "" || strings.Contains(group, Any) || strings.Contains(group, Owner) {
+		if group == "" || strings.Contains(group, Wildcard) || strings.Contains(group, OwnerPlaceholder) {
 			return "trusted", fmt.Errorf("%+.80q is not one group: name each hub", group)
 		}
 		if err := checkGroup(group); err != nil {
@@ -26,7 +27,7 @@ func CheckGuard(guard *slimcppb.Guard, rules *Set, checkGroup func(string) error
 	}
 	switch {
 	case guard.GetReport():
-	case rules.Find("", "", "") == nil: // No rule has an empty part, so only one for all names matches.
+	case rules.Find("", "", "") == nil: // No pattern has an empty part, so only a rule for all names matches the empty name.
 		return "mode", errors.New(`enforce needs a rule for all names, since any tenant may take a name without one: ` +
 			`add {match: "$group/*/*", announce: [$group]} to names.rules`)
 	case !rules.Enforced():

@@ -12,90 +12,95 @@ import (
 )
 
 const (
-	// Any stands for every part in a pattern, and for every group in a list.
-	Any = "*"
-	// Owner stands for every first part in a pattern, and for that part in a list.
-	Owner = "$group"
-	// MaxRules bounds the rules of a fleet. Every replica compiles them when they change.
+	// Wildcard matches any part of a name in a rule's pattern, and stands for every group in a rule's
+	// list of groups.
+	Wildcard = "*"
+	// OwnerPlaceholder matches any first part of a name in a rule's pattern. In the rule's lists of
+	// groups it stands for the group that is named like that first part.
+	OwnerPlaceholder = "$group"
+	// MaxRules is the most rules that a fleet may have. Every replica compiles them when they change.
 	MaxRules = 10_000
-	// maxPartBytes is as long as a part of a name can be.
+	// maxPartBytes is the maximum length of one part of a name.
 	maxPartBytes = 1024
 )
 
-// Rule says who may announce the names that it matches, and who gets routes to them.
+// Rule determines which groups may announce the names that it matches, and which groups get routes to them.
 type Rule struct {
-	Match   string
-	Nearest bool
+	Pattern        string
+	PrefersNearest bool
 
 	announce, export groupList
 }
 
-// groupList is a set of groups. The zero value holds all.
+// groupList is a set of groups. The zero value contains all groups.
 type groupList struct {
-	limited bool
-	owner   bool     // the group that a name's first part names is in the set
-	groups  []string // in order
+	restricted    bool
+	includesOwner bool     // true if the set has the group that is named like the first part of the name
+	groups        []string // in order
 }
 
 func (l groupList) has(first, group string) bool {
-	if !l.limited || l.owner && group == first {
+	if !l.restricted || l.includesOwner && group == first {
 		return true
 	}
 	_, found := slices.BinarySearch(l.groups, group)
 	return found
 }
 
-func (l groupList) list(first string) (groups []string, limited bool) {
-	if at, found := slices.BinarySearch(l.groups, first); l.owner && !found {
+func (l groupList) resolve(first string) (groups []string, limited bool) {
+	if at, found := slices.BinarySearch(l.groups, first); l.includesOwner && !found {
 		return slices.Insert(slices.Clone(l.groups), at, first), true
 	}
-	return l.groups, l.limited
+	return l.groups, l.restricted
 }
 
-// MayAnnounce reports whether a group may announce the rule's names with that first part.
+// MayAnnounce reports whether a group may announce the names that match the rule and begin with the part first.
 func (r *Rule) MayAnnounce(first, group string) bool { return r.announce.has(first, group) }
 
-// AnyMayAnnounce reports whether one of some groups, which must be in order, may announce.
+// AnyMayAnnounce reports whether any of the groups, which must be sorted, may announce the names that
+// match the rule and begin with the part first.
 func (r *Rule) AnyMayAnnounce(first string, groups []string) bool {
 	isAmong := func(group string) bool {
 		_, found := slices.BinarySearch(groups, group)
 		return found
 	}
-	return !r.announce.limited || r.announce.owner && isAmong(first) || slices.ContainsFunc(r.announce.groups, isAmong)
+	return !r.announce.restricted || r.announce.includesOwner && isAmong(first) || slices.ContainsFunc(r.announce.groups, isAmong)
 }
 
-// Exports reports whether a group is to get routes.
-func (r *Rule) Exports(first, group string) bool { return r.export.has(first, group) }
+// ExportsTo reports whether a group gets routes to the names that match the rule and begin with the part first.
+func (r *Rule) ExportsTo(first, group string) bool { return r.export.has(first, group) }
 
-// Announcers returns the groups that may announce, in order; false if all may.
-func (r *Rule) Announcers(first string) ([]string, bool) { return r.announce.list(first) }
+// AllowedAnnouncers returns the sorted groups that may announce the names that match the rule and begin
+// with the part first, or false if all groups may.
+func (r *Rule) AllowedAnnouncers(first string) ([]string, bool) { return r.announce.resolve(first) }
 
-// Audience returns the groups that are to get routes, in order; false if all are.
-func (r *Rule) Audience(first string) ([]string, bool) { return r.export.list(first) }
+// ExportGroups returns the sorted groups that get routes to the names that match the rule and begin
+// with the part first, or false if all groups do.
+func (r *Rule) ExportGroups(first string) ([]string, bool) { return r.export.resolve(first) }
 
-// LimitsAudience reports whether some groups are to get no routes.
-func (r *Rule) LimitsAudience() bool { return r.export.limited }
+// HasExportList reports whether only the groups of an export list get routes.
+func (r *Rule) HasExportList() bool { return r.export.restricted }
 
-// UsesOwner reports whether the rule's lists depend on the first part of a name.
-func (r *Rule) UsesOwner() bool { return r.announce.owner || r.export.owner }
+// DependsOnFirstPart reports whether the rule's lists depend on the first part of a name.
+func (r *Rule) DependsOnFirstPart() bool { return r.announce.includesOwner || r.export.includesOwner }
 
 // Set holds the rules of a fleet. It never changes. A nil Set has no rules.
 type Set struct {
-	report  bool
-	nearest bool // some rule prefers the nearest
-	root    branch
-	// exported has, for each group that an export list names, the first parts of these rules.
-	exported map[string][]string
+	reportOnly bool
+	hasNearest bool // some rule prefers the nearest instances
+	root       trieNode
+	// firstPartsByExport maps a group to the first part of the pattern of each rule that exports to that group.
+	firstPartsByExport map[string][]string
 }
 
-// branch holds the rules whose fixed parts begin alike.
-type branch struct {
-	rule  *Rule // with no further fixed part
-	below map[string]*branch
+// trieNode is a node in the trie of rules, which is keyed by the literal parts of their patterns.
+type trieNode struct {
+	rule     *Rule // the rule whose literal parts end here, or nil
+	children map[string]*trieNode
 }
 
-// find returns the rule below a branch that has the most fixed parts, and how many.
-func (b *branch) find(parts []string) (rule *Rule, fixed int) {
+// find returns the rule at or below this node that matches the most leading parts, and their number.
+func (b *trieNode) find(parts []string) (rule *Rule, fixed int) {
 	for depth := 0; b != nil; depth++ {
 		if b.rule != nil {
 			rule, fixed = b.rule, depth
@@ -103,20 +108,20 @@ func (b *branch) find(parts []string) (rule *Rule, fixed int) {
 		if depth == len(parts) {
 			break
 		}
-		b = b.below[parts[depth]]
+		b = b.children[parts[depth]]
 	}
 	return rule, fixed
 }
 
-// Find returns the rule that counts for a name, nil if none matches. It costs the same for any
+// Find returns the most specific rule that matches a name, or nil. Its cost does not depend on the
 // number of rules.
 func (s *Set) Find(first, second, third string) *Rule {
 	if s == nil {
 		return nil
 	}
 	rest := []string{second, third}
-	literal, fixed := s.root.below[first].find(rest)
-	owned, ownedFixed := s.root.below[Owner].find(rest)
+	literal, fixed := s.root.children[first].find(rest)
+	owned, ownedFixed := s.root.children[OwnerPlaceholder].find(rest)
 	switch {
 	case literal != nil && fixed >= ownedFixed:
 		return literal
@@ -126,41 +131,44 @@ func (s *Set) Find(first, second, third string) *Rule {
 	return s.root.rule
 }
 
-// Enforced reports whether there are rules that change routes.
-func (s *Set) Enforced() bool { return s != nil && !s.report }
+// Enforced reports whether the set has rules that affect routes, as opposed to no rules, or rules that
+// only report violations.
+func (s *Set) Enforced() bool { return s != nil && !s.reportOnly }
 
-// PrefersNearest reports whether some rule that changes routes prefers the nearest instances.
-func (s *Set) PrefersNearest() bool { return s.Enforced() && s.nearest }
+// PrefersNearest reports whether the rules are enforced and one of them prefers the nearest instances.
+func (s *Set) PrefersNearest() bool { return s.Enforced() && s.hasNearest }
 
-// ExportedTo returns the first parts of the rules whose export lists name a group. Any stands for
-// every first part.
-func (s *Set) ExportedTo(group string) []string {
+// FirstPartsExportedTo returns the first parts of the names that rules export to a group by an export
+// list. Wildcard in the result stands for every first part.
+func (s *Set) FirstPartsExportedTo(group string) []string {
 	if !s.Enforced() {
 		return nil
 	}
-	if len(s.exported[Owner]) > 0 {
-		return append(slices.Clone(s.exported[group]), group)
+	if len(s.firstPartsByExport[OwnerPlaceholder]) > 0 {
+		return append(slices.Clone(s.firstPartsByExport[group]), group)
 	}
-	return s.exported[group]
+	return s.firstPartsByExport[group]
 }
 
-// Problem is what is wrong with one key of a rule.
+// Problem is an error in one configuration key of a rule.
 type Problem struct {
-	Rule int // counted from 0
-	Key  string
-	Err  error
+	RuleIndex int // position in names.rules, from 0
+	Key       string
+	Err       error
 }
 
 // Error implements error.
-func (p Problem) Error() string { return fmt.Sprintf("names.rules[%d].%s: %v", p.Rule, p.Key, p.Err) }
+func (p Problem) Error() string {
+	return fmt.Sprintf("names.rules[%d].%s: %v", p.RuleIndex, p.Key, p.Err)
+}
 
-// Compile returns the set of those rules that have no problem; nil if there are no rules.
-// checkGroup says why a text is not the name of a group.
+// Compile returns the set of the valid rules, and the problems of the others. The set is nil if there
+// are no rules. checkGroup validates the name of a group.
 func Compile(config *slimcppb.NameRules, checkGroup func(string) error) (*Set, []Problem) {
 	if len(config.GetRules()) == 0 {
 		return nil, nil
 	}
-	set := &Set{report: config.GetReport(), exported: map[string][]string{}}
+	set := &Set{reportOnly: config.GetReport(), firstPartsByExport: map[string][]string{}}
 	var problems []Problem
 	for i, given := range config.GetRules() {
 		if i == MaxRules {
@@ -173,14 +181,14 @@ func Compile(config *slimcppb.NameRules, checkGroup func(string) error) (*Set, [
 	return set, problems
 }
 
-// add adds a rule, or returns the key that is wrong with it.
+// add adds a rule to the set. With an error it returns the configuration key that is wrong.
 func (s *Set) add(given *slimcppb.NameRule, checkGroup func(string) error) (key string, err error) {
-	fixed, err := fixedParts(given.GetMatch())
+	fixed, err := literalParts(given.GetMatch())
 	if err != nil {
 		return "match", err
 	}
-	owned := len(fixed) > 0 && fixed[0] == Owner
-	rule := &Rule{Match: given.GetMatch(), Nearest: given.GetNearest()}
+	owned := len(fixed) > 0 && fixed[0] == OwnerPlaceholder
+	rule := &Rule{Pattern: given.GetMatch(), PrefersNearest: given.GetNearest()}
 	if rule.announce, err = newGroupList(given.GetAnnounce(), owned, checkGroup); err != nil {
 		return "announce", err
 	}
@@ -189,40 +197,40 @@ func (s *Set) add(given *slimcppb.NameRule, checkGroup func(string) error) (key 
 	}
 	at := &s.root
 	for _, part := range fixed {
-		at = at.grow(part)
+		at = at.ensureChild(part)
 	}
 	twin := at.rule
-	if everything, _ := s.root.below[Owner].find(nil); len(fixed) == 0 && everything != nil {
+	if everything, _ := s.root.children[OwnerPlaceholder].find(nil); len(fixed) == 0 && everything != nil {
 		twin = everything
 	} else if owned && len(fixed) == 1 && s.root.rule != nil {
 		twin = s.root.rule
 	}
 	if twin != nil {
-		return "match", fmt.Errorf("the rule for %s matches the same names: keep one of them", unicode15.Quote(twin.Match))
+		return "match", fmt.Errorf("the rule for %s matches the same names: keep one of them", unicode15.Quote(twin.Pattern))
 	}
-	at.rule, s.nearest = rule, s.nearest || rule.Nearest
-	first := Any
+	at.rule, s.hasNearest = rule, s.hasNearest || rule.PrefersNearest
+	first := Wildcard
 	if len(fixed) > 0 && !owned {
 		first = fixed[0]
 	}
 	for _, group := range given.GetExport().GetGroups() {
-		s.exported[group] = append(s.exported[group], first)
+		s.firstPartsByExport[group] = append(s.firstPartsByExport[group], first)
 	}
 	return "", nil
 }
 
-func (b *branch) grow(part string) *branch {
-	if b.below == nil {
-		b.below = map[string]*branch{}
+func (b *trieNode) ensureChild(part string) *trieNode {
+	if b.children == nil {
+		b.children = map[string]*trieNode{}
 	}
-	if b.below[part] == nil {
-		b.below[part] = &branch{}
+	if b.children[part] == nil {
+		b.children[part] = &trieNode{}
 	}
-	return b.below[part]
+	return b.children[part]
 }
 
-// fixedParts returns the parts of a pattern before the first Any.
-func fixedParts(match string) ([]string, error) {
+// literalParts validates a rule's pattern, and returns its parts before the first Wildcard.
+func literalParts(match string) ([]string, error) {
 	parts := strings.SplitN(match, "/", 4)
 	if len(parts) != 3 {
 		return nil, errors.New(`accepted are three parts, such as "acme/pay/*": a rule counts for all instances`)
@@ -230,7 +238,7 @@ func fixedParts(match string) ([]string, error) {
 	fixed := len(parts)
 	for i, part := range parts {
 		switch {
-		case part == Any:
+		case part == Wildcard:
 			fixed = min(fixed, i)
 		case fixed < i:
 			return nil, errors.New(`only trailing parts may be "*"`)
@@ -238,34 +246,36 @@ func fixedParts(match string) ([]string, error) {
 			return nil, errors.New(`a part is empty: write "*" for every part`)
 		case len(part) > maxPartBytes:
 			return nil, fmt.Errorf("a part has %d bytes, at most %d are accepted", len(part), maxPartBytes)
-		case strings.Contains(part, Any):
+		case strings.Contains(part, Wildcard):
 			return nil, errors.New(`"*" stands for a whole part, not for some of its characters`)
-		case strings.Contains(part, Owner) && (i > 0 || part != Owner):
-			return nil, errors.New(Owner + " stands only for the whole first part")
-		case strings.ContainsFunc(part, Unseen) || strings.Trim(part, " ") != part:
+		case strings.Contains(part, OwnerPlaceholder) && (i > 0 || part != OwnerPlaceholder):
+			return nil, errors.New(OwnerPlaceholder + " stands only for the whole first part")
+		case strings.ContainsFunc(part, IsInvisibleOrCurly) || strings.Trim(part, " ") != part:
 			return nil, fmt.Errorf("part %+q has curly quotes, or characters that cannot be seen", part)
 		}
 	}
 	return parts[:fixed], nil
 }
 
-// Unseen reports whether a character gets into a rule only by a mistake, and would make the rule
-// match nothing without a sign of it.
-func Unseen(r rune) bool { return !unicode15.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
+// IsInvisibleOrCurly reports whether r is unprintable or a curly quote. Such a character gets into a
+// rule only by mistake, and would silently make the rule match nothing.
+func IsInvisibleOrCurly(r rune) bool {
+	return !unicode15.IsPrint(r) || strings.ContainsRune("“”‘’", r)
+}
 
 func newGroupList(given *slimcppb.GroupList, owned bool, checkGroup func(string) error) (groupList, error) {
-	list := groupList{limited: given != nil}
+	list := groupList{restricted: given != nil}
 	for _, group := range given.GetGroups() {
 		switch {
-		case group == Any && len(given.GetGroups()) > 1:
+		case group == Wildcard && len(given.GetGroups()) > 1:
 			return list, errors.New(`"*" is every group, and stands alone`)
-		case group == Any:
-			list.limited = false
-		case group == Owner && owned:
-			list.owner = true
-		case strings.Contains(group, Owner):
-			return list, errors.New(Owner + " is accepted as a whole name, in a rule whose match begins with it")
-		case strings.Contains(group, Any):
+		case group == Wildcard:
+			list.restricted = false
+		case group == OwnerPlaceholder && owned:
+			list.includesOwner = true
+		case strings.Contains(group, OwnerPlaceholder):
+			return list, errors.New(OwnerPlaceholder + " is accepted as a whole name, in a rule whose match begins with it")
+		case strings.Contains(group, Wildcard):
 			return list, errors.New(`"*" is every group, not some of a name's characters`)
 		default:
 			if err := checkGroup(group); err != nil {

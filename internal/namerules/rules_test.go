@@ -39,8 +39,8 @@ func TestTheRuleWithMostFixedPartsCountsInAnyOrder(t *testing.T) {
 			"acme/pay/log": "$group/pay/log", "other/x/y": "$group/*/*", "other/pay/ledger": "$group/pay/*", "//": "$group/*/*",
 		} {
 			parts := strings.Split(name, "/")
-			if got := set.Find(parts[0], parts[1], parts[2]); got.Match != want {
-				t.Errorf("%s: rule %s, want %s", name, got.Match, want)
+			if got := set.Find(parts[0], parts[1], parts[2]); got.Pattern != want {
+				t.Errorf("%s: rule %s, want %s", name, got.Pattern, want)
 			}
 		}
 	})
@@ -53,24 +53,24 @@ func TestANameMayHaveNoRule(t *testing.T) {
 		t.Error("a rule was found")
 	}
 	set, _ = compile(&slimcppb.NameRule{Match: "acme/pay/*"}, &slimcppb.NameRule{Match: "*/*/*"})
-	if got := set.Find("acme", "other", "x"); got.Match != "*/*/*" {
-		t.Errorf("rule %s", got.Match)
+	if got := set.Find("acme", "other", "x"); got.Pattern != "*/*/*" {
+		t.Errorf("rule %s", got.Pattern)
 	}
 }
 
 func TestListsOfGroups(t *testing.T) {
 	set, _ := compile(
-		&slimcppb.NameRule{Match: "$group/*/*", Announce: groups("z", Owner, "a"), Export: groups()},
-		&slimcppb.NameRule{Match: "open/*/*", Announce: groups(Any), Export: groups("b")},
+		&slimcppb.NameRule{Match: "$group/*/*", Announce: groups("z", OwnerPlaceholder, "a"), Export: groups()},
+		&slimcppb.NameRule{Match: "open/*/*", Announce: groups(Wildcard), Export: groups("b")},
 	)
 	owned, open := set.Find("m", "", ""), set.Find("open", "", "")
-	if list, limited := owned.Announcers("m"); !limited || !slices.Equal(list, []string{"a", "m", "z"}) {
+	if list, limited := owned.AllowedAnnouncers("m"); !limited || !slices.Equal(list, []string{"a", "m", "z"}) {
 		t.Errorf("announcers %v", list)
 	}
-	if !owned.MayAnnounce("m", "m") || !owned.MayAnnounce("m", "z") || owned.MayAnnounce("m", "b") || !owned.LimitsAudience() {
+	if !owned.MayAnnounce("m", "m") || !owned.MayAnnounce("m", "z") || owned.MayAnnounce("m", "b") || !owned.HasExportList() {
 		t.Error("the lists of the owner's rule are wrong")
 	}
-	if !open.MayAnnounce("open", "x") || !slices.Equal(set.ExportedTo("b"), []string{"open"}) || set.ExportedTo("a") != nil {
+	if !open.MayAnnounce("open", "x") || !slices.Equal(set.FirstPartsExportedTo("b"), []string{"open"}) || set.FirstPartsExportedTo("a") != nil {
 		t.Error("the lists of the open rule are wrong")
 	}
 }
@@ -104,8 +104,8 @@ func TestBadRulesAreNamed(t *testing.T) {
 		{match("*/*/*", "$group/*/*"), "same names"},
 		{match("$group/*/*", "*/*/*"), "same names"},
 		{match(many...), "[10000].match: at most 10000"},
-		{[]*slimcppb.NameRule{{Match: "a/*/*", Announce: groups(Owner)}}, "announce: $group is accepted"},
-		{[]*slimcppb.NameRule{{Match: "a/*/*", Export: groups("a", Any)}}, "export: \"*\" is every group, and stands alone"},
+		{[]*slimcppb.NameRule{{Match: "a/*/*", Announce: groups(OwnerPlaceholder)}}, "announce: $group is accepted"},
+		{[]*slimcppb.NameRule{{Match: "a/*/*", Export: groups("a", Wildcard)}}, "export: \"*\" is every group, and stands alone"},
 		{[]*slimcppb.NameRule{{Match: "a/*/*", Export: groups("a*")}}, "not some of"},
 		{[]*slimcppb.NameRule{{Match: "a/*/*", Export: groups("")}}, "group is empty"},
 	} {

@@ -6,18 +6,18 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Mark ends the last component of a pinned route's name.
-const Mark = " (pinned by slim-cp)"
+// Suffix ends the last component of a pinned route's name.
+const Suffix = " (pinned by slim-cp)"
 
-// IsMarked reports whether a name is that of a pinned route.
-func IsMarked(name *dataplanepb.Name) bool {
-	return strings.HasSuffix(name.GetStrName().GetStrComponent_2(), Mark)
+// IsPinned reports whether a name belongs to a pinned route.
+func IsPinned(name *dataplanepb.Name) bool {
+	return strings.HasSuffix(name.GetStrName().GetStrComponent_2(), Suffix)
 }
 
-// Plain returns a last component that does not end in the mark.
-func Plain(component string) string {
-	for marked := true; marked; {
-		component, marked = strings.CutSuffix(component, Mark)
+// TrimSuffix returns a name's last component without any trailing Suffix.
+func TrimSuffix(component string) string {
+	for found := true; found; {
+		component, found = strings.CutSuffix(component, Suffix)
 	}
 	return component
 }

@@ -1,3 +1,3 @@
-// Package shorten bounds texts from outside before they stand in errors, logs and the state.
-// Limits are in bytes. The state machine stores the results, so they must never change.
+// Package shorten truncates untrusted texts before they go into errors, logs and the state. Limits are
+// in bytes. The state machine stores the results, so the output for a given input must never change.
 package shorten

@@ -5,26 +5,26 @@ import (
 	"strings"
 )
 
-// shownPart is what Value shows of a long value.
-const shownPart = 64
+// valuePrefixBytes is how much of a long value Value keeps.
+const valuePrefixBytes = 64
 
-// Beginning returns what fits into the limit, without half a character or other invalid UTF-8.
+// Beginning returns at most the first limit bytes of a text, without a partial character or other invalid UTF-8.
 func Beginning(text string, limit int) string {
 	return strings.ToValidUTF8(text[:min(len(text), limit)], "")
 }
 
-// Text returns a text as it is if it fits into the limit, or else its Beginning and a mark.
-func Text(text string, limit int, mark string) string {
+// Text returns a text unchanged if it fits into the limit, and otherwise its Beginning followed by suffix.
+func Text(text string, limit int, suffix string) string {
 	if len(text) <= limit {
 		return text
 	}
-	return Beginning(text, limit) + mark
+	return Beginning(text, limit) + suffix
 }
 
-// Value returns a value as it is if it fits into the limit, or else its first bytes and its length.
+// Value returns a value unchanged if it fits into the limit, and otherwise its first bytes and its length.
 func Value(value string, limit int) string {
 	if len(value) <= limit {
 		return value
 	}
-	return fmt.Sprintf("%s... (%d bytes)", Beginning(value, shownPart), len(value))
+	return fmt.Sprintf("%s... (%d bytes)", Beginning(value, valuePrefixBytes), len(value))
 }

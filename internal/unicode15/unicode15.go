@@ -7,21 +7,21 @@ import (
 	"unicode/utf8"
 )
 
-// IsPrint is unicode.IsPrint.
+// IsPrint is unicode.IsPrint, fixed at Unicode 15.
 func IsPrint(r rune) bool {
-	passed, _ := slices.BinarySearch(printEdges, r+1)
+	passed, _ := slices.BinarySearch(printableBoundaries, r+1)
 	return passed%2 == 1
 }
 
-// IsControl is unicode.IsControl.
+// IsControl is unicode.IsControl, fixed at Unicode 15.
 func IsControl(r rune) bool { return 0 <= r && r < 0x20 || 0x7f <= r && r < 0xa0 }
 
-// IsSpace is unicode.IsSpace.
+// IsSpace is unicode.IsSpace, fixed at Unicode 15.
 func IsSpace(r rune) bool {
 	return 0x2000 <= r && r <= 0x200a || strings.ContainsRune("\t\n\v\f\r \u0085\u00a0\u1680\u2028\u2029\u202f\u205f\u3000", r)
 }
 
-// EqualFold is strings.EqualFold if one of the texts is ASCII, as the name of a replica is.
+// EqualFold is like strings.EqualFold, provided that one of the texts is ASCII, as the name of a replica is.
 func EqualFold(a, b string) bool { return strings.Map(fold, a) == strings.Map(fold, b) }
 
 func fold(r rune) rune {
@@ -36,7 +36,7 @@ func fold(r rune) rune {
 	return r
 }
 
-// Quote is strconv.Quote, and what the verb %q writes.
+// Quote is strconv.Quote, which the verb %q uses, fixed at Unicode 15.
 func Quote(text string) string {
 	quoted := []byte{'"'}
 	for text != "" {

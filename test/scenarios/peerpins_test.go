@@ -158,7 +158,7 @@ func TestNewRouteAtPodsIsPinnedAtOnce(t *testing.T) {
 			var lost atomic.Bool
 			f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 				sets := call.Command.GetRoutesToSet()
-				if !isAnswerLost || call.NodeID != "x/n" || len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) || lost.Swap(true) {
+				if !isAnswerLost || call.NodeID != "x/n" || len(sets) == 0 || !pin.IsPinned(sets[0].GetName()) || lost.Swap(true) {
 					return nil
 				}
 				return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrTimeout} }
@@ -364,7 +364,7 @@ func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
 		for _, command := range f.Taps.Commands("x/n") {
 			for _, route := range command.GetRoutesToSet() {
 				if !command.GetReconcile() {
-					pinned = append(pinned, pin.IsMarked(route.GetName()))
+					pinned = append(pinned, pin.IsPinned(route.GetName()))
 				}
 			}
 		}

@@ -17,7 +17,7 @@ func TestPinWhoseAnswerIsLostIsNotRepeated(t *testing.T) {
 		var lost atomic.Bool
 		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			sets := call.Command.GetRoutesToSet()
-			if call.NodeID != "c/n" || len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) || lost.Swap(true) {
+			if call.NodeID != "c/n" || len(sets) == 0 || !pin.IsPinned(sets[0].GetName()) || lost.Swap(true) {
 				return nil
 			}
 			return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrTimeout} }

@@ -81,9 +81,9 @@ func TestChannelLeavesNoRoute(t *testing.T) {
 func (s *sites) pinsSent(nodeID string) (increments, fullStates int) {
 	for _, command := range s.Taps.Commands(nodeID) {
 		for _, route := range command.GetRoutesToSet() {
-			if pin.IsMarked(route.GetName()) && command.GetReconcile() {
+			if pin.IsPinned(route.GetName()) && command.GetReconcile() {
 				fullStates++
-			} else if pin.IsMarked(route.GetName()) {
+			} else if pin.IsPinned(route.GetName()) {
 				increments++
 			}
 		}
@@ -197,7 +197,7 @@ func TestNodeThatMistakesAPinGetsItsRouteBack(t *testing.T) {
 			var mistakes atomic.Int64
 			s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 				sets, deletes := call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete()
-				if len(sets) == 0 || !pin.IsMarked(sets[0].GetName()) {
+				if len(sets) == 0 || !pin.IsPinned(sets[0].GetName()) {
 					return nil
 				}
 				mistakes.Add(1)

@@ -116,7 +116,7 @@ func (p *Policy) PublishVerdict(tenant string, source, destination NameHashes) s
 		return allowed
 	case !slices.ContainsFunc(p.segmentsByGroup[tenant], func(groups []string) bool { return rule.AnyMayAnnounce(first, groups) }):
 		return outsideSegments
-	case !rule.Exports(first, tenant):
+	case !rule.ExportsTo(first, tenant):
 		return notExported
 	case !p.mayAnnounce(tenant, source):
 		return foreignSource

@@ -50,7 +50,7 @@ func TestLedgerKnowsOfPeers(t *testing.T) {
 func TestLedgerFollowsPins(t *testing.T) {
 	r := listed(t, []string{"room"}, []string{"room", "far"})
 	plain, pinned := routes(new(link), "room"), routes(new(link), "room")
-	pinned[0].Name.StrName.StrComponent_2 += pin.Mark
+	pinned[0].Name.StrName.StrComponent_2 += pin.Suffix
 	obey := func(success bool, sets, deletes []*controllerpb.Route) {
 		ack := &controllerpb.ConfigurationCommandAck{OriginalMessageId: r.command(&controllerpb.ConfigurationCommand{RoutesToSet: sets, RoutesToDelete: deletes})}
 		for _, route := range slices.Concat(sets, deletes) {

@@ -23,7 +23,7 @@ type pinnedRoutes struct{ routes *routeTable }
 // recordSetRoutes records, for each route that an acknowledged command has set, whether it is pinned.
 func (p pinnedRoutes) recordSetRoutes(sets []*controllerpb.Route) {
 	for _, set := range sets {
-		isPinned := pin.IsMarked(set.GetName())
+		isPinned := pin.IsPinned(set.GetName())
 		if !isPinned && len(p.routes.hashesByLink[set.GetLinkId()]) == 0 {
 			continue
 		}

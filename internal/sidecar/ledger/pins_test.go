@@ -14,7 +14,7 @@ import (
 func (r *rig) setPinned(names ...string) {
 	sets := routes(new(link), names...)
 	for _, set := range sets {
-		set.Name.StrName.StrComponent_2 += pin.Mark
+		set.Name.StrName.StrComponent_2 += pin.Suffix
 	}
 	r.acknowledge(r.command(&controllerpb.ConfigurationCommand{RoutesToSet: sets}), true, names...)
 }

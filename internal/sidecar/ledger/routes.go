@@ -56,7 +56,7 @@ func summarizeCommand(c *controllerpb.ConfigurationCommand) *commandSummary {
 func isPinnedFormOf(set, deleted *controllerpb.Route) bool {
 	pinned, _ := encodeName(set.GetName())
 	plain, _ := encodeName(deleted.GetName())
-	return pin.IsMarked(set.GetName()) && pinned == plain && set.GetLinkId() == deleted.GetLinkId()
+	return pin.IsPinned(set.GetName()) && pinned == plain && set.GetLinkId() == deleted.GetLinkId()
 }
 
 func newRouteTable(seed uint64) *routeTable {

@@ -45,7 +45,7 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 		fullState := routes("old")
 		fullState.Reconcile = true
 		r.ObserveRoutes(fullState)
-		r.ObserveRoutes(routes("old" + pin.Mark))
+		r.ObserveRoutes(routes("old" + pin.Suffix))
 		r.passes(r.in, request("old", 1))
 	})
 }

@@ -30,7 +30,7 @@ type PledgeRequest = BootstrapPromiseRequest
 // Deprecated: Use [BootstrapPromiseResponse].
 type PledgeResponse = BootstrapPromiseResponse
 
-// GetDistrusted says why the replica's state is not to be used.
+// GetDistrusted returns why the replica's state must not be used.
 //
 // Deprecated: Use [ReplicaDescription.GetCorruption].
 func (x *ReplicaDescription) GetDistrusted() string { return x.GetCorruption() }

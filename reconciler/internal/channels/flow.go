@@ -115,7 +115,7 @@ func (f *messageFlow) harmOf(over hop) harmKind {
 // members of the channel.
 func (f *messageFlow) breaksNameRule(over hop) bool {
 	rule, ok := f.view.RuleOf(f.nameRecord.Name)
-	if !ok || !rule.Enforced || slices.Contains(rule.Announce, namerules.Any) || slices.Contains(rule.Announce, over.to) {
+	if !ok || !rule.Enforced || slices.Contains(rule.Announce, namerules.Wildcard) || slices.Contains(rule.Announce, over.to) {
 		return false
 	}
 	passes := func(from, root string) bool {

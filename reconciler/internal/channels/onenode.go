@@ -48,5 +48,5 @@ func withdrawsAfterReannouncing(nodeID string, record *fsm.NameRecord) bool {
 func (r *Registry) IsOneNodeChannel(view *fsm.View, name fsm.Name) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.oneNodeChannels.has(name) && channelids.Of(view, name).Paired()
+	return r.oneNodeChannels.has(name) && channelids.CountOf(view, name).AllIDsPaired()
 }

@@ -81,11 +81,11 @@ func (r *Registry) changedChannels(changes fsm.Changes, view *fsm.View) map[fsm.
 }
 
 func (r *Registry) update(view *fsm.View, service fsm.Name) {
-	ids := channelids.Of(view, service)
-	if !r.isChannelLocked(service) && !ids.SharesTwo() {
+	ids := channelids.CountOf(view, service)
+	if !r.isChannelLocked(service) && !ids.HasTwoSharedIDs() {
 		return
 	}
-	if len(ids.ByNode) == 0 {
+	if len(ids.IDsByNode) == 0 {
 		delete(r.liveChannels, service)
 		r.endedChannels.add(service)
 		return
@@ -97,9 +97,9 @@ func (r *Registry) update(view *fsm.View, service fsm.Name) {
 		r.endedChannels.remove(service)
 	}
 	c.membersChangedAt = time.Now()
-	maps.DeleteFunc(c.oddIDCountSince, func(nodeID string, _ time.Time) bool { return !ids.Unpaired(nodeID) })
-	for nodeID := range ids.ByNode {
-		if ids.Unpaired(nodeID) && c.oddIDCountSince[nodeID].IsZero() {
+	maps.DeleteFunc(c.oddIDCountSince, func(nodeID string, _ time.Time) bool { return !ids.HasOddIDCount(nodeID) })
+	for nodeID := range ids.IDsByNode {
+		if ids.HasOddIDCount(nodeID) && c.oddIDCountSince[nodeID].IsZero() {
 			c.oddIDCountSince[nodeID] = c.membersChangedAt
 		}
 	}
@@ -132,7 +132,7 @@ func (r *Registry) isChannelLocked(service fsm.Name) bool {
 // members do.
 func (c *channel) countsAsChannelUntil() (end time.Time) {
 	for _, since := range c.oddIDCountSince {
-		end = earlier(end, since.Add(channelids.UnpairedLimit))
+		end = earlier(end, since.Add(channelids.UnpairedTimeout))
 	}
 	return end
 }

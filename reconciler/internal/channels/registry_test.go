@@ -186,9 +186,9 @@ func TestServiceWithTheNameOfAnEndedChannelIsNoChannel(t *testing.T) {
 			t.Fatal("the ended channel is forgotten")
 		}
 		f.change("a", false, 3)
-		pass(channelids.UnpairedLimit / 2)
+		pass(channelids.UnpairedTimeout / 2)
 		f.change("b", false, 4) // Another instance must not put the verdict off.
-		pass(channelids.UnpairedLimit / 2)
+		pass(channelids.UnpairedTimeout / 2)
 		for i := range 2 {
 			if f.IsChannel(f.name) {
 				t.Errorf("answer %d calls it a channel", i+1)
@@ -201,7 +201,7 @@ func TestMemberMayAnnounceItsIDsOneByOne(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.change("a", false, 1)
 		f.change("a", false, 2)
-		if pass(channelids.UnpairedLimit); !f.IsChannel(f.name) {
+		if pass(channelids.UnpairedTimeout); !f.IsChannel(f.name) {
 			t.Error("the channel is forgotten")
 		}
 	})

@@ -12,45 +12,45 @@ import (
 )
 
 const (
-	// maxExpansion is how much memory a decoded message may take for each of its
-	// bytes. What nodes send takes less than 5; an empty entry of a list, two bytes,
-	// may take a hundred.
+	// maxExpansion is how many bytes of memory a decoded message may use per encoded byte. Messages
+	// from nodes use less than 5; an empty list entry, two bytes on the wire, may use a hundred.
 	maxExpansion = 8
-	// expansionFloor is what any message may take.
-	expansionFloor = 64 << 10
-	// A fleet configuration is a list of lists of short names, and takes up to 25 times its
-	// bytes. So it has a rule of its own, with a ceiling that the largest one stays below.
-	fleetConfig    = "slimcp.v1.FleetConfig"
-	fleetExpansion = 32
-	fleetCeiling   = 16 << 20
+	// baseAllowanceBytes is the memory that every decoded message may use in addition, whatever its size.
+	baseAllowanceBytes = 64 << 10
+	// A FleetConfig message consists of lists of lists of short names, and grows up to 25 times when
+	// decoded. So it has its own expansion factor, and a memory cap that the largest configuration
+	// stays below.
+	fleetConfigMessage   = "slimcp.v1.FleetConfig"
+	fleetExpansion       = 32
+	maxFleetConfigMemory = 16 << 20
 )
 
-// codec is gRPC's own, but for messages that grow too much when they are decoded.
+// codec wraps gRPC's protobuf codec, and rejects messages that would use too much memory when decoded.
 type codec struct {
 	encoding.CodecV2
-	limit   func(protoreflect.FullName) MessageLimit // nil: messages of any length
-	buffers mem.BufferPool
+	limitFor func(protoreflect.FullName) MessageLimit // the limit per message type; nil: messages of any length
+	buffers  mem.BufferPool
 }
 
-// Codec returns gRPC's codec of protobuf for servers (grpc.ForceServerCodecV2) and
-// clients (grpc.ForceCodecV2). It refuses a message that would take more memory
-// than 8 times its bytes (32 with a fleet configuration), before anything is allocated for it.
+// Codec returns a protobuf codec for gRPC servers (grpc.ForceServerCodecV2) and clients
+// (grpc.ForceCodecV2). It rejects a message whose decoded form would use more than 8 times its encoded
+// size (32 times with a fleet configuration), before anything is allocated for it.
 func Codec() encoding.CodecV2 { return LimitedCodec(nil) }
 
-// MessageLimit bounds a message: its bytes, and the memory that it takes when it is
-// decoded.
+// MessageLimit bounds a message's encoded size (Bytes) and its decoded size (Memory), both in bytes.
 type MessageLimit struct{ Bytes, Memory int }
 
-// LimitedCodec is Codec for messages that have limits of their own, by their type.
+// LimitedCodec is like Codec, but also enforces the limit that the given function returns for each message type.
 func LimitedCodec(limit func(protoreflect.FullName) MessageLimit) encoding.CodecV2 {
-	// gRPC's own pool takes and clears 1 MiB for each message above 32 KiB.
+	// Use finer buffer sizes than gRPC's default pool, which allocates and clears 1 MiB for each
+	// message above 32 KiB.
 	buffers := mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 192<<10, 256<<10, 512<<10, 1<<20)
-	return codec{CodecV2: encoding.GetCodecV2(grpcproto.Name), limit: limit, buffers: buffers}
+	return codec{CodecV2: encoding.GetCodecV2(grpcproto.Name), limitFor: limit, buffers: buffers}
 }
 
 // Marshal implements encoding.CodecV2.
 func (c codec) Marshal(v any) (mem.BufferSlice, error) {
-	message := messageOf(v)
+	message := asProtoMessage(v)
 	size := proto.Size(message)
 	if mem.IsBelowBufferPoolingThreshold(size) {
 		return c.CodecV2.Marshal(v)
@@ -64,14 +64,14 @@ func (c codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal implements encoding.CodecV2.
 func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
-	message := messageOf(v)
-	if message == nil || data.Len() <= 8 { // too short for any bound
+	message := asProtoMessage(v)
+	if message == nil || data.Len() <= 8 { // too short to exceed any limit
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	name := message.ProtoReflect().Descriptor().FullName()
-	memory := allowance(message, data.Len())
-	if c.limit != nil {
-		limit := c.limit(name)
+	memory := allowedMemory(message, data.Len())
+	if c.limitFor != nil {
+		limit := c.limitFor(name)
 		if data.Len() > limit.Bytes {
 			return fmt.Errorf("%s of %d bytes, at most %d are accepted", name, data.Len(), limit.Bytes)
 		}
@@ -83,19 +83,20 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	if trimmer, ok := v.(Trimmer); ok {
 		encoded = trimmer.Trim(encoded)
 	}
-	if err := check(message, encoded, memory); err != nil {
+	if err := checkDecodedSize(message, encoded, memory); err != nil {
 		return err
 	}
 	return proto.Unmarshal(encoded, message)
 }
 
-// Trimmer is a message whose receiver needs only a part of it.
+// Trimmer is implemented by a message whose receiver needs only a part of it, so that the rest is
+// dropped before decoding.
 type Trimmer interface {
-	// Trim returns the bytes to decode. It must not change or keep those that it gets.
+	// Trim returns the bytes to decode. It must not modify or retain encoded.
 	Trim(encoded []byte) []byte
 }
 
-func messageOf(v any) proto.Message {
+func asProtoMessage(v any) proto.Message {
 	switch v := v.(type) {
 	case protoadapt.MessageV2:
 		return v
@@ -108,19 +109,19 @@ func messageOf(v any) proto.Message {
 // Check returns an error if a message of this type would take too much memory when
 // it is decoded from these bytes. It allocates nothing.
 func Check(message proto.Message, encoded []byte) error {
-	return check(message, encoded, allowance(message, len(encoded)))
+	return checkDecodedSize(message, encoded, allowedMemory(message, len(encoded)))
 }
 
-// allowance returns the memory that a message of so many bytes may take.
-func allowance(message proto.Message, bytes int) int {
+// allowedMemory returns how many bytes a message of the given encoded size may use when decoded.
+func allowedMemory(message proto.Message, bytes int) int {
 	memory := maxExpansion * bytes
-	if shapeOf(message.ProtoReflect().Descriptor()).holdsFleetConfig {
-		memory = max(memory, min(fleetExpansion*bytes, fleetCeiling))
+	if layoutOf(message.ProtoReflect().Descriptor()).hasFleetConfig {
+		memory = max(memory, min(fleetExpansion*bytes, maxFleetConfigMemory))
 	}
-	return memory + expansionFloor
+	return memory + baseAllowanceBytes
 }
 
-func check(message proto.Message, encoded []byte, limit int) error {
+func checkDecodedSize(message proto.Message, encoded []byte, limit int) error {
 	size, err := DecodedSize(message, encoded, limit)
 	if err != nil {
 		return err

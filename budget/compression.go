@@ -7,17 +7,17 @@ import (
 	"google.golang.org/grpc"
 )
 
-// refuser stands where a server's decompressor would.
-type refuser struct{}
+// rejectingDecompressor is a gRPC decompressor that rejects every message.
+type rejectingDecompressor struct{}
 
 var errCompressed = errors.New("compressed messages are not taken")
 
-func (refuser) Do(io.Reader) ([]byte, error) { return nil, errCompressed }
-func (refuser) Type() string                 { return "gzip" }
+func (rejectingDecompressor) Do(io.Reader) ([]byte, error) { return nil, errCompressed }
+func (rejectingDecompressor) Type() string                 { return "gzip" }
 
-// NoCompression makes a server refuse compressed messages unread. The algorithms
-// that replicas use among each other are known to the whole process, and the only
-// option of one server that comes before them is this one.
+// NoCompression makes a server reject compressed messages without decompressing them. The compressors
+// that replicas use among each other are registered for the whole process, and this is the only
+// per-server option that overrides them.
 func NoCompression() grpc.ServerOption {
-	return grpc.RPCDecompressor(refuser{}) //nolint:staticcheck // nothing else does it
+	return grpc.RPCDecompressor(rejectingDecompressor{}) //nolint:staticcheck // nothing else does it
 }

@@ -14,24 +14,25 @@ import (
 	"google.golang.org/grpc/tap"
 )
 
-// Conn is a connection that counts. Its RemoteAddr leads back to it.
+// Conn is a connection that is tracked by a Connections. The address that RemoteAddr returns points
+// back to the Conn, so that gRPC handlers can find it.
 type Conn struct {
 	net.Conn
-	of        *Connections
-	closeOnce sync.Once
-	closed    chan struct{}
-	trusted   chan struct{} // closed with the first registration
-	host      func() string
-	admitted  func() error // by takeShare
+	tracker              *Connections
+	closeOnce            sync.Once
+	closed               chan struct{}
+	registeredCh         chan struct{} // closed when a node first registers on the connection
+	hostKey              func() string
+	acquireHostShareOnce func() error // calls acquireHostShare once, and caches its result
 
-	// Guarded by of.mu.
-	opened       time.Time // or when the last stream was
-	used         bool      // it had a stream
-	streams      int       // that are held
-	registered   bool
-	read         int // bytes before a registration
-	charged      int // of them to the bound of all
-	releaseShare func()
+	// The fields below are guarded by tracker.mu.
+	lastActiveAt     time.Time // when it was opened, or a stream last began or ended
+	everHadStream    bool      // true once it has had a stream
+	activeStreams    int       // calls of Hold that are not yet released
+	registered       bool
+	bytesRead        int // counted only until a node registers
+	chargedBytes     int // the part of bytesRead that counts towards tracker.maxUnregisteredBytes
+	releaseHostShare func()
 }
 
 // Addr is the remote address of a Conn.
@@ -49,108 +50,109 @@ func (c *Conn) Close() error {
 	c.closeOnce.Do(func() {
 		close(c.closed)
 		err = c.Conn.Close()
-		c.of.remove(c)
+		c.tracker.remove(c)
 	})
 	return err
 }
 
-// Read implements net.Conn. Before a registration it ends with too many bytes, and
-// waits while all connections together hold too much.
+// Read implements net.Conn. Until a node has registered, it fails if this connection has sent too many
+// bytes, and blocks while all unregistered connections together are at their byte limit.
 func (c *Conn) Read(p []byte) (int, error) {
 	select {
-	case <-c.trusted:
+	case <-c.registeredCh:
 		return c.Conn.Read(p)
 	default:
 	}
-	if err := c.admitted(); err != nil {
+	if err := c.acquireHostShareOnce(); err != nil {
 		return 0, err
 	}
-	if c.of.unfinished == 0 {
+	if c.tracker.maxUnregisteredBytes == 0 {
 		return c.Conn.Read(p)
 	}
-	if err := c.waitRoom(); err != nil {
+	if err := c.waitForReadQuota(); err != nil {
 		return 0, err
 	}
 	n, err := c.Conn.Read(p)
-	c.charge(n)
+	c.chargeBytes(n)
 	return n, err
 }
 
-// waitRoom blocks while the connection may read nothing.
-func (c *Conn) waitRoom() error {
-	for held := false; ; held = true {
-		c.of.mu.Lock()
-		room, over := c.of.room, c.read > MaxBeforeRegistration && !c.registered
-		wait := !c.registered && c.read >= freeBytes && c.of.spent >= c.of.unfinished
+// waitForReadQuota blocks while the byte limit that all unregistered connections share keeps this
+// connection from reading. It fails if the connection has exceeded MaxBeforeRegistration, or is closed.
+func (c *Conn) waitForReadQuota() error {
+	for delayed := false; ; delayed = true {
+		c.tracker.mu.Lock()
+		freed, over := c.tracker.capacityFreed, c.bytesRead > MaxBeforeRegistration && !c.registered
+		wait := !c.registered && c.bytesRead >= unchargedBytes && c.tracker.unregisteredBytes >= c.tracker.maxUnregisteredBytes
 		if over {
-			c.of.counters.TooMuch++
-		} else if wait && !held {
-			c.of.counters.Held++
+			c.tracker.counters.TooMuch++
+		} else if wait && !delayed {
+			c.tracker.counters.Held++
 		}
-		c.of.mu.Unlock()
+		c.tracker.mu.Unlock()
 		switch {
 		case over:
-			return errTooMuch
+			return errTooManyBytes
 		case !wait:
 			return nil
 		}
 		select {
-		case <-room:
-		case <-c.trusted:
+		case <-freed:
+		case <-c.registeredCh:
 		case <-c.closed:
 			return net.ErrClosed
 		}
 	}
 }
 
-// charge counts bytes that the connection made this process hold, and reports
-// whether it may go on.
-func (c *Conn) charge(bytes int) bool {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	if _, open := c.of.open[c]; c.registered || !open {
-		return true // a reader may end after the connection
+// chargeBytes counts bytes that an unregistered connection made this process buffer, and reports whether the
+// connection is still within MaxBeforeRegistration.
+func (c *Conn) chargeBytes(bytes int) bool {
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	if _, open := c.tracker.open[c]; c.registered || !open {
+		return true // a read may return after the connection was closed
 	}
-	c.read += bytes
-	if beyond := c.read - freeBytes; beyond > c.charged {
-		c.of.spent += beyond - c.charged
-		c.charged = beyond
+	c.bytesRead += bytes
+	if beyond := c.bytesRead - unchargedBytes; beyond > c.chargedBytes {
+		c.tracker.unregisteredBytes += beyond - c.chargedBytes
+		c.chargedBytes = beyond
 	}
-	return c.read <= MaxBeforeRegistration
+	return c.bytesRead <= MaxBeforeRegistration
 }
 
-// register ends the bounds of a connection: a node has registered on it.
-func (c *Conn) register() {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
+// markRegistered lifts the byte limits and the idle timeout of a connection, because a node has registered on it.
+func (c *Conn) markRegistered() {
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
 	if c.registered {
 		return
 	}
 	c.registered = true
-	c.of.giveBack(c)
-	c.of.freed()
-	close(c.trusted)
+	c.tracker.releaseChargedBytes(c)
+	c.tracker.wakeWaiters()
+	close(c.registeredCh)
 }
 
-// hold counts a stream that may stay for long.
-func (c *Conn) hold(streams int) {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	c.streams += streams
-	c.opened = time.Now()
+// addActiveStreams adjusts the number of long-lived streams, which keep the connection from counting as idle.
+func (c *Conn) addActiveStreams(streams int) {
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
+	c.activeStreams += streams
+	c.lastActiveAt = time.Now()
 }
 
-// Hold keeps the connection from counting as idle until the returned function is
-// called: for servers that do not speak gRPC.
+// Hold marks the connection as in use, so that it is not closed as idle until release is called.
+// Servers that do not use gRPC call this method; gRPC handlers call the function Hold.
 func (c *Conn) Hold() (release func()) {
-	c.of.mu.Lock()
-	c.used = true
-	c.of.mu.Unlock()
-	c.hold(1)
-	return func() { c.hold(-1) }
+	c.tracker.mu.Lock()
+	c.everHadStream = true
+	c.tracker.mu.Unlock()
+	c.addActiveStreams(1)
+	return func() { c.addActiveStreams(-1) }
 }
 
-// RemoteAddr returns an address as the network knows it.
+// RemoteAddr returns the network address inside an Addr. Any other address is returned unchanged.
 func RemoteAddr(addr net.Addr) net.Addr {
 	if counted, ok := addr.(Addr); ok {
 		return counted.Addr
@@ -158,7 +160,7 @@ func RemoteAddr(addr net.Addr) net.Addr {
 	return addr
 }
 
-// connOf returns the connection that a call came over, nil if it is not counted.
+// connOf returns the connection of a gRPC call, or nil if that connection is not tracked.
 func connOf(ctx context.Context) *Conn {
 	p, ok := peer.FromContext(ctx)
 	if !ok {
@@ -168,48 +170,48 @@ func connOf(ctx context.Context) *Conn {
 	return addr.conn
 }
 
-// Hold keeps the connection that a call came over from counting as idle until the
-// returned function is called.
+// Hold marks the connection of a gRPC call as in use, so that it is not closed as idle until release is called.
 func Hold(ctx context.Context) (release func()) {
 	conn := connOf(ctx)
 	if conn == nil {
 		return func() {}
 	}
-	conn.hold(1)
-	return func() { conn.hold(-1) }
+	conn.addActiveStreams(1)
+	return func() { conn.addActiveStreams(-1) }
 }
 
-// HoldStream is an interceptor that does so for as long as a stream lasts.
+// HoldStream is a stream interceptor that marks the connection as in use for as long as the stream lasts.
 func HoldStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
 	defer Hold(stream.Context())()
 	return handle(server, stream)
 }
 
-// Registered ends the bounds of the connection that a call came over.
+// Registered records that a node has registered on the connection of a gRPC call. That lifts the
+// connection's byte limits and idle timeout.
 func Registered(ctx context.Context) {
 	if conn := connOf(ctx); conn != nil {
-		conn.register()
+		conn.markRegistered()
 	}
 }
 
-// streamCost is what a stream takes beside its headers, headerCost what one header does
-// beside its text, in bytes.
+// streamCost is the memory of a stream without its headers, and headerCost the overhead of one header
+// name or value, both in bytes.
 const (
 	streamCost = 1 << 10
 	headerCost = 32
 )
 
-// Opened is a handle for grpc.InTapHandle: it notes that a connection is used, and
-// counts what its headers take.
+// Opened is the callback for grpc.InTapHandle. It records that a stream was opened on the connection,
+// and counts the memory of the stream and its headers towards the connection's byte limits.
 func Opened(ctx context.Context, info *tap.Info) (context.Context, error) {
 	conn := connOf(ctx)
 	if conn == nil {
 		return ctx, nil
 	}
-	conn.of.mu.Lock()
-	conn.used, conn.opened = true, time.Now()
-	conn.of.mu.Unlock()
-	if conn.of.unfinished > 0 && !conn.charge(streamCost+headersSize(info.Header)) {
+	conn.tracker.mu.Lock()
+	conn.everHadStream, conn.lastActiveAt = true, time.Now()
+	conn.tracker.mu.Unlock()
+	if conn.tracker.maxUnregisteredBytes > 0 && !conn.chargeBytes(streamCost+headersSize(info.Header)) {
 		return nil, status.Error(codes.ResourceExhausted, "too much was sent before a registration")
 	}
 	return ctx, nil
@@ -226,6 +228,6 @@ func headersSize(headers metadata.MD) int {
 	return size
 }
 
-// SmallReadBuffer keeps a silent connection cheap: gRPC gives each 32 KiB before its first
-// byte. Long frames bypass the buffer.
+// SmallReadBuffer shrinks gRPC's read buffer to 1 KiB, so that a connection that sends nothing is
+// cheap. By default gRPC allocates 32 KiB before the first byte. Long frames bypass the buffer.
 func SmallReadBuffer() grpc.ServerOption { return grpc.ReadBufferSize(1 << 10) }

@@ -10,86 +10,86 @@ import (
 )
 
 const (
-	// openTimeout is how long a connection may be without a stream: who has
-	// something to say opens one at once.
-	openTimeout = 20 * time.Second
-	// sweepPeriod is how often the connections are looked through.
-	sweepPeriod = time.Second
+	// idleTimeout is how long a connection may stay open without a stream. A real client opens a stream at once.
+	idleTimeout = 20 * time.Second
+	// idleScanPeriod is the interval between two scans for idle connections.
+	idleScanPeriod = time.Second
 	// MaxBeforeRegistration is how many bytes are read from a connection before a
 	// node has registered on it.
 	MaxBeforeRegistration = 4 << 20
-	// freeBytes of each connection do not count for the bound of all: a registration
-	// of usual size is never held up by what others send.
-	freeBytes = 32 << 10
+	// unchargedBytes is how many bytes of each connection do not count towards the byte limit that all
+	// unregistered connections share, so that a node's registration of usual size never waits because
+	// of other connections.
+	unchargedBytes = 32 << 10
 )
 
-// errTooMuch ends a connection.
-var errTooMuch = errors.New("too much was sent before a registration")
+// errTooManyBytes ends a connection that has sent more than MaxBeforeRegistration bytes without registering.
+var errTooManyBytes = errors.New("too much was sent before a registration")
 
-// Connections are those that one kind of client has open, bounded in number and in
-// what they may send before they are trusted. Create it with NewConnections.
+// Connections tracks the open connections of one kind of client. It limits their number, and the bytes
+// that they may send before a node has registered on them. Create it with NewConnections.
 type Connections struct {
-	limit      int
-	unfinished int // bytes of all together before registrations; 0: not bounded
-	perHost    *Quota
+	maxConns             int
+	maxUnregisteredBytes int // limit for all unregistered connections together; 0: no limit
+	connsPerHost         *Quota
 
-	mu       sync.Mutex
-	open     map[*Conn]struct{}
-	spent    int           // of unfinished
-	room     chan struct{} // closed and replaced when something was given back
-	full     bool          // until there are clearly fewer than the limit
-	changed  chan struct{} // holds a token when full has changed
-	sweeping bool
-	counters Counters
+	mu                sync.Mutex
+	open              map[*Conn]struct{}
+	unregisteredBytes int           // what unregistered connections have sent, beyond unchargedBytes each
+	capacityFreed     chan struct{} // closed and replaced when a connection closes or registers
+	full              bool          // the result of Full; stays true until clearly fewer connections are open
+	fullChanged       chan struct{} // signalled when full has changed
+	idleScanScheduled bool
+	counters          Counters
 }
 
-// Counters are what happened to the connections of one kind.
+// Counters are the statistics of one Connections.
 type Counters struct {
-	Open       int    // now
-	Unfinished int    // bytes that unregistered connections hold now, beyond their free ones
-	Idle       uint64 // closed for lack of a stream
-	TooMuch    uint64 // closed for what they sent before a registration
-	OverShare  uint64 // closed because their host had too many
-	Held       uint64 // reads that had to wait for others' unfinished requests
-	Full       uint64 // times that the limit was reached
+	Open       int    // connections that are open now
+	Unfinished int    // bytes that unregistered connections have sent, beyond each one's free allowance
+	Idle       uint64 // connections closed because they had no stream
+	TooMuch    uint64 // connections closed for sending too many bytes before a node registered
+	OverShare  uint64 // connections closed because their host had too many
+	Held       uint64 // reads delayed because unregistered connections were at their shared byte limit
+	Full       uint64 // times that Connections.Full became true
 }
 
-// NewConnections bounds the number of connections, and the bytes of those that
-// have not registered (0: they are not bounded).
+// NewConnections returns a Connections that allows limit open connections, and unfinished bytes in
+// total from connections that have not registered (0: no byte limit).
 func NewConnections(limit, unfinished int) *Connections {
 	return &Connections{
-		limit: limit, unfinished: unfinished, perHost: NewQuota(0), open: map[*Conn]struct{}{},
-		room: make(chan struct{}), changed: make(chan struct{}, 1),
+		maxConns: limit, maxUnregisteredBytes: unfinished, connsPerHost: NewQuota(0), open: map[*Conn]struct{}{},
+		capacityFreed: make(chan struct{}), fullChanged: make(chan struct{}, 1),
 	}
 }
 
-// Counters returns the counters.
+// Counters returns a copy of the current statistics.
 func (c *Connections) Counters() Counters {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	counters := c.counters
-	counters.Open, counters.Unfinished = len(c.open), c.spent
+	counters.Open, counters.Unfinished = len(c.open), c.unregisteredBytes
 	return counters
 }
 
-// Full reports whether newcomers should go elsewhere: from when all but a reserve
-// of the connections are in use until there is room again.
+// Full reports whether new clients should go elsewhere. It becomes true when only the Reserve of
+// connections is left, and false when the count has fallen clearly below that level.
 func (c *Connections) Full() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.full
 }
 
-// Changed gets a value when Full changes.
-func (c *Connections) Changed() <-chan struct{} { return c.changed }
+// Changed returns a channel that receives a value when the result of Full changes.
+func (c *Connections) Changed() <-chan struct{} { return c.fullChanged }
 
-// Reserve is how many connections may still come when Full begins: those that wait
-// to be accepted then.
-func (c *Connections) Reserve() int { return max(1, c.limit/4) }
+// Reserve returns how many more connections are accepted after Full becomes true. The reserve is for
+// clients that are already waiting to be accepted.
+func (c *Connections) Reserve() int { return max(1, c.maxConns/4) }
 
-// update judges full again. c.mu is held.
-func (c *Connections) update() {
-	before, most := c.full, max(1, c.limit-c.Reserve())
+// updateFull recomputes c.full, with hysteresis, and signals a change. c.mu is held.
+func (c *Connections) updateFull() {
+	before, most := c.full, max(1, c.maxConns-c.Reserve())
 	switch {
 	case len(c.open) >= most:
 		c.full = true
@@ -102,87 +102,88 @@ func (c *Connections) update() {
 	if c.full {
 		c.counters.Full++
 	}
-	sleep.Wake(c.changed)
+	sleep.Wake(c.fullChanged)
 }
 
-// add begins to count a connection.
+// add wraps an accepted connection and starts tracking it.
 func (c *Connections) add(conn net.Conn, proxies Proxies) *Conn {
-	added := &Conn{Conn: conn, of: c, opened: time.Now(), closed: make(chan struct{}), trusted: make(chan struct{})}
-	added.host = sync.OnceValue(func() string { return proxies.hostOf(conn.RemoteAddr()) })
-	added.admitted = sync.OnceValue(added.takeShare)
+	added := &Conn{Conn: conn, tracker: c, lastActiveAt: time.Now(), closed: make(chan struct{}), registeredCh: make(chan struct{})}
+	added.hostKey = sync.OnceValue(func() string { return proxies.hostKeyOf(conn.RemoteAddr()) })
+	added.acquireHostShareOnce = sync.OnceValue(added.acquireHostShare)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[added] = struct{}{}
-	c.update()
-	if !c.sweeping {
-		c.sweeping = true
-		time.AfterFunc(sweepPeriod, c.sweep)
+	c.updateFull()
+	if !c.idleScanScheduled {
+		c.idleScanScheduled = true
+		time.AfterFunc(idleScanPeriod, c.closeIdleConns)
 	}
 	return added
 }
 
-// remove ends the counting of a connection.
+// remove stops tracking a closed connection, and frees its share of the limits on connections and bytes.
 func (c *Connections) remove(conn *Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.open, conn)
-	if conn.releaseShare != nil {
-		conn.releaseShare()
+	if conn.releaseHostShare != nil {
+		conn.releaseHostShare()
 	}
-	c.giveBack(conn)
-	c.update()
-	c.freed()
+	c.releaseChargedBytes(conn)
+	c.updateFull()
+	c.wakeWaiters()
 }
 
-// giveBack ends the charge of a connection. c.mu is held.
-func (c *Connections) giveBack(conn *Conn) {
-	c.spent -= conn.charged
-	conn.charged = 0
+// releaseChargedBytes subtracts a connection's bytes from the total of all unregistered connections.
+// c.mu is held.
+func (c *Connections) releaseChargedBytes(conn *Conn) {
+	c.unregisteredBytes -= conn.chargedBytes
+	conn.chargedBytes = 0
 }
 
-// freed wakes who waits for room. c.mu is held.
-func (c *Connections) freed() {
-	close(c.room)
-	c.room = make(chan struct{})
+// wakeWaiters wakes the reads and accepts that wait for capacity. c.mu is held.
+func (c *Connections) wakeWaiters() {
+	close(c.capacityFreed)
+	c.capacityFreed = make(chan struct{})
 }
 
-// sweep closes connections that opened no stream in time, and, while something
-// runs out, those that have none any more. It runs while there are connections.
-func (c *Connections) sweep() {
+// closeIdleConns closes connections that opened no stream within idleTimeout. While connections or bytes are
+// running out, it also closes idle connections that once had a stream. It reschedules itself while any
+// connection is open.
+func (c *Connections) closeIdleConns() {
 	c.mu.Lock()
-	short := c.full || len(c.open) >= c.limit || c.unfinished > 0 && c.spent >= c.unfinished
+	exhausted := c.full || len(c.open) >= c.maxConns || c.maxUnregisteredBytes > 0 && c.unregisteredBytes >= c.maxUnregisteredBytes
 	var idle []*Conn
 	for conn := range c.open {
-		if conn.registered || conn.streams > 0 || time.Since(conn.opened) < openTimeout {
+		if conn.registered || conn.activeStreams > 0 || time.Since(conn.lastActiveAt) < idleTimeout {
 			continue
 		}
-		if !conn.used || short {
+		if !conn.everHadStream || exhausted {
 			idle = append(idle, conn)
 		}
 	}
 	c.counters.Idle += uint64(len(idle))
-	c.sweeping = len(c.open) > 0
-	if c.sweeping {
-		time.AfterFunc(sweepPeriod, c.sweep)
+	c.idleScanScheduled = len(c.open) > 0
+	if c.idleScanScheduled {
+		time.AfterFunc(idleScanPeriod, c.closeIdleConns)
 	}
 	c.mu.Unlock()
 	for _, conn := range idle {
-		go func() { _ = conn.Close() }() // TLS may have a goodbye to say
+		go func() { _ = conn.Close() }() // may block while TLS sends its close alert
 	}
 }
 
-// waitRoom returns when there are fewer connections than the limit, or the channel
-// is closed.
-func (c *Connections) waitRoom(closed <-chan struct{}) {
+// waitForCapacity blocks until fewer than maxConns connections are open, or until the given channel is closed.
+func (c *Connections) waitForCapacity(closed <-chan struct{}) {
 	for {
 		c.mu.Lock()
-		room, under := c.room, len(c.open) < c.limit
+		freed, under := c.capacityFreed, len(c.open) < c.maxConns
 		c.mu.Unlock()
 		if under {
 			return
 		}
 		select {
-		case <-room:
+		case <-freed:
 		case <-closed:
 			return
 		}

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	// maxDepth bounds nested messages. Only free-form metadata nests without end.
+	// maxDepth limits the nesting of messages. Only free-form metadata can nest without limit.
 	maxDepth = 100
-	// What one occurrence of a field takes beside its content, as the Go runtime
-	// allocates; slices that grow are counted twice.
+	// The overhead in bytes of one occurrence of a field, without its content, as the Go runtime
+	// allocates it. Elements of growing slices count twice.
 	pointerCost  = 2 * 8
 	stringCost   = 2 * 16
 	numberCost   = 2 * 8
 	mapEntryCost = 160
 	oneofCost    = 24
 	optionalCost = 16
-	// unknownMessage is the size of a message whose Go type is not known.
-	unknownMessage = 128
+	// unknownMessageSize is the size of a message whose Go type is not known.
+	unknownMessageSize = 128
 )
 
 var (
@@ -31,92 +31,92 @@ var (
 	errTooDeep   = errors.New("message is nested too deeply")
 )
 
-// shape is what decoding a message costs.
-type shape struct {
-	size   int // of the Go struct
-	fields map[protowire.Number]field
-	// holdsFleetConfig says that one of its own fields is a fleet configuration.
-	holdsFleetConfig bool
+// messageLayout has what is needed to estimate the decoded size of one message type.
+type messageLayout struct {
+	structBytes int // the size of the message's Go struct
+	fields      map[protowire.Number]fieldLayout
+	// hasFleetConfig is true if a direct field of the message is a fleet configuration.
+	hasFleetConfig bool
 }
 
-type field struct {
-	message *shape // nil: a scalar
-	wire    protowire.Type
-	bytes   bool // string or bytes
-	list    bool
-	cost    int // of each occurrence, beside content
+type fieldLayout struct {
+	message         *messageLayout // the layout of the field's message type; nil for a scalar
+	wireType        protowire.Type
+	isStringOrBytes bool
+	isList          bool
+	overheadBytes   int // memory of each occurrence of the field, without its content
 }
 
-// shapes are those of all messages that were seen. They are as many as message
-// types are compiled in.
-var shapes sync.Map // of *shape by protoreflect.FullName
+// layouts caches the layout of each message type seen so far. It is bounded by the number of types that
+// are compiled in.
+var layouts sync.Map // protoreflect.FullName to *messageLayout
 
-func shapeOf(descriptor protoreflect.MessageDescriptor) *shape {
-	if known, ok := shapes.Load(descriptor.FullName()); ok {
-		return known.(*shape)
+func layoutOf(descriptor protoreflect.MessageDescriptor) *messageLayout {
+	if known, ok := layouts.Load(descriptor.FullName()); ok {
+		return known.(*messageLayout)
 	}
-	made := map[protoreflect.FullName]*shape{}
-	root := compile(descriptor, made)
-	for name, each := range made { // complete only now
-		shapes.LoadOrStore(name, each)
+	made := map[protoreflect.FullName]*messageLayout{}
+	root := compileLayout(descriptor, made)
+	for name, each := range made { // publish the layouts only when all are complete
+		layouts.LoadOrStore(name, each)
 	}
 	return root
 }
 
-// compile makes the shape of a message and of what it holds.
-func compile(descriptor protoreflect.MessageDescriptor, made map[protoreflect.FullName]*shape) *shape {
+// compileLayout builds the layout of a message type and of the types nested in it, and records them in made.
+func compileLayout(descriptor protoreflect.MessageDescriptor, made map[protoreflect.FullName]*messageLayout) *messageLayout {
 	if known, ok := made[descriptor.FullName()]; ok {
 		return known
 	}
-	s := &shape{size: structSize(descriptor), fields: map[protowire.Number]field{}}
+	s := &messageLayout{structBytes: structSize(descriptor), fields: map[protowire.Number]fieldLayout{}}
 	made[descriptor.FullName()] = s
 	fields := descriptor.Fields()
 	for i := range fields.Len() {
 		s.fields[fields.Get(i).Number()] = compileField(fields.Get(i), made)
-		if inner := fields.Get(i).Message(); inner != nil && inner.FullName() == fleetConfig {
-			s.holdsFleetConfig = true
+		if inner := fields.Get(i).Message(); inner != nil && inner.FullName() == fleetConfigMessage {
+			s.hasFleetConfig = true
 		}
 	}
 	return s
 }
 
-func compileField(descriptor protoreflect.FieldDescriptor, made map[protoreflect.FullName]*shape) field {
-	f := field{list: descriptor.IsList(), wire: wireType(descriptor.Kind())}
+func compileField(descriptor protoreflect.FieldDescriptor, made map[protoreflect.FullName]*messageLayout) fieldLayout {
+	f := fieldLayout{isList: descriptor.IsList(), wireType: wireType(descriptor.Kind())}
 	kind := descriptor.Kind()
-	f.bytes = kind == protoreflect.StringKind || kind == protoreflect.BytesKind
+	f.isStringOrBytes = kind == protoreflect.StringKind || kind == protoreflect.BytesKind
 	isMessage := kind == protoreflect.MessageKind || kind == protoreflect.GroupKind
 	if isMessage {
-		f.message = compile(descriptor.Message(), made)
-		f.cost = f.message.size
+		f.message = compileLayout(descriptor.Message(), made)
+		f.overheadBytes = f.message.structBytes
 	}
 	switch oneof := descriptor.ContainingOneof(); {
 	case descriptor.IsMap():
-		f.cost += mapEntryCost
-	case f.list && isMessage:
-		f.cost += pointerCost
-	case f.list && f.bytes:
-		f.cost += stringCost
-	case f.list:
-		f.cost += numberCost
+		f.overheadBytes += mapEntryCost
+	case f.isList && isMessage:
+		f.overheadBytes += pointerCost
+	case f.isList && f.isStringOrBytes:
+		f.overheadBytes += stringCost
+	case f.isList:
+		f.overheadBytes += numberCost
 	case oneof != nil && !oneof.IsSynthetic():
-		f.cost += oneofCost
+		f.overheadBytes += oneofCost
 	case oneof != nil:
-		f.cost += optionalCost
+		f.overheadBytes += optionalCost
 	}
 	return f
 }
 
 func structSize(descriptor protoreflect.MessageDescriptor) int {
 	if descriptor.IsMapEntry() {
-		return 0 // the map's own
+		return 0 // a map entry's struct is included in mapEntryCost
 	}
 	known, err := protoregistry.GlobalTypes.FindMessageByName(descriptor.FullName())
 	if err != nil {
-		return unknownMessage
+		return unknownMessageSize
 	}
 	kind := reflect.TypeOf(known.Zero().Interface())
 	if kind.Kind() != reflect.Pointer {
-		return unknownMessage
+		return unknownMessageSize
 	}
 	return (int(kind.Elem().Size()) + 15) &^ 15
 }
@@ -136,16 +136,16 @@ func wireType(kind protoreflect.Kind) protowire.Type {
 	}
 }
 
-// DecodedSize estimates from above how much memory a message of this type takes
-// when it is decoded. It stops counting beyond the limit.
+// DecodedSize returns an upper estimate of the bytes of memory that encoded would use when decoded as
+// the given message type. It stops counting once the limit is exceeded.
 func DecodedSize(message proto.Message, encoded []byte, limit int) (int, error) {
-	s := shapeOf(message.ProtoReflect().Descriptor())
-	size, err := s.decoded(encoded, limit-s.size, 0)
-	return s.size + size, err
+	s := layoutOf(message.ProtoReflect().Descriptor())
+	size, err := s.decodedSize(encoded, limit-s.structBytes, 0)
+	return s.structBytes + size, err
 }
 
-// decoded returns what the content of a message takes.
-func (s *shape) decoded(encoded []byte, limit, depth int) (int, error) {
+// decodedSize estimates the memory of a message's decoded fields, without the struct itself.
+func (s *messageLayout) decodedSize(encoded []byte, limit, depth int) (int, error) {
 	if depth > maxDepth {
 		return 0, errTooDeep
 	}
@@ -163,10 +163,10 @@ func (s *shape) decoded(encoded []byte, limit, depth int) (int, error) {
 		encoded = encoded[n+length:]
 		f, known := s.fields[number]
 		if !known || kind == protowire.StartGroupType {
-			total += 2 * (n + length) // kept as it is
+			total += 2 * (n + length) // unknown fields are stored as raw bytes
 			continue
 		}
-		cost, err := f.decoded(value, kind, limit-total, depth)
+		cost, err := f.decodedSize(value, kind, limit-total, depth)
 		if err != nil {
 			return 0, err
 		}
@@ -175,25 +175,25 @@ func (s *shape) decoded(encoded []byte, limit, depth int) (int, error) {
 	return total, nil
 }
 
-// decoded returns what one occurrence of a field takes.
-func (f field) decoded(value []byte, kind protowire.Type, limit, depth int) (int, error) {
+// decodedSize estimates the memory of one decoded occurrence of the field.
+func (f fieldLayout) decodedSize(value []byte, kind protowire.Type, limit, depth int) (int, error) {
 	if kind != protowire.BytesType {
-		return f.cost, nil
+		return f.overheadBytes, nil
 	}
-	content, _ := protowire.ConsumeBytes(value) // The caller has found it whole.
+	content, _ := protowire.ConsumeBytes(value) // The caller has checked that the value is complete.
 	switch {
 	case f.message != nil:
-		inner, err := f.message.decoded(content, limit-f.cost, depth+1)
-		return f.cost + inner, err
-	case f.bytes:
-		return f.cost + (len(content)+7)&^7, nil
-	case f.list: // packed: its elements are counted before they are allocated
-		return 8 * packed(content, f.wire), nil
+		inner, err := f.message.decodedSize(content, limit-f.overheadBytes, depth+1)
+		return f.overheadBytes + inner, err
+	case f.isStringOrBytes:
+		return f.overheadBytes + (len(content)+7)&^7, nil
+	case f.isList: // a packed list: count its elements without allocating them
+		return 8 * countPackedElements(content, f.wireType), nil
 	}
-	return 2 * len(value), nil // of a type that is not the field's: kept as it is
+	return 2 * len(value), nil // wrong wire type for the field: stored as raw bytes
 }
 
-func packed(content []byte, wire protowire.Type) int {
+func countPackedElements(content []byte, wire protowire.Type) int {
 	switch wire {
 	case protowire.Fixed32Type:
 		return len(content) / 4

@@ -1,10 +1,9 @@
-// Package budget owns what a process may spend on those who connect to it:
-// descriptors, connections, and memory of requests that are not finished. The
-// budgets follow from the limits of the process and are fixed when it starts.
+// Package budget limits the resources that a process spends on its clients: file descriptors,
+// connections, and the memory of unfinished requests. The budgets are derived from the limits of the
+// process and are fixed when it starts.
 //
-// Limits of gRPC count bytes of one message on the wire. Here are those beyond:
-// what a message costs once it is decoded (Codec), what connections cost together
-// before they are known to be nodes (Connections), what is read of other replicas
-// (Memory), and what is set aside for the log, for files, for operators and for the
-// admin listener (Plan).
+// gRPC only limits the wire size of a single message. This package also limits the decoded size of a
+// message (Codec), the total cost of connections on which no node has registered yet (Connections), and
+// the memory for messages from other replicas (Memory). It reserves descriptors for the log, for files,
+// for operators and for the admin listener (Plan).
 package budget

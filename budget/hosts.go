@@ -10,19 +10,21 @@ import (
 	"github.com/pires/go-proxyproto"
 )
 
-// ipv6HostBits of an IPv6 address name a host: one machine usually has a whole /64.
+// ipv6HostBits is the length of the IPv6 prefix that identifies a host: one machine usually has a whole /64.
 const ipv6HostBits = 64
 
-// errHostShare ends a connection.
+// errHostShare ends a connection whose host has too many connections open.
 var errHostShare = errors.New("the host has too many connections")
 
-// Proxies connect to a listener for other hosts. The limits per host do not apply to them.
+// Proxies describes the proxies that connect to a listener on behalf of other hosts. The limits per
+// host do not apply to them.
 type Proxies struct {
 	Networks []netip.Prefix
-	// Protocol: they begin each connection with a header of the PROXY protocol, version 1
-	// or 2. The header is required, or a client could send its own through a proxy.
+	// Protocol is true if the proxies begin each connection with a PROXY protocol header, version 1 or
+	// 2. The header is then required, since otherwise a client could send a forged header through a
+	// proxy.
 	Protocol bool
-	// NoHeader, if not nil, is told of a proxy that sent none. It must not block.
+	// NoHeader, if not nil, is called when a proxy's connection lacks the header. It must not block.
 	NoHeader func(proxy netip.Addr)
 }
 
@@ -31,57 +33,58 @@ func ipOf(addr net.Addr) netip.Addr {
 	return tcp.AddrPort().Addr().Unmap().WithZone("")
 }
 
-func (p Proxies) contain(addr net.Addr) bool {
+func (p Proxies) includes(addr net.Addr) bool {
 	return slices.ContainsFunc(p.Networks, func(network netip.Prefix) bool { return network.Contains(ipOf(addr)) })
 }
 
-// unwrap returns a connection whose remote address is the client's. That of a proxy blocks
-// in RemoteAddr and Read until the header has come.
-func (p Proxies) unwrap(conn net.Conn) net.Conn {
-	if !p.Protocol || !p.contain(conn.RemoteAddr()) {
+// withClientAddress returns a connection whose remote address is the client's. For a connection from a proxy,
+// RemoteAddr and Read block until the PROXY header has arrived.
+func (p Proxies) withClientAddress(conn net.Conn) net.Conn {
+	if !p.Protocol || !p.includes(conn.RemoteAddr()) {
 		return conn
 	}
-	return proxied{proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.REQUIRE),
-		proxyproto.SetReadHeaderTimeout(openTimeout), proxyproto.ValidateHeader(onlyTCP)), p.NoHeader}
+	return proxiedConn{proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.REQUIRE),
+		proxyproto.SetReadHeaderTimeout(idleTimeout), proxyproto.ValidateHeader(requireTCPHeader)), p.NoHeader}
 }
 
-// onlyTCP refuses a header that names a Unix socket, whose callers are trusted.
-func onlyTCP(header *proxyproto.Header) error {
+// requireTCPHeader rejects a PROXY header with addresses other than TCP. A caller must not appear to
+// come from a Unix socket, since such callers are trusted.
+func requireTCPHeader(header *proxyproto.Header) error {
 	if _, _, tcp := header.TCPAddrs(); !tcp && !header.Command.IsLocal() {
 		return proxyproto.ErrUnsupportedAddressFamilyAndProtocol
 	}
 	return nil
 }
 
-// proxied is a connection that has to begin with a header.
-type proxied struct {
+// proxiedConn is a connection that must begin with a PROXY protocol header.
+type proxiedConn struct {
 	net.Conn
-	noHeader func(proxy netip.Addr)
+	onMissingHeader func(proxy netip.Addr)
 }
 
 // Read implements net.Conn.
-func (c proxied) Read(p []byte) (int, error) {
+func (c proxiedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
-	return n, c.report(err)
+	return n, c.reportMissingHeader(err)
 }
 
-// Write implements net.Conn. It waits for the header too.
-func (c proxied) Write(p []byte) (int, error) {
+// Write implements net.Conn. Like Read, it waits for the PROXY header.
+func (c proxiedConn) Write(p []byte) (int, error) {
 	n, err := c.Conn.Write(p)
-	return n, c.report(err)
+	return n, c.reportMissingHeader(err)
 }
 
-func (c proxied) report(err error) error {
-	if errors.Is(err, proxyproto.ErrNoProxyProtocol) && c.noHeader != nil {
-		c.noHeader(ipOf(c.RemoteAddr()))
+func (c proxiedConn) reportMissingHeader(err error) error {
+	if errors.Is(err, proxyproto.ErrNoProxyProtocol) && c.onMissingHeader != nil {
+		c.onMissingHeader(ipOf(c.RemoteAddr()))
 	}
 	return err
 }
 
-// hostOf returns the host that limits count for an address, "" if it is exempt.
-func (p Proxies) hostOf(addr net.Addr) string {
+// hostKeyOf returns the key under which an address counts for the limits per host, or "" if the address is exempt.
+func (p Proxies) hostKeyOf(addr net.Addr) string {
 	switch ip := ipOf(addr); {
-	case !ip.IsValid() || p.contain(addr):
+	case !ip.IsValid() || p.includes(addr):
 		return ""
 	case ip.Is6():
 		return netip.PrefixFrom(ip, ipv6HostBits).Masked().String()
@@ -90,37 +93,37 @@ func (p Proxies) hostOf(addr net.Addr) string {
 	}
 }
 
-// Host returns the host whose limits a call counts for. It is "" for a proxy and on a Unix
-// socket.
+// Host returns the key under which a gRPC call counts for the limits per host. It is "" for a proxy and
+// on a Unix socket.
 func Host(ctx context.Context) string {
 	if conn := connOf(ctx); conn != nil {
-		return conn.host()
+		return conn.hostKey()
 	}
 	return ""
 }
 
-// ShareAmongHosts closes new connections of a host that has three quarters of all, so that
-// other hosts still get in. It is not for nodes, which a closed connection loses
-// (protocol A1). Call it before Listen.
+// ShareAmongHosts limits each host to three quarters of the connections and closes any beyond that, so
+// that other hosts can still connect. Do not use it on the port for nodes, since a node whose
+// connection is closed may be lost (protocol A1). Call it before Listen.
 func (c *Connections) ShareAmongHosts() *Connections {
-	c.perHost = NewQuota(max(1, c.limit-c.Reserve()))
+	c.connsPerHost = NewQuota(max(1, c.maxConns-c.Reserve()))
 	return c
 }
 
-// takeShare counts a connection for its host. It runs at the first read, since Accept must
-// not wait for a proxy's header.
-func (c *Conn) takeShare() error {
-	release, ok := c.of.perHost.TryAcquire(c.host())
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
+// acquireHostShare counts the connection towards its host's limit. It runs at the first read, since
+// Accept must not wait for a proxy's header.
+func (c *Conn) acquireHostShare() error {
+	release, ok := c.tracker.connsPerHost.TryAcquire(c.hostKey())
+	c.tracker.mu.Lock()
+	defer c.tracker.mu.Unlock()
 	if !ok {
-		c.of.counters.OverShare++
+		c.tracker.counters.OverShare++
 		return errHostShare
 	}
-	if _, open := c.of.open[c]; !open {
+	if _, open := c.tracker.open[c]; !open {
 		release()
 		return net.ErrClosed
 	}
-	c.releaseShare = release
+	c.releaseHostShare = release
 	return nil
 }

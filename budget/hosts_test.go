@@ -60,8 +60,8 @@ func TestHostsBehindProxies(t *testing.T) {
 		reported := false
 		proxies.NoHeader = func(netip.Addr) { reported = true }
 		conn, read, _ := arrive(t, NewConnections(1, 0), proxies, c.from, c.sent)
-		if conn.host() != c.host || read != c.read || conn.RemoteAddr().Network() != "tcp" || reported != (c.protocol && c.sent == "data") {
-			t.Errorf("%s: address %v, host %q, read %q, reported %v", name, conn.RemoteAddr(), conn.host(), read, reported)
+		if conn.hostKey() != c.host || read != c.read || conn.RemoteAddr().Network() != "tcp" || reported != (c.protocol && c.sent == "data") {
+			t.Errorf("%s: address %v, host %q, read %q, reported %v", name, conn.RemoteAddr(), conn.hostKey(), read, reported)
 		}
 	}
 }
@@ -104,8 +104,8 @@ func TestHostsAreForgotten(t *testing.T) {
 			turns.Wait(t.Context(), "", func() { t.Error("a proxy is slowed") })
 			quota.TryAcquire("")
 		}
-		if turns.Wait(t.Context(), "b", nil); len(quota.owners) != 0 || len(turns.owners) != 1 {
-			t.Errorf("%v and %v are remembered", quota.owners, turns.owners)
+		if turns.Wait(t.Context(), "b", nil); len(quota.owners) != 0 || len(turns.limiters) != 1 {
+			t.Errorf("%v and %v are remembered", quota.owners, turns.limiters)
 		}
 	})
 }

@@ -6,59 +6,58 @@ import (
 	"sync"
 )
 
-// Memory is what requests and answers under way may take together, in bytes. It is
-// taken before they are read, all that one needs at once, so that none of them waits
-// for another one that waits. Create it with NewMemory.
+// Memory is a semaphore of bytes, shared by requests and responses in flight. A message acquires all
+// the bytes that it needs at once, before it is read, so that waiters cannot deadlock. Create it with
+// NewMemory.
 type Memory struct {
-	limit    int
-	perOwner int
+	limit         int
+	perOwnerLimit int
 
-	mu      sync.Mutex
-	used    int
-	owners  map[string]int // what each holds
-	waiting list.List      // of *memoryWaiter, the oldest first
-	refused uint64
+	mu           sync.Mutex
+	used         int
+	bytesByOwner map[string]int // the bytes that each owner has acquired with TryAcquire
+	waiting      list.List      // of *memoryWaiter, the oldest first
+	refusedCount uint64
 }
 
-// memoryWaiter waits for memory.
+// memoryWaiter is a blocked call of Acquire.
 type memoryWaiter struct {
 	bytes int
-	ready chan struct{} // closed: it has it
+	ready chan struct{} // closed when the bytes are granted
 }
 
-// NewMemory bounds what is held together, and what one owner may hold of it in calls
-// that do not wait.
+// NewMemory returns a Memory of limit bytes, of which one owner may acquire at most perOwner with TryAcquire.
 func NewMemory(limit, perOwner int) *Memory {
-	return &Memory{limit: limit, perOwner: perOwner, owners: map[string]int{}}
+	return &Memory{limit: limit, perOwnerLimit: perOwner, bytesByOwner: map[string]int{}}
 }
 
-// Cost is what an encoded message takes until it is decoded, and decoded: Codec bounds
-// that.
-func Cost(encoded int) int { return encoded + maxExpansion*encoded + expansionFloor }
+// Cost returns the memory to reserve for a message of the given encoded size: the encoded bytes, plus
+// the most that Codec allows for the decoded form.
+func Cost(encoded int) int { return encoded + maxExpansion*encoded + baseAllowanceBytes }
 
-// TryAcquire takes bytes for an owner; false: there are too few, or the owner has too
-// many. release may be called more than once.
+// TryAcquire reserves bytes for an owner without blocking. It fails if too few bytes are free, others
+// are waiting, or the owner would exceed its limit. release may be called more than once.
 func (m *Memory) TryAcquire(owner string, bytes int) (release func(), ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.waiting.Len() > 0 || m.used+bytes > m.limit || m.owners[owner]+bytes > m.perOwner {
-		m.refused++
+	if m.waiting.Len() > 0 || m.used+bytes > m.limit || m.bytesByOwner[owner]+bytes > m.perOwnerLimit {
+		m.refusedCount++
 		return nil, false
 	}
 	m.used += bytes
-	m.owners[owner] += bytes
+	m.bytesByOwner[owner] += bytes
 	return sync.OnceFunc(func() {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		if m.owners[owner] -= bytes; m.owners[owner] == 0 {
-			delete(m.owners, owner)
+		if m.bytesByOwner[owner] -= bytes; m.bytesByOwner[owner] == 0 {
+			delete(m.bytesByOwner, owner)
 		}
 		m.release(bytes)
 	}), true
 }
 
-// Acquire waits for bytes, in the order of the calls. Who wants more than all has all.
-// release may be called more than once.
+// Acquire blocks until the bytes are free, and serves callers in order. A request above the limit is
+// reduced to the limit. release may be called more than once.
 func (m *Memory) Acquire(ctx context.Context, bytes int) (release func(), err error) {
 	bytes = min(bytes, m.limit)
 	release = sync.OnceFunc(func() {
@@ -83,11 +82,11 @@ func (m *Memory) Acquire(ctx context.Context, bytes int) (release func(), err er
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	select {
-	case <-w.ready: // meanwhile
+	case <-w.ready: // granted while the context ended
 		m.release(bytes)
 	default:
 		m.waiting.Remove(element)
-		m.grant() // who waits behind may need less
+		m.grantToWaiters() // the next waiter may need less
 	}
 	return nil, context.Cause(ctx)
 }
@@ -95,11 +94,11 @@ func (m *Memory) Acquire(ctx context.Context, bytes int) (release func(), err er
 // release gives bytes back. m.mu is held.
 func (m *Memory) release(bytes int) {
 	m.used -= bytes
-	m.grant()
+	m.grantToWaiters()
 }
 
-// grant gives to who waits longest what there is. m.mu is held.
-func (m *Memory) grant() {
+// grantToWaiters gives free bytes to the waiters, oldest first, until a request does not fit. m.mu is held.
+func (m *Memory) grantToWaiters() {
 	for first := m.waiting.Front(); first != nil; first = m.waiting.Front() {
 		w := first.Value.(*memoryWaiter)
 		if m.used+w.bytes > m.limit {
@@ -111,19 +110,19 @@ func (m *Memory) grant() {
 	}
 }
 
-// Used returns the bytes that are taken.
+// Used returns the number of bytes that are reserved.
 func (m *Memory) Used() int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.used
 }
 
-// Limit returns how many bytes there are.
+// Limit returns the total number of bytes.
 func (m *Memory) Limit() int { return m.limit }
 
-// Refused returns how often TryAcquire found no room.
+// Refused returns how often TryAcquire has failed.
 func (m *Memory) Refused() uint64 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.refused
+	return m.refusedCount
 }

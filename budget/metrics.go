@@ -6,7 +6,7 @@ import (
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
-// Collectors returns the metrics of memory for one purpose.
+// Collectors returns the Prometheus metrics of this Memory, labelled with its purpose, such as "calls".
 func (m *Memory) Collectors(purpose string) []prometheus.Collector {
 	const subsystem = "budget"
 	labels := metrics.Labels{"purpose": purpose}
@@ -31,9 +31,9 @@ func (c *Connections) Collectors(listener string) []prometheus.Collector {
 	}
 	return []prometheus.Collector{
 		gauge("connections", "Connections that are open.", func() int { return c.Counters().Open }),
-		gauge("connections_limit", "Connections that may be open.", func() int { return c.limit }),
+		gauge("connections_limit", "Connections that may be open.", func() int { return c.maxConns }),
 		gauge("unfinished_bytes", "Bytes that connections without a registration hold above their own allowance.", func() int { return c.Counters().Unfinished }),
-		gauge("unfinished_limit_bytes", "Their limit, from which on their reads wait; 0: there is none.", func() int { return c.unfinished }),
+		gauge("unfinished_limit_bytes", "Their limit, from which on their reads wait; 0: there is none.", func() int { return c.maxUnregisteredBytes }),
 		metrics.Counter(subsystem, "closed_connections_total", closed, with("idle"), counted(func(n Counters) uint64 { return n.Idle })),
 		metrics.Counter(subsystem, "closed_connections_total", closed, with("too_much"), counted(func(n Counters) uint64 { return n.TooMuch })),
 		metrics.Counter(subsystem, "closed_connections_total", closed, with("host"), counted(func(n Counters) uint64 { return n.OverShare })),

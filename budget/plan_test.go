@@ -19,7 +19,7 @@ func TestPlanAddsUp(t *testing.T) {
 		if p.Own+p.Operators+p.Admin+p.Nodes > limits.Descriptors {
 			t.Fatalf("more is planned than there is: %s", p)
 		}
-		if p.Own < ownDescriptors || p.Operators < operatorDescriptors || p.Admin < adminDescriptors || p.Nodes < 10 || p.NonMembers < 4 || p.Unfinished < minUnfinishedMemory ||
+		if p.Own < ownDescriptors || p.Operators < operatorDescriptors || p.Admin < adminDescriptors || p.Nodes < 10 || p.NonMembers < 4 || p.Unfinished < minUnregisteredMemory ||
 			p.Calls < minClusterMemory || p.Answers < minClusterMemory {
 			t.Fatalf("too little: %s", p)
 		}
@@ -56,7 +56,7 @@ func TestGroupMemory(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			if got := groupMemory(root, test.groups); got != test.want {
+			if got := cgroupMemoryLimit(root, test.groups); got != test.want {
 				t.Errorf("limit %d, want %d", got, test.want)
 			}
 		})

@@ -10,13 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Limits are those of a process.
+// Limits are the resource limits of a process.
 type Limits struct {
-	Descriptors int   // it may have open
+	Descriptors int   // how many files it may have open
 	Memory      int64 // bytes; 0: no limit is known
 }
 
-// maxDescriptors is as many as are ever planned for.
+// maxDescriptors caps the descriptor limit that a Plan is made for.
 const maxDescriptors = 1 << 20
 
 // ProcessLimits reads the limits of this process: the soft limit of open files,
@@ -28,15 +28,15 @@ func ProcessLimits() Limits {
 		limits.Descriptors = int(min(files.Cur, maxDescriptors))
 	}
 	if groups, err := os.ReadFile("/proc/self/cgroup"); err == nil {
-		limits.Memory = groupMemory("/sys/fs/cgroup", string(groups))
+		limits.Memory = cgroupMemoryLimit("/sys/fs/cgroup", string(groups))
 	}
 	return limits
 }
 
-// groupMemory returns the least limit of the control groups that the text, a
-// /proc/self/cgroup, names below root; 0 if there is none. In a container the names
-// may be those outside of it: then only the root is there.
-func groupMemory(root, groups string) int64 {
+// cgroupMemoryLimit returns the lowest memory limit of the process's control groups and their parents,
+// or 0 if none has a limit. groups is the content of /proc/self/cgroup, and root the directory of the
+// control groups. In a container the paths may be the host's; then only root itself exists.
+func cgroupMemoryLimit(root, groups string) int64 {
 	least := int64(math.MaxInt64)
 	for line := range strings.SplitSeq(groups, "\n") {
 		parts := strings.SplitN(line, ":", 3)
@@ -44,33 +44,33 @@ func groupMemory(root, groups string) int64 {
 			continue
 		}
 		base, file := root, "memory.max"
-		if parts[1] != "" { // version 1: a hierarchy for each kind
+		if parts[1] != "" { // cgroup v1: one hierarchy per controller
 			if !strings.Contains(","+parts[1]+",", ",memory,") {
 				continue
 			}
 			base, file = filepath.Join(root, "memory"), "memory.limit_in_bytes"
 		}
 		for group := filepath.Clean("/" + parts[2]); ; group = filepath.Dir(group) {
-			least = min(least, readLimit(filepath.Join(base, group, file)))
+			least = min(least, readMemoryLimit(filepath.Join(base, group, file)))
 			if group == "/" {
 				break
 			}
 		}
 	}
-	if least >= math.MaxInt64/2 { // what "no limit" looks like in version 1
+	if least >= math.MaxInt64/2 { // cgroup v1 reports "no limit" as a huge number
 		return 0
 	}
 	return least
 }
 
-func readLimit(file string) int64 {
+func readMemoryLimit(file string) int64 {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		return math.MaxInt64
 	}
 	limit, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil || limit <= 0 {
-		return math.MaxInt64 // "max"
+		return math.MaxInt64 // the file says "max": no limit
 	}
 	return limit
 }

@@ -11,32 +11,34 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// Quota bounds how much of something each owner, such as a host, uses at a time. It
-// remembers only owners that use some. The owner "" is exempt.
+// Quota is a semaphore per owner, such as a host. It keeps state only for owners that have or wait for
+// a permit. The owner "" is exempt.
 type Quota struct {
-	limit int
+	permitsPerOwner int
 
 	mu     sync.Mutex
-	owners map[string]*share
+	owners map[string]*ownerPermits
 }
 
-type share struct {
-	slots chan struct{}
-	users int // that have a slot or wait for one; guarded by Quota.mu
+type ownerPermits struct {
+	permits chan struct{}
+	refs    int // callers that have a permit or wait for one; guarded by Quota.mu
 }
 
-// NewQuota gives each owner so many slots; 0: any number.
-func NewQuota(limit int) *Quota { return &Quota{limit: limit, owners: map[string]*share{}} }
+// NewQuota returns a Quota with limit permits per owner; 0 means no limit.
+func NewQuota(limit int) *Quota {
+	return &Quota{permitsPerOwner: limit, owners: map[string]*ownerPermits{}}
+}
 
-// TryAcquire takes a slot if the owner has one left. Call release once in either case.
+// TryAcquire acquires a permit if the owner has one left. Call release once in either case.
 func (q *Quota) TryAcquire(owner string) (release func(), ok bool) { return q.acquire(owner, nil) }
 
-// Acquire waits for a slot, in order of arrival; ok is false if the context ends first.
-// Call release once in either case.
+// Acquire waits for a permit, in order of arrival; ok is false if the context ends first. Call release
+// once in either case.
 func (q *Quota) Acquire(ctx context.Context, owner string) (release func(), ok bool) {
-	return q.acquire(owner, func(slots chan<- struct{}) bool {
+	return q.acquire(owner, func(permits chan<- struct{}) bool {
 		select {
-		case slots <- struct{}{}:
+		case permits <- struct{}{}:
 			return true
 		case <-ctx.Done():
 			return false
@@ -44,91 +46,91 @@ func (q *Quota) Acquire(ctx context.Context, owner string) (release func(), ok b
 	})
 }
 
-func (q *Quota) acquire(owner string, wait func(slots chan<- struct{}) bool) (release func(), ok bool) {
-	if owner == "" || q.limit == 0 {
+func (q *Quota) acquire(owner string, wait func(permits chan<- struct{}) bool) (release func(), ok bool) {
+	if owner == "" || q.permitsPerOwner == 0 {
 		return func() {}, true
 	}
-	slots := q.count(owner, 1)
+	permits := q.addRefs(owner, 1)
 	select {
-	case slots <- struct{}{}:
+	case permits <- struct{}{}:
 	default:
-		if wait == nil || !wait(slots) {
-			q.count(owner, -1)
+		if wait == nil || !wait(permits) {
+			q.addRefs(owner, -1)
 			return func() {}, false
 		}
 	}
 	return func() {
-		<-slots
-		q.count(owner, -1)
+		<-permits
+		q.addRefs(owner, -1)
 	}, true
 }
 
-func (q *Quota) count(owner string, users int) chan struct{} {
+func (q *Quota) addRefs(owner string, users int) chan struct{} {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.owners[owner]
 	if s == nil {
-		s = &share{slots: make(chan struct{}, q.limit)}
+		s = &ownerPermits{permits: make(chan struct{}, q.permitsPerOwner)}
 		q.owners[owner] = s
 	}
-	if s.users += users; s.users == 0 {
+	if s.refs += users; s.refs == 0 {
 		delete(q.owners, owner)
 	}
-	return s.slots
+	return s.permits
 }
 
-// Full reports whether an owner has no slot left.
+// Full reports whether an owner has no permit left.
 func (q *Quota) Full(owner string) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	s := q.owners[owner]
-	return s != nil && len(s.slots) == q.limit
+	return s != nil && len(s.permits) == q.permitsPerOwner
 }
 
-// burstSeconds is how many seconds of its rate an owner may use at once.
+// burstSeconds is the burst size of a Rate, in seconds' worth of events.
 const burstSeconds = 4
 
-// Rate bounds how often each owner does something. It forgets owners that have been quiet.
-// The owner "" is exempt.
+// Rate is a rate limiter per owner. It forgets owners that have been idle. The owner "" is exempt.
 type Rate struct {
 	perSecond int
 
-	mu     sync.Mutex
-	owners map[string]*rate.Limiter
-	swept  time.Time
+	mu              sync.Mutex
+	limiters        map[string]*rate.Limiter
+	idleForgottenAt time.Time
 }
 
-// NewRate gives each owner so many turns a second; 0: any number.
+// NewRate returns a Rate that allows each owner perSecond events a second; 0 means no limit.
 func NewRate(perSecond int) *Rate {
-	return &Rate{perSecond: perSecond, owners: map[string]*rate.Limiter{}}
+	return &Rate{perSecond: perSecond, limiters: map[string]*rate.Limiter{}}
 }
 
-// Wait returns when it is the owner's turn, or the context has ended. It calls delayed
-// before it waits.
+// Wait blocks until the owner's rate allows another event, or the context ends. If it has to wait, it
+// calls delayed first.
 func (r *Rate) Wait(ctx context.Context, owner string, delayed func()) {
 	if owner == "" || r.perSecond == 0 {
 		return
 	}
-	// Not the limiter's own Wait: it returns at once to a client with a short deadline.
-	turn := r.reserve(owner)
-	if turn.Delay() == 0 {
+	// Reserve an event and sleep, since rate.Limiter.Wait would return at once for a client with a
+	// short deadline, and so not slow it down.
+	reservation := r.reserve(owner)
+	if reservation.Delay() == 0 {
 		return
 	}
 	delayed()
-	if !sleep.For(ctx, turn.Delay()) {
-		turn.Cancel()
+	if !sleep.For(ctx, reservation.Delay()) {
+		reservation.Cancel()
 	}
 }
 
 func (r *Rate) reserve(owner string) *rate.Reservation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if time.Since(r.swept) > burstSeconds*time.Second {
-		r.swept = time.Now()
-		maps.DeleteFunc(r.owners, func(_ string, l *rate.Limiter) bool { return l.Tokens() >= float64(l.Burst()) })
+	if time.Since(r.idleForgottenAt) > burstSeconds*time.Second {
+		r.idleForgottenAt = time.Now()
+		maps.DeleteFunc(r.limiters, func(_ string, l *rate.Limiter) bool { return l.Tokens() >= float64(l.Burst()) })
 	}
-	if r.owners[owner] == nil {
-		r.owners[owner] = rate.NewLimiter(rate.Limit(r.perSecond), r.perSecond*burstSeconds)
+	if r.limiters[owner] == nil {
+		r.limiters[owner] = rate.NewLimiter(rate.Limit(r.perSecond), r.perSecond*burstSeconds)
 	}
-	return r.owners[owner].Reserve()
+	return r.limiters[owner].Reserve()
 }

@@ -12,63 +12,69 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// These errors refuse what only one of several replicas can do.
+// These errors reject operations that need a cluster of several replicas.
 var (
-	errAlone     = errors.New("this replica has no cluster section")
-	errNoMembers = fmt.Errorf("%w: %w", ErrMembership, errAlone)
+	errAlone          = errors.New("this replica has no cluster section")
+	errLoneMembership = fmt.Errorf("%w: %w", ErrMembership, errAlone)
 )
 
-// alone stands in for the other replicas where there are none. All in which a lone replica
-// differs is here and in startAlone, but for its default timings.
-type alone struct {
-	leader *leader
-	record func() *slimcppb.RecordReplica
+// loneReplica stands in for the cluster port, the other voters and the membership changes in a replica
+// that runs without other replicas. Except for the default timings, all behaviour that is specific to a
+// lone replica is here and in startAlone.
+type loneReplica struct {
+	leader    *leader
+	ownRecord func() *slimcppb.RecordReplica
 }
 
-// A lone replica has no cluster port.
+// ConnTo and the methods below implement network. A lone replica has no cluster port.
 
-func (alone) ConnTo(string, bool) (*grpc.ClientConn, error) { return nil, errAlone }
-func (alone) Register(func(grpc.ServiceRegistrar))          {}
-func (alone) Alarm() string                                 { return "" }
-func (alone) Serve()                                        {}
-func (alone) StopServing()                                  {}
-func (alone) Close() error                                  { return nil }
+func (loneReplica) ConnTo(string, bool) (*grpc.ClientConn, error) { return nil, errAlone }
+func (loneReplica) Register(func(grpc.ServiceRegistrar))          {}
+func (loneReplica) Alarm() string                                 { return "" }
+func (loneReplica) Serve()                                        {}
+func (loneReplica) StopServing()                                  {}
+func (loneReplica) Close() error                                  { return nil }
 
-// It is its own majority, and no other leader will come.
+// The methods below implement readPeers and probePeers. A lone replica is its own majority, and no
+// other replica can become the leader.
 
-func (a alone) confirm(uint64) error                         { return a.leader.raft.verify() }
-func (alone) leaderIndex(context.Context) (uint64, error)    { return 0, ErrNoLeader }
-func (alone) mayRetry(context.Context, <-chan struct{}) bool { return false }
-func (alone) confirmed(uint64) []*slimcppb.ConfirmedIndex    { return nil }
-func (alone) mayStop(context.Context) bool                   { return true }
+func (a loneReplica) confirmLeadership(uint64) error                   { return a.leader.raft.verifyLeader() }
+func (loneReplica) leaderIndex(context.Context) (uint64, error)        { return 0, ErrNoLeader }
+func (loneReplica) waitForRetry(context.Context, <-chan struct{}) bool { return false }
+func (loneReplica) confirmedIndexes(uint64) []*slimcppb.ConfirmedIndex { return nil }
+func (loneReplica) otherLeaderCouldHelp(context.Context) bool          { return true }
 
-// It has made itself a cluster, and stays its only member.
+// The methods below implement memberChanges. A lone replica has bootstrapped its own cluster, and stays
+// its only member.
 
-func (alone) init(context.Context) error                       { return nil }
-func (alone) join(context.Context, string) error               { return errNoMembers }
-func (alone) leave(context.Context) error                      { return errNoMembers }
-func (alone) remove(context.Context, string) error             { return errNoMembers }
-func (alone) promote(context.Context, string) error            { return errNoMembers }
-func (alone) demote(context.Context, string) error             { return errNoMembers }
-func (alone) transfer(context.Context, string) (string, error) { return "", errNoMembers }
-
-// updateRecords records the replica, which a lone one does only for an upgrade.
-func (a alone) updateRecords(ctx context.Context, _ []MemberStatus, _ uint32) error {
-	return a.leader.decide(ctx, recordCommand(a.record()))
+func (loneReplica) init(context.Context) error            { return nil }
+func (loneReplica) join(context.Context, string) error    { return errLoneMembership }
+func (loneReplica) leave(context.Context) error           { return errLoneMembership }
+func (loneReplica) remove(context.Context, string) error  { return errLoneMembership }
+func (loneReplica) promote(context.Context, string) error { return errLoneMembership }
+func (loneReplica) demote(context.Context, string) error  { return errLoneMembership }
+func (loneReplica) transferLeadership(context.Context, string) (string, error) {
+	return "", errLoneMembership
 }
 
-// startAlone starts Raft and the parts of a lone replica. One that is new makes itself the only voter.
+// syncSchemaRecords writes this replica's version and schema into its record in the replicated state. A
+// lone replica does that only when an upgrade is finalized.
+func (a loneReplica) syncSchemaRecords(ctx context.Context, _ []MemberStatus, _ uint32) error {
+	return a.leader.proposeInCurrentTerm(ctx, recordCommand(a.ownRecord()))
+}
+
+// startAlone starts Raft and the parts of a lone replica. A new replica bootstraps itself as the only voter.
 func (r *Replica) startAlone(config *raft.Config) error {
-	transport := raftnet.Lone(r.ReplicaID())
+	transport := raftnet.NewLoneTransport(r.ReplicaID())
 	if err := r.dir.Bootstrap(config, transport); err != nil {
 		return err
 	}
 	if err := r.startRaft(config, raftSetup{transport: transport}); err != nil {
 		return err
 	}
-	lone := alone{leader: r.leader, record: r.ownRecord}
-	r.assemble(lone)
-	r.proposals, r.members = r.leader.proposer, lone
-	r.startWork(lone)
+	lone := loneReplica{leader: r.leader, ownRecord: r.ownRecordCommand}
+	r.createCommonParts(lone)
+	r.proposals, r.memberChanges = r.leader.proposer, lone
+	r.startGoroutines(lone)
 	return nil
 }

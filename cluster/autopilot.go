@@ -16,54 +16,55 @@ import (
 )
 
 const (
-	// autopilotInterval is how often autopilot looks at the members, and acts, at most;
-	// more often with a short stabilisation time.
+	// autopilotInterval is the longest interval between two runs of autopilot, which polls the members
+	// and acts. A short stabilisation time shortens the interval.
 	autopilotInterval = 2 * time.Second
-	// stabilisationLooks is how often it looks while a replica becomes stable.
-	stabilisationLooks   = 5
-	minAutopilotInterval = 50 * time.Millisecond
+	// pollsPerStabilisation is how many times autopilot polls a replica during the stabilisation time.
+	pollsPerStabilisation = 5
+	minAutopilotInterval  = 50 * time.Millisecond
 )
 
-// Autopilot gives votes to replicas that are well, and removes dead ones.
+// Autopilot configures the automatic promotion of healthy replicas to voters, and the removal of dead ones.
 type Autopilot struct {
 	// StabilizationTime is how long a replica must be healthy before it votes.
 	StabilizationTime time.Duration
-	// DeadServerCleanup removes voters that have been dead for DeadAfter, one at a
-	// time, while MinQuorum voters remain and those are healthy. It also lets a replica with an
-	// empty disk replace the member that it was.
+	// DeadServerCleanup enables the removal of voters that have been dead for DeadAfter, one at a time,
+	// as long as MinQuorum voters remain and a quorum of them is healthy. It also lets a replica that
+	// returns with an empty disk replace its former member.
 	DeadServerCleanup bool
 	DeadAfter         time.Duration
 	MinQuorum         int
 }
 
-// pilot is what autopilot knows of this cluster. It is made for one leadership. It changes
-// the members as an operator does, and needs most of membership for that.
-type pilot struct {
+// autopilotDelegate implements autopilot.ApplicationIntegration for one leadership, and tracks the
+// health of the members. It embeds membership, since it changes members through the same code as an
+// operator does.
+type autopilotDelegate struct {
 	*membership
 	ctx context.Context
 
-	mu       sync.Mutex
-	statuses map[raft.ServerID]MemberStatus
-	seen     map[raft.ServerID]time.Time // when it was last heard of
-	checked  time.Time                   // when all were last asked
+	mu         sync.Mutex
+	statuses   map[raft.ServerID]MemberStatus
+	lastSeenAt map[raft.ServerID]time.Time // when each member last answered
+	polledAt   time.Time                   // when all members were last polled
 
-	// These are set while such work is under way: see aside.
-	removing, marking, handingOver atomic.Bool
+	// Each flag is true while a background task of its kind runs: see runInBackground.
+	removalRunning, healthChangeRunning, transferRunning atomic.Bool
 }
 
-// demotedNode is the type of replicas that are not to vote. It is not among those
-// that the library counts as voters to be.
+// demotedNode is the autopilot node type of replicas that must not vote. The library does not count
+// this type as potential voters.
 const demotedNode autopilot.NodeType = "demoted"
 
-// runAutopilot looks after the members while this replica leads.
+// runAutopilot promotes and removes members automatically while this replica leads.
 func (m *membership) runAutopilot(ctx context.Context, _ uint64) {
-	p := &pilot{membership: m, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, seen: map[raft.ServerID]time.Time{}}
-	period := max(minAutopilotInterval, min(autopilotInterval, m.options.Peers.Autopilot.StabilizationTime/stabilisationLooks))
-	runner := autopilot.New(guardedRaft{Raft: m.raft.Raft, pilot: p}, p,
-		autopilot.WithLogger(libraryLogger(m.logger)), // which names itself,
+	p := &autopilotDelegate{membership: m, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, lastSeenAt: map[raft.ServerID]time.Time{}}
+	period := max(minAutopilotInterval, min(autopilotInterval, m.options.Peers.Autopilot.StabilizationTime/pollsPerStabilisation))
+	runner := autopilot.New(guardedRaft{Raft: m.raft.Raft, delegate: p}, p,
+		autopilot.WithLogger(libraryLogger(m.logger)), // The library adds its own name to the logger.
 		autopilot.WithUpdateInterval(period),
 		autopilot.WithReconcileInterval(period),
-		autopilot.WithPromoter(demotedPromoter{Promoter: autopilot.DefaultPromoter(), members: m}),
+		autopilot.WithPromoter(filteringPromoter{Promoter: autopilot.DefaultPromoter(), members: m}),
 	)
 	runner.Start(ctx)
 	<-ctx.Done()
@@ -71,7 +72,7 @@ func (m *membership) runAutopilot(ctx context.Context, _ uint64) {
 }
 
 // AutopilotConfig implements autopilot.ApplicationIntegration.
-func (p *pilot) AutopilotConfig() *autopilot.Config {
+func (p *autopilotDelegate) AutopilotConfig() *autopilot.Config {
 	settings := p.options.Peers.Autopilot
 	return &autopilot.Config{
 		CleanupDeadServers:      settings.DeadServerCleanup,
@@ -83,15 +84,16 @@ func (p *pilot) AutopilotConfig() *autopilot.Config {
 }
 
 // NotifyState implements autopilot.ApplicationIntegration.
-func (p *pilot) NotifyState(*autopilot.State) {}
+func (p *autopilotDelegate) NotifyState(*autopilot.State) {}
 
 // FetchServerStats implements autopilot.ApplicationIntegration.
-func (p *pilot) FetchServerStats(_ context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
+func (p *autopilotDelegate) FetchServerStats(_ context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	stats := map[raft.ServerID]*autopilot.ServerStats{}
-	// The library's deadline is half its period, which may be less than a round trip.
+	// Use a deadline of its own for the poll: autopilot's context ends after half its period, which may
+	// be less than a round trip.
 	ctx, cancel := context.WithTimeout(p.ctx, autopilotInterval/2)
 	defer cancel()
-	p.check(ctx)
+	p.pollMembers(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id := range servers {
@@ -101,48 +103,52 @@ func (p *pilot) FetchServerStats(_ context.Context, servers map[raft.ServerID]*a
 		}
 		stats[id] = &autopilot.ServerStats{LastContact: max(0, status.LastContact), LastTerm: status.LastTerm, LastIndex: status.LastIndex}
 		if status.Problem != "" || status.LastContact < 0 && !status.Leader {
-			stats[id].LastContact = time.Hour // never
+			stats[id].LastContact = time.Hour // makes autopilot treat the member as unhealthy
 		}
 	}
 	return stats
 }
 
-// check asks all members how they are.
-func (p *pilot) check(ctx context.Context) {
-	statuses := p.survey.all(ctx)
-	p.handOverIfMissed(statuses)
-	p.replaceMembers(statuses)
+// pollMembers fetches and stores the status of all members. Depending on the statuses, it also starts a
+// leadership transfer, replaces a member that has lost its disk, or records in the state that a member
+// has failed or recovered.
+func (p *autopilotDelegate) pollMembers(ctx context.Context) {
+	statuses := p.poller.pollAll(ctx)
+	p.transferIfLeaderUnreachable(statuses)
+	p.advanceReplacements(statuses)
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.checked = now
+	p.polledAt = now
 	clear(p.statuses)
 	for _, status := range statuses {
 		id := raft.ServerID(status.ReplicaID)
 		p.statuses[id] = status
-		if _, ok := p.seen[id]; !ok || status.BootID != "" {
-			p.seen[id] = now
+		if _, ok := p.lastSeenAt[id]; !ok || status.BootID != "" {
+			p.lastSeenAt[id] = now
 		}
-		p.markFailure(status, now.Sub(p.seen[id]))
+		p.proposeHealthChange(status, now.Sub(p.lastSeenAt[id]))
 	}
 }
 
-// aside does some work without holding autopilot up, unless the same kind is under way.
-func (p *pilot) aside(underWay *atomic.Bool, work func()) {
+// runInBackground runs work in a goroutine, so that autopilot is not blocked. It does nothing if
+// underWay shows that a task of the same kind still runs.
+func (p *autopilotDelegate) runInBackground(underWay *atomic.Bool, work func()) {
 	if underWay.CompareAndSwap(false, true) {
-		p.life.calls.run(func() {
+		p.life.blockingCalls.run(func() {
 			defer underWay.Store(false)
 			work()
 		})
 	}
 }
 
-// markFailure puts the failure of a member and its end into the log, from which every replica
-// has its events. Lag and a single missed answer are no failures. The caller holds mu.
-func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
+// proposeHealthChange proposes a MarkReplica command when a member fails or recovers; every replica
+// derives its events from that log entry. Lag and a single missed answer do not count as failures. The
+// caller holds mu.
+func (p *autopilotDelegate) proposeHealthChange(status MemberStatus, sinceLastAnswer time.Duration) {
 	view := p.store.View()
 	record, known := view.Replica(status.ReplicaID)
-	if !known || view.ActiveSchema() < fsm.FlowSchema || status.BootID == "" && unheard <= maxHealthyContact {
+	if !known || view.ActiveSchema() < fsm.FlowSchema || status.BootID == "" && sinceLastAnswer <= maxHealthyContact {
 		return
 	}
 	mark := &slimcppb.MarkReplica{ReplicaId: status.ReplicaID}
@@ -152,18 +158,18 @@ func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
 	if record.Removed || (mark.Failure == "") == (record.Failure == "") {
 		return
 	}
-	p.aside(&p.marking, func() {
+	p.runInBackground(&p.healthChangeRunning, func() {
 		ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 		defer cancel()
 		command := &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_MarkReplica{MarkReplica: mark}}
-		if err := p.leader.decide(ctx, command); err != nil {
+		if err := p.leader.proposeInCurrentTerm(ctx, command); err != nil {
 			p.logger.Debug("could not note the health of a replica yet", "replica", status.ReplicaID, "error", err)
 		}
 	})
 }
 
 // KnownServers implements autopilot.ApplicationIntegration.
-func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
+func (p *autopilotDelegate) KnownServers() map[raft.ServerID]*autopilot.Server {
 	servers := map[raft.ServerID]*autopilot.Server{}
 	leader := p.raft.ownID
 	p.mu.Lock()
@@ -174,7 +180,7 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 		if p.isDead(id) {
 			status = autopilot.NodeFailed
 		}
-		if !member.Voter && !p.mayVote(member.ReplicaID) {
+		if !member.Voter && !p.mayAutoPromote(member.ReplicaID) {
 			kind = demotedNode
 		}
 		servers[id] = &autopilot.Server{
@@ -186,60 +192,59 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 	return servers
 }
 
-// isDead reports whether a member has not been heard of for DeadAfter. The caller
-// holds mu.
-func (p *pilot) isDead(id raft.ServerID) bool {
-	seen, ok := p.seen[id]
+// isDead reports whether a member has not answered for longer than DeadAfter. The caller holds mu.
+func (p *autopilotDelegate) isDead(id raft.ServerID) bool {
+	seen, ok := p.lastSeenAt[id]
 	timeout := p.options.Peers.Autopilot.DeadAfter
-	return ok && timeout > 0 && p.checked.Sub(seen) > timeout
+	return ok && timeout > 0 && p.polledAt.Sub(seen) > timeout
 }
 
-// mayVote reports whether autopilot may give a replica a vote: not if an operator
-// keeps it from voting, its id is barred, or the member that it replaces is still there.
-func (m *membership) mayVote(replicaID string) bool {
+// mayAutoPromote reports whether autopilot may promote a replica. It may not if an operator has demoted
+// the replica, if the replica was removed, or if the member that it replaces has not been removed yet.
+func (m *membership) mayAutoPromote(replicaID string) bool {
 	member, _ := m.raft.member(replicaID)
-	_, waits := m.rival(replicaID, member.Address)
+	_, waits := m.findPredecessor(replicaID, member.Address)
 	record, ok := m.store.View().Replica(replicaID)
 	return !waits && (!ok || !record.Demoted && !record.Removed)
 }
 
 // RemoveFailedServer implements autopilot.ApplicationIntegration.
-func (p *pilot) RemoveFailedServer(server *autopilot.Server) {
-	p.removeAside(string(server.ID), "it was dead for too long", func() error { return p.removeDead(server.ID) })
+func (p *autopilotDelegate) RemoveFailedServer(server *autopilot.Server) {
+	p.removeInBackground(string(server.ID), "it was dead for too long", func() error { return p.removeDead(server.ID) })
 }
 
-// removeAside runs a removal in the background, one at a time.
-func (p *pilot) removeAside(id, reason string, remove func() error) {
-	p.aside(&p.removing, func() {
+// removeInBackground runs a removal in a goroutine, unless another removal is running.
+func (p *autopilotDelegate) removeInBackground(id, reason string, remove func() error) {
+	p.runInBackground(&p.removalRunning, func() {
 		if err := remove(); err != nil {
-			p.repeated.Warn("could not remove a dead replica", "replica", id, "error", err)
+			p.limitedLogger.Warn("could not remove a dead replica", "replica", id, "error", err)
 			return
 		}
 		p.logger.Warn("removed a dead replica", "replica", id, "reason", reason)
 	})
 }
 
-// removeDead removes a member that is still dead, by the same guarded way as an
-// operator, and as long as MinQuorum voters remain: the library also counts those
+// removeDead removes a member if it is still dead, with the same checks as an operator's removal, and
+// only if MinQuorum voters remain. The library's own check is not enough, since it also counts replicas
 // that do not vote yet.
-func (p *pilot) removeDead(id raft.ServerID) error {
-	return p.changeNow(id, func(member Member) error {
+func (p *autopilotDelegate) removeDead(id raft.ServerID) error {
+	return p.changeCurrentMember(id, func(member Member) error {
 		p.mu.Lock()
 		dead := p.isDead(id)
 		p.mu.Unlock()
 		if !dead {
 			return fmt.Errorf("%w: %s is back", ErrMembership, id)
 		}
-		if err := p.keepsMinQuorum(member); err != nil {
+		if err := p.checkMinQuorum(member); err != nil {
 			return err
 		}
-		return p.takeOut(p.ctx, member)
+		return p.removeMember(p.ctx, member)
 	})
 }
 
-// keepsMinQuorum refuses to take a voter away if fewer than MinQuorum remain in
-// Raft's configuration.
-func (p *pilot) keepsMinQuorum(leaving Member) error {
+// checkMinQuorum returns an error if fewer than MinQuorum voters would remain in Raft's configuration
+// without the leaving member.
+func (p *autopilotDelegate) checkMinQuorum(leaving Member) error {
 	if !leaving.Voter {
 		return nil
 	}
@@ -250,19 +255,19 @@ func (p *pilot) keepsMinQuorum(leaving Member) error {
 	return nil
 }
 
-// changeNow makes a change of one member as it is now. What autopilot decides by is
-// a look old: since then an operator may have removed the member, which a change by
-// Raft itself would bring back.
-func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
-	if err := p.leader.leads(); err != nil {
+// changeCurrentMember looks a member up again under the change lock, and calls change for it. Autopilot
+// decides on data from its last poll. An operator may have removed the member since, and a direct
+// change through Raft would add it back.
+func (p *autopilotDelegate) changeCurrentMember(id raft.ServerID, change func(Member) error) error {
+	if err := p.leader.checkLeading(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 	defer cancel()
-	if err := p.changes.lock(ctx); err != nil {
+	if err := p.changeLock.lock(ctx); err != nil {
 		return err
 	}
-	defer p.changes.unlock()
+	defer p.changeLock.unlock()
 	member, ok := p.raft.member(string(id))
 	switch {
 	case !ok:
@@ -273,63 +278,63 @@ func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
 	return change(member)
 }
 
-// demotedPromoter is the library's promoter, which would give votes to replicas
-// that an operator has demoted or removed.
-type demotedPromoter struct {
+// filteringPromoter wraps the library's promoter, which on its own would promote replicas that an
+// operator has demoted or removed.
+type filteringPromoter struct {
 	autopilot.Promoter
 	members *membership
 }
 
-func (p demotedPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
+func (p filteringPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
 	changes := p.Promoter.CalculatePromotionsAndDemotions(config, state)
-	changes.Promotions = slices.DeleteFunc(changes.Promotions, func(id raft.ServerID) bool { return !p.members.mayVote(string(id)) })
+	changes.Promotions = slices.DeleteFunc(changes.Promotions, func(id raft.ServerID) bool { return !p.members.mayAutoPromote(string(id)) })
 	return changes
 }
 
-// guardedRaft is the library as autopilot may change it: by the way of an operator's
-// changes, one at a time and with deadlines. Index and address that autopilot gives
-// may be old ones, and are not used.
+// guardedRaft is the Raft interface given to autopilot. Its changes take the same path as an
+// operator's: one at a time, and with deadlines. It ignores the index and the address that autopilot
+// passes, which may be stale.
 type guardedRaft struct {
 	*raft.Raft
-	pilot *pilot
+	delegate *autopilotDelegate
 }
 
-// AddVoter gives a vote to a member that may still have one.
+// AddVoter promotes a member, if it is still allowed to vote.
 func (g guardedRaft) AddVoter(id raft.ServerID, _ raft.ServerAddress, _ uint64, _ time.Duration) raft.IndexFuture {
-	return settled{err: g.pilot.changeNow(id, func(member Member) error {
-		if !g.pilot.mayVote(member.ReplicaID) {
+	return completedFuture{err: g.delegate.changeCurrentMember(id, func(member Member) error {
+		if !g.delegate.mayAutoPromote(member.ReplicaID) {
 			return fmt.Errorf("%w: %s is not to vote", ErrMembership, id)
 		}
-		return g.pilot.giveVote(g.pilot.ctx, member)
+		return g.delegate.makeVoter(g.delegate.ctx, member)
 	})}
 }
 
-// AddNonvoter is refused: replicas ask to join.
+// AddNonvoter always fails: a replica is added only when it requests to join.
 func (g guardedRaft) AddNonvoter(id raft.ServerID, _ raft.ServerAddress, _ uint64, _ time.Duration) raft.IndexFuture {
-	return settled{err: fmt.Errorf("%w: %s has not asked to join", ErrMembership, id)}
+	return completedFuture{err: fmt.Errorf("%w: %s has not asked to join", ErrMembership, id)}
 }
 
-// DemoteVoter takes a vote if those that remain are enough.
+// DemoteVoter demotes a voter, if enough healthy voters remain.
 func (g guardedRaft) DemoteVoter(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {
-	return settled{err: g.pilot.changeNow(id, func(member Member) error {
-		if err := g.pilot.keepsMinQuorum(member); err != nil {
+	return completedFuture{err: g.delegate.changeCurrentMember(id, func(member Member) error {
+		if err := g.delegate.checkMinQuorum(member); err != nil {
 			return err
 		}
-		if err := g.pilot.survey.keepsQuorum(g.pilot.ctx, member); err != nil {
+		if err := g.delegate.poller.checkQuorumWithout(g.delegate.ctx, member); err != nil {
 			return err
 		}
-		return g.pilot.takeVote(g.pilot.ctx, member)
+		return g.delegate.makeNonvoter(g.delegate.ctx, member)
 	})}
 }
 
 // RemoveServer removes a member if it is dead.
 func (g guardedRaft) RemoveServer(id raft.ServerID, _ uint64, _ time.Duration) raft.IndexFuture {
-	return settled{err: g.pilot.removeDead(id)}
+	return completedFuture{err: g.delegate.removeDead(id)}
 }
 
-// settled is the future of a change whose outcome is known. Autopilot asks for no
-// index.
-type settled struct{ err error }
+// completedFuture is a raft.IndexFuture whose result is already known. Its index is always 0, since
+// autopilot does not use it.
+type completedFuture struct{ err error }
 
-func (s settled) Error() error { return s.err }
-func (settled) Index() uint64  { return 0 }
+func (s completedFuture) Error() error { return s.err }
+func (completedFuture) Index() uint64  { return 0 }

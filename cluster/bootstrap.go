@@ -14,54 +14,55 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// promiseTimeout is how long a replica waits for the one that it promised to let form
-// the cluster.
+// promiseTimeout is how long a replica keeps its promise to let another replica form the cluster.
 const promiseTimeout = 15 * time.Second
 
-// promise is a promise not to form a cluster, so that of several replicas that
-// start together one does.
-type promise struct {
+// bootstrapPromise is this replica's promise to another replica not to form a cluster itself. It
+// ensures that only one of several replicas that start together forms one.
+type bootstrapPromise struct {
 	replicaID string
-	until     time.Time
+	expiresAt time.Time
 }
 
-// promise grants the request of another replica to form the cluster, unless this
-// one is in one or has promised that to somebody else.
-func (m *membership) promise(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (granted bool, reason string) {
-	if err := m.changes.lock(ctx); err != nil {
+// grantBootstrapPromise promises the requesting replica that this one will not form a cluster, so that
+// the requester can. It refuses if this replica is in a cluster, expects another number of replicas, or
+// has given the promise to a third replica.
+func (m *membership) grantBootstrapPromise(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (granted bool, reason string) {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return false, err.Error()
 	}
-	defer m.changes.unlock()
-	if !replicaID.MatchString(request.GetReplicaId()) {
+	defer m.changeLock.unlock()
+	if !replicaIDPattern.MatchString(request.GetReplicaId()) {
 		return false, fmt.Sprintf("%.100q is not a replica id", request.GetReplicaId())
 	}
 	now := time.Now()
-	switch held := m.promised; {
-	case m.dir.OwnCluster() != "" || len(m.raft.members()) > 0:
+	switch given := m.bootstrapPromise; {
+	case m.dir.OwnOrJoiningClusterID() != "" || len(m.raft.members()) > 0:
 		return false, fmt.Sprintf("%s is a member of a cluster", m.raft.ownID)
 	case int(request.GetBootstrapExpect()) != m.options.Peers.BootstrapExpect:
 		return false, fmt.Sprintf("%s expects %d replicas", m.raft.ownID, m.options.Peers.BootstrapExpect)
-	case held.replicaID != "" && held.replicaID != request.GetReplicaId() && now.Before(held.until):
-		return false, fmt.Sprintf("%s waits for %s", m.raft.ownID, held.replicaID)
+	case given.replicaID != "" && given.replicaID != request.GetReplicaId() && now.Before(given.expiresAt):
+		return false, fmt.Sprintf("%s waits for %s", m.raft.ownID, given.replicaID)
 	}
-	m.promised = promise{replicaID: request.GetReplicaId(), until: now.Add(promiseTimeout)}
+	m.bootstrapPromise = bootstrapPromise{replicaID: request.GetReplicaId(), expiresAt: now.Add(promiseTimeout)}
 	return true, ""
 }
 
-// automaticBootstrap forms or joins a cluster by what the configuration says. One
-// goroutine uses it.
+// automaticBootstrap forms or joins a cluster according to the configuration. Only one goroutine uses it.
 type automaticBootstrap struct {
 	*membership
-	waits hclog.Logger // limited: it tries every few seconds, for hours if need be
-	// obstacles gets what stood in the way of the last attempt, for the status.
-	obstacles *atomic.Pointer[joinObstacles]
+	waitLogger hclog.Logger // rate-limited, since attempts may repeat for hours
+	// joinObstacles receives the reasons why the last attempt failed, for the status.
+	joinObstacles *atomic.Pointer[joinObstacles]
 }
 
-// joinObstacles say which replicas of the join list did not answer, or did not let this one join.
+// joinObstacles has one message for each replica of the join list that did not answer, or did not let
+// this replica join.
 type joinObstacles []string
 
-// waiting says what a replica that is not a member waits for, "" if it waits for an operator.
-func waiting(peers *Peers, obstacles *joinObstacles) string {
+// describeJoinWait returns the status text that explains what this replica, which is not a member yet,
+// is waiting for. It returns "" if there is no join list, so that only an operator can add the replica.
+func describeJoinWait(peers *Peers, obstacles *joinObstacles) string {
 	if len(peers.Join) == 0 {
 		return ""
 	}
@@ -78,30 +79,30 @@ func waiting(peers *Peers, obstacles *joinObstacles) string {
 	return peer.Shorten(strings.Join(parts, "; "))
 }
 
-// try looks for a cluster to join, else, with bootstrap_expect, for enough
-// replicas to form one. Names are resolved each time. It never forms a cluster
-// where there is state, or where one of the others is a member: that would leave
-// two (hashicorp/raft#122, seaweedfs/seaweedfs#10880).
-func (u *automaticBootstrap) try(ctx context.Context) {
+// tryJoinOrForm makes one attempt to join a cluster through the join list or else, with
+// bootstrap_expect, to form one. Host names are resolved on each attempt. It never forms a cluster if
+// this replica has state, or another replica is already a member, since that would make two clusters
+// (hashicorp/raft#122, seaweedfs/seaweedfs#10880).
+func (u *automaticBootstrap) tryJoinOrForm(ctx context.Context) {
 	if len(u.options.Peers.Join) == 0 {
 		return
 	}
 	others := map[string]joinTarget{} // by replica id
-	met := false                      // a member of a cluster
+	met := false                      // true if some replica is already a member of a cluster
 	var found joinObstacles
-	defer u.obstacles.Store(&found)
-	for _, to := range u.targets(ctx) {
-		address := to.via
-		description, err := u.describeAddress(ctx, to.address, to.via)
+	defer u.joinObstacles.Store(&found)
+	for _, to := range u.resolveJoinTargets(ctx) {
+		address := to.dialAddress
+		description, err := u.identifyReplicaAt(ctx, to.address, to.dialAddress)
 		switch {
 		case err != nil:
-			u.waits.Info("waiting for a cluster: no answer", "address", address, "error", err)
+			u.waitLogger.Info("waiting for a cluster: no answer", "address", address, "error", err)
 			found = append(found, fmt.Sprintf("%s does not answer (%v)", address, err))
 		case description.GetReplicaId() == u.raft.ownID:
 		case description.GetClusterId() != "":
 			met = true
-			if err := u.joinVia(ctx, to.address, to.via); err != nil {
-				u.waits.Info("waiting for a cluster: cannot join", "address", address, "error", err)
+			if err := u.joinVia(ctx, to.address, to.dialAddress); err != nil {
+				u.waitLogger.Info("waiting for a cluster: cannot join", "address", address, "error", err)
 				found = append(found, fmt.Sprintf("it cannot join the cluster of %s (%v)", address, err))
 				continue
 			}
@@ -111,24 +112,26 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 		}
 	}
 	expect := u.options.Peers.BootstrapExpect
-	if met || u.dir.OwnCluster() != "" || expect == 0 || !u.first(others) {
+	if met || u.dir.OwnOrJoiningClusterID() != "" || expect == 0 || !u.hasSmallestID(others) {
 		return
 	}
 	if len(others)+1 < expect {
-		u.waits.Info("waiting for a cluster: too few replicas", "found", len(others)+1, "expected", expect)
+		u.waitLogger.Info("waiting for a cluster: too few replicas", "found", len(others)+1, "expected", expect)
 		return
 	}
-	u.form(ctx, others)
+	u.formCluster(ctx, others)
 }
 
-// joinTarget is an address of the join list, and what is dialled for it.
-type joinTarget struct{ address, via string }
+// joinTarget is an address of the join list, and the address to dial for it: the same, or one of the IP
+// addresses of its host name.
+type joinTarget struct{ address, dialAddress string }
 
-// targets returns where replicas may be. If the join list is shorter than bootstrap_expect, a
-// name has to stand for several of them, so each of its IP addresses is asked.
-func (u *automaticBootstrap) targets(ctx context.Context) (all []joinTarget) {
-	const maxAddresses = 32 // of one name
-	peers, lookup := u.options.Peers, u.options.lookup
+// resolveJoinTargets returns the addresses at which to look for replicas. If the join list is shorter
+// than bootstrap_expect, a host name must stand for several replicas, so each of its IP addresses
+// becomes a target.
+func (u *automaticBootstrap) resolveJoinTargets(ctx context.Context) (all []joinTarget) {
+	const maxAddresses = 32 // per host name
+	peers, lookup := u.options.Peers, u.options.lookupHost
 	if lookup == nil && peers.Dial == nil {
 		lookup = net.DefaultResolver.LookupHost
 	}
@@ -137,7 +140,7 @@ func (u *automaticBootstrap) targets(ctx context.Context) (all []joinTarget) {
 		host, port, err := net.SplitHostPort(address)
 		if err == nil && lookup != nil && len(peers.Join) < peers.BootstrapExpect {
 			ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-			found, _ = lookup(ctx, host) // The dial says what is wrong with the name.
+			found, _ = lookup(ctx, host) // If the lookup fails, the dial reports the error.
 			cancel()
 		}
 		if len(found) < 2 {
@@ -151,9 +154,9 @@ func (u *automaticBootstrap) targets(ctx context.Context) (all []joinTarget) {
 	return all
 }
 
-// first reports whether this replica's id is the smallest: only that one forms
-// the cluster, so that the others need not give way.
-func (u *automaticBootstrap) first(others map[string]joinTarget) bool {
+// hasSmallestID reports whether this replica's id is smaller than all others. Only that replica forms
+// the cluster, so that attempts do not compete.
+func (u *automaticBootstrap) hasSmallestID(others map[string]joinTarget) bool {
 	for id := range others {
 		if id < u.raft.ownID {
 			return false
@@ -162,30 +165,30 @@ func (u *automaticBootstrap) first(others map[string]joinTarget) bool {
 	return true
 }
 
-// form makes this replica the first member once all the others have promised to
-// wait for it. They join it then.
-func (u *automaticBootstrap) form(ctx context.Context, others map[string]joinTarget) {
+// formCluster makes this replica the first member, once all other replicas have promised to wait for
+// it. They join afterwards.
+func (u *automaticBootstrap) formCluster(ctx context.Context, others map[string]joinTarget) {
 	request := &slimcppb.BootstrapPromiseRequest{ReplicaId: u.raft.ownID, BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
-	if granted, reason := u.promise(ctx, request); !granted {
-		u.waits.Info("waiting for a cluster: this replica does not form one", "reason", reason)
+	if granted, reason := u.grantBootstrapPromise(ctx, request); !granted {
+		u.waitLogger.Info("waiting for a cluster: this replica does not form one", "reason", reason)
 		return
 	}
 	for id, to := range others {
 		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-		conn, err := u.network.ConnVia(to.address, to.via)
+		conn, err := u.network.ConnToAddress(to.address, to.dialAddress)
 		var response *slimcppb.BootstrapPromiseResponse
 		if err == nil {
 			response, err = slimcppb.NewReplicaServiceClient(conn).Pledge(ctx, request)
 		}
 		cancel()
 		if err != nil || !response.GetGranted() {
-			u.waits.Info("waiting for a cluster: another replica forms one, or does not answer", "replica", id, "reason", peer.Shorten(response.GetReason()), "error", err)
+			u.waitLogger.Info("waiting for a cluster: another replica forms one, or does not answer", "replica", id, "reason", peer.Shorten(response.GetReason()), "error", err)
 			return
 		}
 	}
 	ctx, cancel := context.WithTimeout(ctx, promiseTimeout/2)
 	defer cancel()
 	if err := u.bootstrap(ctx); err != nil {
-		u.waits.Info("waiting for a cluster: cannot form one", "error", err)
+		u.waitLogger.Info("waiting for a cluster: cannot form one", "error", err)
 	}
 }

@@ -9,31 +9,30 @@ import (
 )
 
 const (
-	// A replica that could not write its log does not stand for election for
-	// candidacyBackoff, twice as long after each further failure, and longer while
-	// the disk takes nothing.
+	// After a failed write to its log, a replica does not stand for election for candidacyBackoff. The
+	// delay doubles with each further failure, and is extended while a test write to the disk fails.
 	candidacyBackoff    = 2 * time.Second
 	maxCandidacyBackoff = time.Minute
-	// withdrawn is in the place of Raft's timeouts meanwhile.
-	withdrawn = 10 * 365 * 24 * time.Hour
+	// neverTimeout replaces Raft's heartbeat and election timeouts while a replica must not stand for election.
+	neverTimeout = 10 * 365 * 24 * time.Hour
 )
 
-// logWrites counts the writes to the log that failed.
-type logWrites struct {
-	mu       sync.Mutex
-	failed   bool // the last one
-	failures int
-	changed  chan struct{} // closed at the next one that fails, or that ends a failure
+// logWriteFailures tracks the failed writes to the Raft log.
+type logWriteFailures struct {
+	mu         sync.Mutex
+	lastFailed bool // true if the last write failed
+	failures   int
+	changed    chan struct{} // closed at the next failed write, or the first success after a failure
 }
 
-func (w *logWrites) note(err error) {
+func (w *logWriteFailures) recordResult(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if err == nil && !w.failed {
+	if err == nil && !w.lastFailed {
 		return
 	}
-	w.failed = err != nil
-	if w.failed {
+	w.lastFailed = err != nil
+	if w.lastFailed {
 		w.failures++
 	}
 	if w.changed != nil {
@@ -42,24 +41,24 @@ func (w *logWrites) note(err error) {
 	}
 }
 
-// failing reports whether the last write failed, and how many did so far. The channel
-// is closed when that changes.
-func (w *logWrites) failing() (failing bool, failures int, changed <-chan struct{}) {
+// status reports whether the last write failed, and how many writes have failed so far. The channel is
+// closed when either changes.
+func (w *logWriteFailures) status() (failing bool, failures int, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.changed == nil {
 		w.changed = make(chan struct{})
 	}
-	return w.failed, w.failures, w.changed
+	return w.lastFailed, w.failures, w.changed
 }
 
-// watchCandidacy keeps a replica that cannot write its log from standing for election
-// again and again: it would win, lose its leadership at the first write, and raise the
-// term each time. As a follower it goes on, and its next successful write ends this.
-func (k *logKeeper) watchCandidacy(ctx context.Context) {
+// pauseCandidacyOnFailure keeps a replica that cannot write its log from standing for election again and again:
+// it would win, lose its leadership at the first write, and raise the term each time. The replica keeps
+// running as a follower, and may stand again after its next successful write.
+func (k *logKeeper) pauseCandidacyOnFailure(ctx context.Context) {
 	stands, seen, backoff := true, 0, candidacyBackoff
 	for {
-		failing, failures, changed := k.writes.failing()
+		failing, failures, changed := k.writeFailures.status()
 		stood := stands
 		var retry <-chan time.Time
 		switch {
@@ -75,7 +74,7 @@ func (k *logKeeper) watchCandidacy(ctx context.Context) {
 			retry = time.After(candidacyBackoff)
 		}
 		if stands != stood {
-			k.setCandidacy(stands)
+			k.setStandsForElection(stands)
 		}
 		select {
 		case <-changed:
@@ -86,13 +85,13 @@ func (k *logKeeper) watchCandidacy(ctx context.Context) {
 	}
 }
 
-func (k *logKeeper) setCandidacy(stands bool) {
-	heartbeat, election := withdrawn, withdrawn
+func (k *logKeeper) setStandsForElection(stands bool) {
+	heartbeat, election := neverTimeout, neverTimeout
 	if stands {
-		heartbeat, election = k.options.Timings.Heartbeat, k.options.Timings.Election
+		heartbeat, election = k.replicaOptions.Timings.Heartbeat, k.replicaOptions.Timings.Election
 		k.logger.Info("the log can be written again: this replica stands for election")
 	} else {
-		k.logger.Error("cannot write the log: free or replace the disk; until then this replica does not stand for election", "data_dir", k.options.DataDir)
+		k.logger.Error("cannot write the log: free or replace the disk; until then this replica does not stand for election", "data_dir", k.replicaOptions.DataDir)
 	}
 	err := k.reloadRaft(func(config *raft.ReloadableConfig) {
 		config.HeartbeatTimeout, config.ElectionTimeout = heartbeat, election
@@ -102,10 +101,10 @@ func (k *logKeeper) setCandidacy(stands bool) {
 	}
 }
 
-// reloadRaft changes some of the library's settings, and keeps the others.
+// reloadRaft changes some of the running Raft library's settings, and keeps the others.
 func (k *logKeeper) reloadRaft(change func(*raft.ReloadableConfig)) error {
-	k.reloading.Lock()
-	defer k.reloading.Unlock()
+	k.reloadMu.Lock()
+	defer k.reloadMu.Unlock()
 	config := k.raft.ReloadableConfig()
 	change(&config)
 	return k.raft.ReloadConfig(config)

@@ -5,39 +5,39 @@ import (
 	"fmt"
 )
 
-// changeLock serialises changes of the membership, and restores: Raft makes one at a
-// time, and what was checked must still hold.
+// changeLock serialises membership changes and restores. Raft makes one change at a time, and the
+// checks before a change must still be valid when it is made.
 type changeLock struct {
-	changing chan struct{} // holds a token during a change
-	// made is closed when Raft has answered the last change. Who made it may have
-	// given up on it before. It belongs to whoever holds the lock.
-	made <-chan struct{}
+	semaphore chan struct{} // full while the lock is held
+	// lastChangeDone is closed when Raft has finished the last membership change, even if the caller of
+	// that change has stopped waiting. Only the holder of the lock uses it.
+	lastChangeDone <-chan struct{}
 }
 
-// lock waits for its turn; unlock ends it. A change may take a minute, so whoever
-// waits for one does not wait longer than its context. A change that its maker gave
-// up on is waited for too: Raft could make it after the next one's checks, and does
-// not tell the index of its configuration, which would make it refuse the next one.
+// lock acquires the lock, or fails when the context ends, since the holder may take a minute. It also
+// waits until Raft has finished an earlier change whose caller stopped waiting. Otherwise that change
+// could take effect after the next one was checked. Raft could reject the next change by its
+// configuration index, but the library does not expose that index.
 func (c *changeLock) lock(ctx context.Context) error {
 	select {
-	case c.changing <- struct{}{}:
+	case c.semaphore <- struct{}{}:
 	case <-ctx.Done():
-		return changeUnderWay(ctx)
+		return errChangeInProgress(ctx)
 	}
-	if c.made == nil {
+	if c.lastChangeDone == nil {
 		return nil
 	}
 	select {
-	case <-c.made:
+	case <-c.lastChangeDone:
 		return nil
 	case <-ctx.Done():
 		c.unlock()
-		return changeUnderWay(ctx)
+		return errChangeInProgress(ctx)
 	}
 }
 
-func changeUnderWay(ctx context.Context) error {
+func errChangeInProgress(ctx context.Context) error {
 	return fmt.Errorf("%w: another change of the cluster is under way: %w", ErrMembership, ctx.Err())
 }
 
-func (c *changeLock) unlock() { <-c.changing }
+func (c *changeLock) unlock() { <-c.semaphore }

@@ -20,37 +20,38 @@ import (
 const (
 	// checkpointPeriod is how often replicas compare their states (protocol X4).
 	checkpointPeriod = time.Minute
-	// checkpointSettle is how long after a checkpoint the leader asks for the
-	// hashes.
-	checkpointSettle = 2 * time.Second
-	// keptCheckpoints are remembered.
+	// checkpointHashDelay is how long the leader waits after a Checkpoint command, at which every
+	// member hashes its state, before it collects the hashes.
+	checkpointHashDelay = 2 * time.Second
+	// keptCheckpoints is how many state hashes a replica remembers.
 	keptCheckpoints = 4
 )
 
-// stateHashes are those of the state at places in the log that all replicas share.
+// stateHashes stores the hashes of this replica's state at the latest checkpoints. A checkpoint is a
+// log entry at which all replicas hash their state.
 type stateHashes struct {
-	mu      sync.Mutex
-	hashing bool
-	kept    []*slimcppb.StateHash // oldest first
+	mu             sync.Mutex
+	hashInProgress bool
+	recent         []*slimcppb.StateHash // oldest first
 }
 
-// take hashes a state beside Apply; a state that comes while one is being hashed
-// is skipped. It is called by the goroutine that applies.
-func (h *stateHashes) take(snapshot *fsm.Snapshot, calls *calls) {
+// hashInBackground hashes a snapshot of the state in a goroutine, so that Apply goes on. A snapshot
+// that arrives while another is being hashed is skipped. The goroutine that applies the log calls it.
+func (h *stateHashes) hashInBackground(snapshot *fsm.Snapshot, calls *callTracker) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.hashing {
+	if h.hashInProgress {
 		return
 	}
-	h.hashing = calls.run(func() {
+	h.hashInProgress = calls.run(func() {
 		hash, info := snapshot.Hash(), snapshot.Info()
 		h.mu.Lock()
 		defer h.mu.Unlock()
-		h.hashing = false
-		if len(h.kept) == keptCheckpoints {
-			h.kept = h.kept[1:]
+		h.hashInProgress = false
+		if len(h.recent) == keptCheckpoints {
+			h.recent = h.recent[1:]
 		}
-		h.kept = append(h.kept, &slimcppb.StateHash{
+		h.recent = append(h.recent, &slimcppb.StateHash{
 			Generation: info.Generation, Index: info.Index, Version: fsm.HashVersion, Hash: hash[:],
 		})
 	})
@@ -59,80 +60,82 @@ func (h *stateHashes) take(snapshot *fsm.Snapshot, calls *calls) {
 func (h *stateHashes) list() []*slimcppb.StateHash {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.Clone(h.kept)
+	return slices.Clone(h.recent)
 }
 
-// checkpoints compare the replicas' states. State machines that differ go unnoticed for
-// years otherwise (hashicorp/consul#8377).
-type checkpoints struct {
-	raft             consensus
-	dir              *datadir.Dir
-	leader           *leader
-	survey           *survey
-	network          connector
-	hashes           *stateHashes
-	period           time.Duration
-	logger, repeated hclog.Logger
+// stateComparer compares the replicas' states by their hashes. Without that, diverged state machines can
+// go unnoticed for years (hashicorp/consul#8377).
+type stateComparer struct {
+	raft                  consensus
+	dir                   *datadir.Dir
+	leader                *leader
+	poller                *memberPoller
+	network               connector
+	hashes                *stateHashes
+	period                time.Duration
+	logger, limitedLogger hclog.Logger
 
-	alarm atomic.Value // string, for the leader's status: which states differ
+	divergenceAlarm atomic.Value // string: the members' hashes if they differ, for the leader's status
 }
 
-// Corruption says why this replica's state must not be served, "" if it may: a
-// majority of the voters agree on another one (protocol X4).
-func (r *Replica) Corruption() string { return r.dir.Corruption() }
+// Corruption returns why this replica's state must not be served, such as that a majority of the voters
+// agree on a different state (protocol X4). It returns "" if the state may be served.
+func (r *Replica) Corruption() string { return r.dir.CorruptionReason() }
 
-// Fenced says why this replica takes no part in Raft any more, "" if it does.
-func (r *Replica) Fenced() string { return r.dir.Fenced() }
+// Fenced returns why this replica takes no part in Raft any more, or "" if it is not fenced.
+func (r *Replica) Fenced() string { return r.dir.FenceReason() }
 
-// run compares the replicas' states while this one leads.
-func (c *checkpoints) run(ctx context.Context, term uint64) {
+// run periodically proposes a checkpoint and compares the replicas' states, while this replica leads.
+func (c *stateComparer) run(ctx context.Context, term uint64) {
 	sleep.Every(ctx, c.period, func() {
 		if len(c.raft.members()) == 1 { // there is nothing to compare with
-			c.alarm.Store("") // it was about members that have left
+			c.divergenceAlarm.Store("") // any earlier alarm concerned members that have left
 			return
 		}
-		err := accepted(c.leader.propose(ctx, term, &slimcppb.Command{
+		err := proposalError(c.leader.propose(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},
 		}))
 		if err != nil {
-			c.repeated.Warn("could not propose a checkpoint", "error", err)
+			c.limitedLogger.Warn("could not propose a checkpoint", "error", err)
 			return
 		}
-		if sleep.For(ctx, min(checkpointSettle, c.period)) {
-			c.compare(ctx)
+		if sleep.For(ctx, min(checkpointHashDelay, c.period)) {
+			c.compareHashes(ctx)
 		}
 	})
 }
 
-// stateOf is what a member's state was at a checkpoint.
-type stateOf struct {
+// memberHash is the hash of a member's state at one checkpoint.
+type memberHash struct {
 	member MemberStatus
 	hash   []byte
 }
 
-// compare looks at the newest checkpoint that most members report.
-func (c *checkpoints) compare(ctx context.Context) {
-	members := c.survey.all(ctx)
-	states := newestStates(members, c.hashes.list())
-	diverged, alarm := judgeStates(states, members)
-	c.alarm.Store(alarm)
+// compareHashes compares the members' state hashes at the newest checkpoint for which at least two
+// members report one. It updates the alarm in the status, and takes diverged members out of service.
+func (c *stateComparer) compareHashes(ctx context.Context) {
+	members := c.poller.pollAll(ctx)
+	states := newestCommonHashes(members, c.hashes.list())
+	diverged, alarm := findDiverged(states, members)
+	c.divergenceAlarm.Store(alarm)
 	if alarm != "" {
 		c.logger.Error("replicas have different states: replace those that cluster status names", "states", alarm)
 	}
 	for _, state := range diverged {
-		c.takeOut(ctx, state)
+		c.takeOutOfService(ctx, state)
 	}
 }
 
-// newestStates returns the states at the leader's newest checkpoint. Only hashes
-// of one version are compared, and a member may have skipped one.
-func newestStates(members []MemberStatus, own []*slimcppb.StateHash) []stateOf {
+// newestCommonHashes returns the members' state hashes at one checkpoint: the newest in own, the
+// leader's list, for which at least two members report a hash. That may not be the last checkpoint,
+// since a member can skip one. Only hashes of the same hash version are compared.
+func newestCommonHashes(members []MemberStatus, own []*slimcppb.StateHash) []memberHash {
 	for _, wanted := range slices.Backward(own) {
-		var states []stateOf
+		var states []memberHash
 		for _, member := range members {
 			for _, hash := range member.Hashes {
 				if hash.GetGeneration() == wanted.GetGeneration() && hash.GetIndex() == wanted.GetIndex() && hash.GetVersion() == wanted.GetVersion() {
-					states = append(states, stateOf{member: member, hash: hash.GetHash()})
+					states = append(states, memberHash{member: member, hash: hash.GetHash()})
 				}
 			}
 		}
@@ -143,10 +146,10 @@ func newestStates(members []MemberStatus, own []*slimcppb.StateHash) []stateOf {
 	return nil
 }
 
-// judgeStates returns the members against whose state a majority of the voters
-// agree, and, when states differ, a line that says which.
-func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, alarm string) {
-	if !slices.ContainsFunc(states, func(state stateOf) bool { return !bytes.Equal(state.hash, states[0].hash) }) {
+// findDiverged returns the members whose hash differs from the one that a majority of the voters share.
+// If any hashes differ, alarm lists each member with its hash.
+func findDiverged(states []memberHash, members []MemberStatus) (diverged []memberHash, alarm string) {
+	if !slices.ContainsFunc(states, func(state memberHash) bool { return !bytes.Equal(state.hash, states[0].hash) }) {
 		return nil, ""
 	}
 	voters, _ := countVoters(members, func(MemberStatus) bool { return true })
@@ -169,30 +172,30 @@ func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, 
 	return diverged, alarm[:len(alarm)-2]
 }
 
-// takeOut takes a member with a wrong state out of service. A leader that is the
-// diverged one hands over.
-func (c *checkpoints) takeOut(ctx context.Context, state stateOf) {
+// takeOutOfService marks a diverged member's state as corrupt, so that the member stops serving it. If
+// that member is the leader itself, it transfers the leadership.
+func (c *stateComparer) takeOutOfService(ctx context.Context, state memberHash) {
 	reason := fmt.Sprintf("the state of %s differs from that of a majority", state.member.ReplicaID)
 	if state.member.ReplicaID == c.raft.ownID {
-		c.dir.Distrust(reason)
-		if _, term := c.leader.current(); term != 0 {
+		c.dir.MarkCorrupt(reason)
+		if _, term := c.leader.leadingTerm(); term != 0 {
 			c.leader.suspend(term)
-			c.leader.resume() // leader.open steps aside
+			c.leader.resume() // startLeadership then transfers the leadership
 		}
 		return
 	}
-	if err := sendVerdict(ctx, c.network, state.member.ReplicaID, &slimcppb.CorruptionNoticeRequest{Reason: reason}); err != nil {
+	if err := sendCorruptionNotice(ctx, c.network, state.member.ReplicaID, &slimcppb.CorruptionNoticeRequest{Reason: reason}); err != nil {
 		c.logger.Warn("could not notify a replica whose state differs", "replica", state.member.ReplicaID, "error", err)
 	}
 }
 
-// sendVerdict tells a replica that its state differs, or that it has lost entries.
-func sendVerdict(ctx context.Context, network connector, id string, verdict *slimcppb.CorruptionNoticeRequest) error {
+// sendCorruptionNotice notifies a replica that its state has diverged, or that it has lost log entries.
+func sendCorruptionNotice(ctx context.Context, network connector, id string, notice *slimcppb.CorruptionNoticeRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	conn, err := network.ConnTo(id, false)
 	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, verdict)
+		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, notice)
 	}
 	return err
 }

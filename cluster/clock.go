@@ -10,11 +10,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// keepClock has a leader set the state's clock back if it is ahead of most voters' clocks (protocol D6).
-func (r *Replica) keepClock(ctx context.Context, _ uint64) {
-	mended := false // An earlier leader may have stopped half way through the records.
+// runClockCorrection runs on the leader. It sets the state's clock, which is the latest timestamp of
+// any command, back if it is ahead of most voters' clocks (protocol D6).
+func (r *Replica) runClockCorrection(ctx context.Context, _ uint64) {
+	mended := false // An earlier leader may have corrected only some of the state's timestamps.
 	sleep.Every(ctx, probePeriod, func() {
-		ahead := r.clockAhead() > fsm.ClockTolerance
+		ahead := r.stateClockAheadBy() > fsm.ClockTolerance
 		if mended && !ahead || r.store.View().ActiveSchema() < fsm.WitnessSchema {
 			return
 		}
@@ -25,31 +26,34 @@ func (r *Replica) keepClock(ctx context.Context, _ uint64) {
 			}
 			from := r.store.View().Clock()
 			command := &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_SetClockBack{SetClockBack: &slimcppb.SetClockBack{Position: position}}}
-			if r.leader.decide(ctx, command) != nil {
+			if r.leader.proposeInCurrentTerm(ctx, command) != nil {
 				return // The next tick tries again.
 			}
 			if ahead {
 				r.logger.Warn("set the state's clock back, since most voters' clocks agree that it was ahead", "from", from.Format(time.RFC3339))
 			}
-			ahead = r.clockAhead() > fsm.ClockTolerance
+			ahead = r.stateClockAheadBy() > fsm.ClockTolerance
 		}
 		mended = true
 	})
 }
 
-func (r *Replica) clockAhead() time.Duration { return r.store.View().Clock().Sub(r.options.Now()) }
+func (r *Replica) stateClockAheadBy() time.Duration {
+	return r.store.View().Clock().Sub(r.options.Now())
+}
 
 // clocksAgree reports whether most voters' clocks agree with this replica's.
 func (r *Replica) clocksAgree(ctx context.Context) bool {
-	_, agreeing := countVoters(r.survey.these(ctx, r.raft.voters()), func(m MemberStatus) bool {
-		return m.time.Sub(r.options.Now()).Abs() <= fsm.ClockTolerance
+	_, agreeing := countVoters(r.poller.poll(ctx, r.raft.voters()), func(m MemberStatus) bool {
+		return m.wallClock.Sub(r.options.Now()).Abs() <= fsm.ClockTolerance
 	})
 	return agreeing > len(r.raft.voters())/2
 }
 
-// ClockNote says that the state's clock is ahead of this replica's, and what to do; "" if it is not.
+// ClockNote returns a warning, with the remedy, if the latest timestamp in the state is ahead of this
+// replica's clock, and "" otherwise.
 func (r *Replica) ClockNote() string {
-	if r.clockAhead() <= fsm.ClockTolerance {
+	if r.stateClockAheadBy() <= fsm.ClockTolerance {
 		return ""
 	}
 	view, remedy := r.store.View(), ""

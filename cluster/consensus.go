@@ -10,8 +10,8 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// consensus is the library's replica, with the questions that all parts ask of it: who
-// is a member, and who leads.
+// consensus wraps raft.Raft with the queries that all components of a replica need: who is a member,
+// and who leads.
 type consensus struct {
 	*raft.Raft
 	ownID string
@@ -39,8 +39,8 @@ func (c consensus) voters() []Member {
 	return slices.DeleteFunc(c.members(), func(member Member) bool { return !member.Voter })
 }
 
-// others returns the members but this replica.
-func (c consensus) others() []Member {
+// otherMembers returns all members except this replica.
+func (c consensus) otherMembers() []Member {
 	return slices.DeleteFunc(c.members(), func(member Member) bool { return member.ReplicaID == c.ownID })
 }
 
@@ -73,8 +73,8 @@ func (c consensus) findMember(nameOrID string) (Member, error) {
 	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
 }
 
-// onlyMember says that nobody can take over from this replica, nil if there are others.
-func (c consensus) onlyMember() error {
+// errIfOnlyMember returns an error if this replica is the only member, so that no other can take over from it.
+func (c consensus) errIfOnlyMember() error {
 	if len(c.members()) > 1 {
 		return nil
 	}
@@ -82,13 +82,14 @@ func (c consensus) onlyMember() error {
 		"(to give up the cluster, stop this replica and set its data directory aside)", ErrMembership, c.ownID)
 }
 
-// addressInRaft is raftnet.Address for the present configuration.
+// addressInRaft returns the address under which a replica is stored in Raft's current configuration:
+// see raftnet.AddressForConfig.
 func (c consensus) addressInRaft(id, advertise string) raft.ServerAddress {
-	return raftnet.Address(id, advertise, c.GetConfiguration().Configuration().Servers)
+	return raftnet.AddressForConfig(id, advertise, c.GetConfiguration().Configuration().Servers)
 }
 
-// verify is the library's own check that this replica leads.
-func (c consensus) verify() error {
+// verifyLeader checks with the library's VerifyLeader that this replica leads.
+func (c consensus) verifyLeader() error {
 	if err := c.VerifyLeader().Error(); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}
@@ -101,9 +102,9 @@ func (c consensus) leaderID() string {
 	return string(id)
 }
 
-// isOutside reports whether this replica is not a member of a cluster yet.
-func (c consensus) isOutside() bool { return len(c.members()) == 0 }
+// hasNoCluster reports whether this replica is not a member of a cluster yet.
+func (c consensus) hasNoCluster() bool { return len(c.members()) == 0 }
 
-// Members returns Raft's configuration as this replica knows it, never a copy of
-// our own (openziti/ziti#3501).
+// Members returns the members in this replica's Raft configuration. It always reads them from Raft,
+// since a separate copy could drift (openziti/ziti#3501).
 func (r *Replica) Members() []Member { return r.raft.members() }

@@ -7,7 +7,7 @@ import "github.com/slim-cp/slim-cp/fsm"
 // Deprecated: Use [fsm.ReplicaName].
 func ReplicaName(replicaID string) string { return fsm.ReplicaName(replicaID) }
 
-// Distrusted says why this replica's state must not be served.
+// Distrusted returns why this replica's state must not be served.
 //
 // Deprecated: Use [Replica.Corruption].
 func (r *Replica) Distrusted() string { return r.Corruption() }

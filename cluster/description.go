@@ -11,56 +11,59 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// reports are what the rest of the process tells about this replica, for its status.
-type reports struct {
-	draining    atomic.Bool
-	sessions    atomic.Pointer[func() int]
-	serving     atomic.Pointer[func() bool]
-	ports       atomic.Pointer[func() *slimcppb.PortCounters]
-	notes       atomic.Pointer[func() []string]
-	roles       atomic.Pointer[func() []string]
-	snapshots   atomic.Pointer[func() *slimcppb.SnapshotSchedule]
-	certificate atomic.Pointer[func() *slimcppb.CertificateExpiry]
-	writes      writeTimes
+// statusSources has the callbacks and values through which the rest of the process contributes to this
+// replica's status.
+type statusSources struct {
+	draining          atomic.Bool
+	countSessions     atomic.Pointer[func() int]
+	isServing         atomic.Pointer[func() bool]
+	portCounters      atomic.Pointer[func() *slimcppb.PortCounters]
+	operatorNotes     atomic.Pointer[func() []string]
+	roleDigests       atomic.Pointer[func() []string]
+	snapshotSchedule  atomic.Pointer[func() *slimcppb.SnapshotSchedule]
+	firstExpiringCert atomic.Pointer[func() *slimcppb.CertificateExpiry]
+	writeTimes        logWriteTimes
 }
 
-// CountSessions sets what counts the sessions on this replica, for its status.
-func (r *Replica) CountSessions(count func() int) { r.reports.sessions.Store(&count) }
+// CountSessions sets the function that counts the nodes' sessions on this replica, for its status.
+func (r *Replica) CountSessions(count func() int) { r.statusSources.countSessions.Store(&count) }
 
-// ReportServing sets what says whether this replica serves nodes, for its status.
-// Without it a replica serves when it is ready.
-func (r *Replica) ReportServing(serves func() bool) { r.reports.serving.Store(&serves) }
+// ReportServing sets the function that reports whether this replica serves nodes, for its status.
+// Without that function a replica counts as serving whenever it is ready.
+func (r *Replica) ReportServing(serves func() bool) { r.statusSources.isServing.Store(&serves) }
 
-// ReportPorts sets what counts the connections of nodes and operators, for the status of
-// this replica.
-func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) { r.reports.ports.Store(&count) }
+// ReportPorts sets the function that counts the connections of nodes and operators, for this replica's status.
+func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) {
+	r.statusSources.portCounters.Store(&count)
+}
 
-// ReportNotes sets what the status of every member tells about this replica.
-func (r *Replica) ReportNotes(notes func() []string) { r.reports.notes.Store(&notes) }
+// ReportNotes sets the function that returns this replica's warnings for operators. The status on every
+// member shows them.
+func (r *Replica) ReportNotes(notes func() []string) { r.statusSources.operatorNotes.Store(&notes) }
 
-// ReportRoles sets what returns the digests of the roles that this replica grants to operators.
-func (r *Replica) ReportRoles(digests func() []string) { r.reports.roles.Store(&digests) }
+// ReportRoles sets the function that returns the digests of the roles that this replica grants to operators.
+func (r *Replica) ReportRoles(digests func() []string) { r.statusSources.roleDigests.Store(&digests) }
 
-// ReportSnapshots sets what describes this replica's scheduled snapshots, for its status.
+// ReportSnapshots sets the function that describes this replica's scheduled snapshots, for its status.
 func (r *Replica) ReportSnapshots(schedule func() *slimcppb.SnapshotSchedule) {
-	r.reports.snapshots.Store(&schedule)
+	r.statusSources.snapshotSchedule.Store(&schedule)
 }
 
-// ReportCertificate sets what finds the certificate of this replica that expires first, for its status.
+// ReportCertificate sets the function that returns this replica's first certificate to expire, for its status.
 func (r *Replica) ReportCertificate(first func() *slimcppb.CertificateExpiry) {
-	r.reports.certificate.Store(&first)
+	r.statusSources.firstExpiringCert.Store(&first)
 }
 
-// serves reports whether this replica has caught up and serves nodes.
-func (r *Replica) serves() bool {
-	serving := r.reports.serving.Load()
+// servesNodes reports whether this replica has caught up and serves nodes.
+func (r *Replica) servesNodes() bool {
+	serving := r.statusSources.isServing.Load()
 	return r.Ready() && (serving == nil || (*serving)())
 }
 
-// SetDraining has this replica say that it is shutting down.
-func (r *Replica) SetDraining() { r.reports.draining.Store(true) }
+// SetDraining makes this replica report in its status that it is shutting down.
+func (r *Replica) SetDraining() { r.statusSources.draining.Store(true) }
 
-// describe says how this replica is doing, as it sees itself.
+// describe returns this replica's own view of its state and health.
 func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	view := r.store.View()
 	d := &slimcppb.ReplicaDescription{
@@ -68,36 +71,36 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		Advertise: r.peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
 		LeaderId: r.raft.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
-		BootstrapExpect: uint32(r.peers.BootstrapExpect), Draining: r.reports.draining.Load(),
-		Hashes: r.hashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(), TimeUnixNanos: r.options.Now().UnixNano(),
+		BootstrapExpect: uint32(r.peers.BootstrapExpect), Draining: r.statusSources.draining.Load(),
+		Hashes: r.stateHashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.servesNodes()),
+		MissesLeader: r.health.cannotCallLeader(r.raft.leaderID()), DialFailures: r.dials.unreachableVoters(), TimeUnixNanos: r.options.Now().UnixNano(),
 	}
-	if d.Corruption != "" && r.Fenced() != "" { // The manual lists the remedy under this word.
+	if d.Corruption != "" && r.Fenced() != "" { // Add the word "fenced", under which the manual lists the remedy.
 		d.Corruption = "it is fenced: " + d.Corruption
 	}
 	if r.options.MemoryLimit != nil {
 		d.MemoryLimitBytes = r.options.MemoryLimit()
 	}
-	if notes := r.reports.notes.Load(); notes != nil {
+	if notes := r.statusSources.operatorNotes.Load(); notes != nil {
 		d.Notes = (*notes)()
 	}
-	if digests := r.reports.roles.Load(); digests != nil {
+	if digests := r.statusSources.roleDigests.Load(); digests != nil {
 		d.Roles = (*digests)()
 	}
-	if schedule := r.reports.snapshots.Load(); schedule != nil {
+	if schedule := r.statusSources.snapshotSchedule.Load(); schedule != nil {
 		d.Snapshots = (*schedule)()
 	}
-	if first := r.reports.certificate.Load(); first != nil {
+	if first := r.statusSources.firstExpiringCert.Load(); first != nil {
 		d.FirstCertificate = (*first)()
 	}
 	var last raft.Log
 	if err := r.dir.Log.Logs.GetLog(r.raft.LastIndex(), &last); err == nil {
 		d.LastTerm = last.Term
 	}
-	if count := r.reports.sessions.Load(); count != nil {
+	if count := r.statusSources.countSessions.Load(); count != nil {
 		d.Sessions = uint64((*count)())
 	}
-	if count := r.reports.ports.Load(); count != nil {
+	if count := r.statusSources.portCounters.Load(); count != nil {
 		d.Ports = (*count)()
 	}
 	if contact := r.raft.LastContact(); !contact.IsZero() && d.LeaderId != d.ReplicaId {
@@ -112,21 +115,22 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	return d
 }
 
-// maxHashBytes bounds the hash of a state.
+// maxHashBytes is the longest state hash that a ReplicaDescription, a replica's report of its own
+// status, may have.
 const maxHashBytes = 64
 
-// maxRemarks bounds the notes of a replica, and its failed dials.
-const maxRemarks = 16
+// maxListEntries limits each list in a replica's description: notes, roles and dial failures.
+const maxListEntries = 16
 
-// shortenDescription bounds what a replica says of itself, where it is sent and where it
-// is received: it is kept and shown.
+// shortenDescription truncates the texts and lists of a replica's description. Both the sender and the
+// receiver call it, since descriptions are stored and displayed.
 func shortenDescription(d *slimcppb.ReplicaDescription) {
 	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
-	d.Notes, d.Roles = shortenRemarks(d.GetNotes()), shortenRemarks(d.GetRoles())
+	d.Notes, d.Roles = shortenTexts(d.GetNotes()), shortenTexts(d.GetRoles())
 	if first := d.GetFirstCertificate(); first != nil {
 		first.Listener, first.Subject = peer.Shorten(first.GetListener()), peer.Shorten(first.GetSubject())
 	}
-	d.DialFailures = d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
+	d.DialFailures = d.GetDialFailures()[:min(len(d.GetDialFailures()), maxListEntries)]
 	for _, failure := range d.GetDialFailures() {
 		failure.ReplicaId, failure.Reason = peer.Shorten(failure.GetReplicaId()), peer.Shorten(failure.GetReason())
 	}
@@ -136,23 +140,25 @@ func shortenDescription(d *slimcppb.ReplicaDescription) {
 	d.Hashes = slices.DeleteFunc(d.GetHashes(), func(hash *slimcppb.StateHash) bool { return len(hash.GetHash()) > maxHashBytes })
 }
 
-// shortenRemarks bounds a list of texts, and each of them.
-func shortenRemarks(remarks []string) (short []string) {
-	for _, remark := range remarks[:min(len(remarks), maxRemarks)] {
-		short = append(short, peer.Shorten(remark))
+// shortenTexts truncates a list to maxListEntries, and shortens each text in it.
+func shortenTexts(texts []string) (short []string) {
+	for _, text := range texts[:min(len(texts), maxListEntries)] {
+		short = append(short, peer.Shorten(text))
 	}
 	return short
 }
 
-// checkDescription returns an error if a replica names something that no replica has.
+// checkDescription returns an error if an id, the address or the version in a description is too long
+// or not printable.
 func checkDescription(d *slimcppb.ReplicaDescription) error {
 	return peer.CheckNames(d.GetReplicaId(), d.GetBootId(), d.GetClusterId(), d.GetAdvertise(), d.GetVersion(), d.GetLeaderId())
 }
 
-// ownRecord is what the state has to know of any replica, alone or not.
-func (r *Replica) ownRecord() *slimcppb.RecordReplica {
+// ownRecordCommand returns the command that stores this replica's ids, version and schema in the
+// replicated state. It has only the fields that a lone replica has too.
+func (r *Replica) ownRecordCommand() *slimcppb.RecordReplica {
 	return &slimcppb.RecordReplica{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, Name: r.options.Name,
-		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.Boots(), EncryptionKeys: r.options.EncryptionKeys,
+		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.BootCount(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 }

@@ -20,7 +20,7 @@ func TestDescriptionsAreBounded(t *testing.T) {
 	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
 	shortenDescription(description)
 	member := memberStatus(Member{ReplicaID: "b-00000001"}, description)
-	for _, text := range []string{member.reported, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
+	for _, text := range []string{member.reportedProblem, member.Corruption, member.DiskProblem, member.FirstCertificate.Listener, member.FirstCertificate.Subject} {
 		if len(text) > 3000 || strings.Contains(text, "\x1b") {
 			t.Errorf("%d bytes are kept: %.20q", len(text), text)
 		}

@@ -15,106 +15,106 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// dialsUntilReported dials of a replica fail in a row until the status says so: one may meet a
-// busy moment.
-const dialsUntilReported = 3
+// dialFailureThreshold is how many dials of a replica must fail in a row before the status reports it.
+// A single dial may fail just because the replica is busy.
+const dialFailureThreshold = 3
 
-// dials knows how the last new connections to the other voters went. Open connections say
-// nothing about that: they outlive a name server, a certificate and a firewall's rule, while
-// an election needs new ones between the followers.
-type dials struct {
+// dialMonitor tracks whether new connections to the other voters succeed. Open connections prove
+// nothing about that: they survive a DNS outage, an expired certificate or a new firewall rule, while
+// an election needs new connections between the followers.
+type dialMonitor struct {
 	trust *trust.Trust
 	gate  *raftnet.Gate
 
-	mu   sync.Mutex
-	last map[string]dialResult // by replica id
+	mu          sync.Mutex
+	lastResults map[string]dialResult // by replica id
 }
 
 type dialResult struct {
-	at       time.Time
-	failures int // in a row
-	reason   string
+	at             time.Time
+	failuresInARow int
+	failureReason  string
 }
 
-// watch opens a new connection to every other voter once in a probePeriod, and with every
-// tick while that fails.
-func (d *dials) watch(ctx context.Context, library consensus) {
+// probeVoters dials every other voter once per probePeriod, and every probeTick while its dials fail.
+func (d *dialMonitor) probeVoters(ctx context.Context, library consensus) {
 	sleep.Every(ctx, probeTick, func() {
 		var dialling sync.WaitGroup
-		for _, id := range d.due(library.ownID, library.members()) {
+		for _, id := range d.votersToDial(library.ownID, library.members()) {
 			dialling.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
+				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // the timeout of a vote request
 				defer cancel()
 				conn, _, err := d.trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
 				if err == nil {
 					_ = conn.Close()
 				}
-				d.note(id, err)
+				d.recordResult(id, err)
 			})
 		}
 		dialling.Wait()
 	})
 }
 
-// due returns the voters to dial now, and forgets those that are none any more.
-func (d *dials) due(own string, members []Member) (ids []string) {
+// votersToDial returns the voters that are due for a dial, and forgets the results of replicas that are
+// not voters any more.
+func (d *dialMonitor) votersToDial(own string, members []Member) (ids []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	before := d.last
-	d.last = map[string]dialResult{}
+	before := d.lastResults
+	d.lastResults = map[string]dialResult{}
 	for _, member := range members {
 		if !member.Voter || member.ReplicaID == own {
 			continue
 		}
 		last := before[member.ReplicaID]
-		d.last[member.ReplicaID] = last
-		if last.failures > 0 || time.Since(last.at) >= probePeriod {
+		d.lastResults[member.ReplicaID] = last
+		if last.failuresInARow > 0 || time.Since(last.at) >= probePeriod {
 			ids = append(ids, member.ReplicaID)
 		}
 	}
 	return ids
 }
 
-// note takes the result of a dial. It ignores a replica that due has not named.
-func (d *dials) note(id string, err error) {
+// recordResult stores the result of a dial. It ignores a replica that votersToDial does not track.
+func (d *dialMonitor) recordResult(id string, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	last, watched := d.last[id]
+	last, watched := d.lastResults[id]
 	switch {
 	case !watched:
 	case err == nil:
-		d.last[id] = dialResult{at: time.Now()}
+		d.lastResults[id] = dialResult{at: time.Now()}
 	default:
-		d.last[id] = dialResult{at: time.Now(), failures: last.failures + 1, reason: err.Error()}
+		d.lastResults[id] = dialResult{at: time.Now(), failuresInARow: last.failuresInARow + 1, failureReason: err.Error()}
 	}
 }
 
-// reason returns ": " and why the last dial of a replica failed, or "".
-func (d *dials) reason(id string) string {
+// lastErrorSuffix returns ": " and the error of the last dial of a replica, or "" if that dial did not fail.
+func (d *dialMonitor) lastErrorSuffix(id string) string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if last := d.last[id]; last.failures > 0 {
-		return ": " + last.reason
+	if last := d.lastResults[id]; last.failuresInARow > 0 {
+		return ": " + last.failureReason
 	}
 	return ""
 }
 
-// failures returns the voters that cannot be dialled.
-func (d *dials) failures() (list []*slimcppb.DialFailure) {
+// unreachableVoters returns the voters whose last dialFailureThreshold or more dials have failed.
+func (d *dialMonitor) unreachableVoters() (list []*slimcppb.DialFailure) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for _, id := range slices.Sorted(maps.Keys(d.last)) {
-		if last := d.last[id]; last.failures >= dialsUntilReported {
-			list = append(list, &slimcppb.DialFailure{ReplicaId: id, Reason: last.reason})
+	for _, id := range slices.Sorted(maps.Keys(d.lastResults)) {
+		if last := d.lastResults[id]; last.failuresInARow >= dialFailureThreshold {
+			list = append(list, &slimcppb.DialFailure{ReplicaId: id, Reason: last.failureReason})
 		}
 	}
 	return list
 }
 
-// blameDials takes the health from voters until all healthy ones can dial each other. It begins
-// with the one that has the most failures, whose certificate or name is the likely cause. Only
-// the status does so: the autopilot must not take such a replica for dead.
-func blameDials(members []MemberStatus) {
+// flagUndialableVoters flags voters as unhealthy until all healthy voters can dial each other. It
+// begins with the voter that is part of the most failures, whose certificate or host name is the likely
+// cause. Only the status uses it: autopilot must not treat such a replica as dead.
+func flagUndialableVoters(members []MemberStatus) {
 	for {
 		counts, problems := make([]int, len(members)), make([]string, len(members))
 		for from, member := range members {
@@ -137,19 +137,20 @@ func blameDials(members []MemberStatus) {
 	}
 }
 
-// dial opens a connection to a replica, wherever it is.
-func (d *dials) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-	must := d.gate.MustReach(id) // before it is asked
+// dial opens a connection to a replica by its id. It refuses a Raft connection to a replica whose log
+// has lost entries that it had acknowledged to a leader.
+func (d *dialMonitor) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+	requiredIndex := d.gate.RequiredLastIndex(id) // read it before the dial, in which the replica reports its last index
 	conn, answer, err := d.trust.Dial(ctx, kind, id)
-	if err == nil || d.reason(id) == "" { // Only watch counts failures: Raft dials in bursts.
-		d.note(id, err)
+	if err == nil || d.lastErrorSuffix(id) == "" { // Count only the first failure here, since Raft dials in bursts; probeVoters counts the rest.
+		d.recordResult(id, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be reached: %w", id, err)
 	}
-	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < must {
-		_ = conn.Close() // it would vote, and count as one who has the entries
-		return nil, d.gate.WentBack(id, must, answer.GetLastIndex())
+	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < requiredIndex {
+		_ = conn.Close() // otherwise the replica would vote, and count as having the lost entries
+		return nil, d.gate.ReportLostEntries(id, requiredIndex, answer.GetLastIndex())
 	}
 	return conn, nil
 }

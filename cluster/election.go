@@ -15,25 +15,26 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// newEarlyElections connects package election with Raft and the cluster port.
-func (r *Replica) newEarlyElections(p *port, candidacy raftnet.Candidacy) *election.Early {
+// newEarlyElections creates the component that begins an election as soon as the leader's process has
+// died, before Raft's timeouts expire. It connects that component to Raft and the cluster port.
+func (r *Replica) newEarlyElections(p *clusterPort, candidacy raftnet.Candidacy) *election.Early {
 	early := election.New(election.Options{
-		ID: r.ReplicaID(), Patience: r.options.Timings.Heartbeat, Logger: r.logger,
-		Raft:  ownVote{Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir, draining: &r.reports.draining},
-		Peers: otherVoters{port: p},
+		ID: r.ReplicaID(), Timeout: r.options.Timings.Heartbeat, Logger: r.logger,
+		Raft:  electionRaft{Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir, draining: &r.statusSources.draining},
+		Peers: electionPeers{port: p},
 	})
-	if r.options.without.earlyElections {
-		early.Patience = 0 // An older replica does not stand early either.
+	if r.options.disabledWorkarounds.earlyElections {
+		early.Timeout = 0 // Act like an older version, which begins no early elections.
 		return early
 	}
 	p.Register(func(server grpc.ServiceRegistrar) {
-		slimcppb.RegisterElectionServiceServer(server, electionService{early: early})
+		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early})
 	})
 	return early
 }
 
-// ownVote implements election.Raft.
-type ownVote struct {
+// electionRaft implements election.Raft for this replica.
+type electionRaft struct {
 	raftnet.Candidacy
 	raft     consensus
 	gate     *raftnet.Gate
@@ -41,27 +42,27 @@ type ownVote struct {
 	draining *atomic.Bool
 }
 
-func (v ownVote) State() election.State {
-	if v.dir.Fenced() != "" {
-		return election.State{} // It takes no part in Raft, and so counts as down.
+func (v electionRaft) State() election.State {
+	if v.dir.FenceReason() != "" {
+		return election.State{} // A fenced replica takes no part in Raft, and so counts as down.
 	}
 	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID()}
 	state.LastIndex, state.LastTerm = v.gate.LastEntry()
-	state.Fit = v.raft.ReloadableConfig().HeartbeatTimeout != withdrawn && v.dir.Corruption() == "" && !v.draining.Load()
+	state.FitToLead = v.raft.ReloadableConfig().HeartbeatTimeout != neverTimeout && v.dir.CorruptionReason() == "" && !v.draining.Load()
 	for _, voter := range v.raft.voters() {
 		state.Voters = append(state.Voters, voter.ReplicaID)
 	}
 	return state
 }
 
-// otherVoters implements election.Peers.
-type otherVoters struct{ port *port }
+// electionPeers implements election.Peers.
+type electionPeers struct{ port *clusterPort }
 
-func (o otherVoters) Refuses(ctx context.Context, id string) bool {
-	return o.port.trust.Refuses(ctx, id)
+func (o electionPeers) RefusesConnections(ctx context.Context, id string) bool {
+	return o.port.trust.RefusesConnections(ctx, id)
 }
 
-func (o otherVoters) MayStand(ctx context.Context, voter string, request *slimcppb.MayStandRequest) bool {
+func (o electionPeers) VoterAgrees(ctx context.Context, voter string, request *slimcppb.MayStandRequest) bool {
 	conn, err := o.port.ConnTo(voter, false)
 	if err != nil || WaitConnected(ctx, conn) != nil {
 		return false
@@ -70,12 +71,12 @@ func (o otherVoters) MayStand(ctx context.Context, voter string, request *slimcp
 	return err == nil && response.GetAgreed()
 }
 
-// keepVotersConnected keeps a connection for calls to each other voter. Followers have little to
-// say to each other until their leader dies, and a new connection then costs five round trips.
+// keepVotersConnected keeps a gRPC connection open to each other voter. Followers rarely call each
+// other until their leader dies, and a new connection would then cost five round trips.
 func keepVotersConnected(ctx context.Context, library consensus, network *rpcnet.Network, store *fsm.Store) {
 	sleep.Every(ctx, probePeriod, func() {
-		network.Forget(func(id string) bool { return !store.View().ReplicaRemoved(id) })
-		for _, member := range library.others() {
+		network.CloseConnsExcept(func(id string) bool { return !store.View().ReplicaRemoved(id) })
+		for _, member := range library.otherMembers() {
 			if !member.Voter {
 				continue
 			}
@@ -86,12 +87,13 @@ func keepVotersConnected(ctx context.Context, library consensus, network *rpcnet
 	})
 }
 
-// electionService answers the other voters.
+// electionService answers another voter that asks whether it may stand for election before Raft's
+// timeouts expire.
 type electionService struct {
 	slimcppb.UnimplementedElectionServiceServer
-	early *election.Early
+	earlyElections *election.Early
 }
 
 func (s electionService) MayStand(ctx context.Context, request *slimcppb.MayStandRequest) (*slimcppb.MayStandResponse, error) {
-	return &slimcppb.MayStandResponse{Agreed: s.early.Agrees(ctx, CallerReplica(ctx), request)}, nil
+	return &slimcppb.MayStandResponse{Agreed: s.earlyElections.AgreesToCandidate(ctx, CallerReplica(ctx), request)}, nil
 }

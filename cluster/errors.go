@@ -8,8 +8,8 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Errors of Propose and Read. Each but ErrUnknownOutcome means that the command
-// was surely not proposed and may be sent again.
+// Errors of Propose and Read. All but ErrUnknownOutcome mean that the command was certainly not
+// proposed and may be sent again.
 var (
 	// ErrUnknownOutcome: the command was handed to Raft, and whether it takes
 	// effect is not known. It must only be sent again under the same session
@@ -43,21 +43,20 @@ var (
 	ErrRemoved = errs.ErrRemoved
 	// ErrDuplicate: another process runs with a copy of the data directory.
 	ErrDuplicate = errs.ErrDuplicate
-	// ErrTransferStuck: the Raft library refuses every write. The process has to
-	// start again.
+	// ErrTransferStuck: the Raft library is stuck in a leadership transfer, and refuses every write.
+	// The process has to be restarted.
 	ErrTransferStuck = errors.New("the leader is stuck in a transfer of its leadership")
-	// ErrRestoreOpen: this replica has a restored state, and whether it becomes the
-	// cluster's is not known. The process has to start again, which settles it.
+	// ErrRestoreOpen: this replica has installed a restored state, and it is not known whether a
+	// majority gets it. The process has to be restarted; the start then keeps or drops the restore.
 	ErrRestoreOpen = errors.New("a restore did not reach a majority")
-	// ErrWorkStuck: the leader's work of an earlier leadership does not end. The
-	// process has to start again.
+	// ErrWorkStuck: leader-only work of an earlier leadership has not returned. The process has to be restarted.
 	ErrWorkStuck = errors.New("the leader's work of an earlier leadership does not end")
 	// ErrDataDir: the data directory cannot be used.
 	ErrDataDir = raftlog.ErrOpen
 )
 
-// UnknownOutcomeError says why the outcome of a command is not known. It is an
-// ErrUnknownOutcome and wraps the cause.
+// UnknownOutcomeError reports why the outcome of a command is not known. It matches ErrUnknownOutcome
+// and wraps the cause.
 type UnknownOutcomeError struct {
 	Cause error
 }
@@ -70,8 +69,8 @@ func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknow
 // Unwrap returns the cause, for instance a context's error.
 func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
 
-// exported gives the error of a proposal the type that callers of this package know.
-func exported(result fsm.Result, err error) (fsm.Result, error) {
+// withPublicError converts a proposal's internal UnknownOutcomeError to the exported type of this package.
+func withPublicError(result fsm.Result, err error) (fsm.Result, error) {
 	if unknown, ok := errors.AsType[*errs.UnknownOutcomeError](err); ok {
 		err = (*UnknownOutcomeError)(unknown)
 	}
@@ -80,7 +79,7 @@ func exported(result fsm.Result, err error) (fsm.Result, error) {
 
 // Errors of changes of the membership.
 var (
-	// ErrMembership: the change is refused; the text says why and what to do.
+	// ErrMembership: the membership change was refused. The error's text has the reason and the remedy.
 	ErrMembership = errors.New("membership")
 	// ErrUnknownReplica: no member has that name or id.
 	ErrUnknownReplica = errors.New("no such replica")

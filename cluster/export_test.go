@@ -20,24 +20,26 @@ const (
 	MaxProposalBytes   = propose.MaxProposalBytes
 	MaxEntryCommands   = propose.MaxEntryCommands
 	MaxEntriesInFlight = propose.MaxEntriesInFlight
-	StoreLimit         = storeLimit
+	StoreLimit         = diskWriteTimeout
 	MaxNonMembers      = callers.MaxNonMembers
 )
 
 // NonMembers returns how many connections for calls the callers have that are no members.
 func (r *Replica) NonMembers() int {
-	conns, _ := r.network.(*port).OfNonMembers.Open("")
+	conns, _ := r.network.(*clusterPort).NonMemberConns.CountConnsAndCalls("")
 	return conns
 }
 
 // NonMembersCalls returns how many calls they have under way.
 func (r *Replica) NonMembersCalls() int {
-	_, calls := r.network.(*port).OfNonMembers.Open("")
+	_, calls := r.network.(*clusterPort).NonMemberConns.CountConnsAndCalls("")
 	return calls
 }
 
 // TellAddress has the leader note this replica's address, once.
-func (r *Replica) TellAddress(ctx context.Context) { r.members.(*membership).tellAddress(ctx) }
+func (r *Replica) TellAddress(ctx context.Context) {
+	r.memberChanges.(*membership).announceNewAddress(ctx)
+}
 
 // WithLogs puts a fault between the library and the log store.
 func (o Options) WithLogs(wrap func(raft.LogStore) raft.LogStore) Options {
@@ -68,7 +70,7 @@ func (o Options) WithTrailingLogs(n uint64) Options {
 
 // WithSchema gives a new cluster an older schema.
 func (o Options) WithSchema(schema uint32) Options {
-	o.schema = schema
+	o.initialSchema = schema
 	return o
 }
 
@@ -89,10 +91,10 @@ func (r *Replica) LastLogIndex() uint64 { return r.raft.LastIndex() }
 func (r *Replica) FirstLogIndex() (uint64, error) { return r.dir.Log.Logs.FirstIndex() }
 
 // Notify makes the replica look again who leads.
-func (r *Replica) Notify() { r.leaders.notify() }
+func (r *Replica) Notify() { r.leaderWatch.requestRecheck() }
 
 // Lead tells the replica that it was elected, or is not any more, as raft does.
-func (r *Replica) Lead(elected bool) { r.leader.set(elected) }
+func (r *Replica) Lead(elected bool) { r.leader.setElected(elected) }
 
 // WithCheckpoints compares the replicas' states more often.
 func (o Options) WithCheckpoints(period time.Duration) Options {
@@ -101,18 +103,18 @@ func (o Options) WithCheckpoints(period time.Duration) Options {
 }
 
 // Failpoints switch off what keeps public faults of the library away.
-type Failpoints = failpoints
+type Failpoints = workarounds
 
 // Without switches a remedy off.
 func (o Options) Without(change func(*Failpoints)) Options {
-	change(&o.without)
+	change(&o.disabledWorkarounds)
 	return o
 }
 
 // The failpoints.
 func WithoutMainLoopHeartbeats(r *Failpoints) { r.mainLoopHeartbeats = true }
-func WithoutSingleFlight(r *Failpoints)       { r.singleFlight = true }
-func WithoutReadConfirmation(r *Failpoints)   { r.readConfirmation = true }
+func WithoutSingleFlight(r *Failpoints)       { r.oneAppendInFlight = true }
+func WithoutReadConfirmation(r *Failpoints)   { r.termCheckForReads = true }
 func WithoutEarlyElections(r *Failpoints)     { r.earlyElections = true }
 
 // RestoreMark returns what a restore that begins now notes on the disk.
@@ -122,7 +124,7 @@ func (r *Replica) RestoreMark() []byte {
 
 // CutLog deletes the end of the log as the library does it.
 func (r *Replica) CutLog(first, last uint64) error {
-	return r.dir.Guard(r.dir.Log.Logs).DeleteRange(first, last)
+	return r.dir.ProtectCommitted(r.dir.Log.Logs).DeleteRange(first, last)
 }
 
 // HasLogEntry reports whether an entry is in raft's log.
@@ -148,7 +150,9 @@ type requiringNone struct{ peer.Keys }
 func (requiringNone) Required(string) uint64 { return 0 }
 
 // RequiredKey returns the oldest membership key that is accepted from a replica.
-func (r *Replica) RequiredKey(id string) uint64 { return r.network.(*port).trust.Keys.Required(id) }
+func (r *Replica) RequiredKey(id string) uint64 {
+	return r.network.(*clusterPort).trust.Keys.Required(id)
+}
 
 // DialMember says why Raft cannot connect to a replica, nil if it can.
 func (r *Replica) DialMember(ctx context.Context, id string) error {
@@ -167,18 +171,18 @@ func (o Options) WithCommitTimeout(timeout time.Duration) Options {
 
 // WithLookup replaces the name server for the join list.
 func (o Options) WithLookup(lookup func(context.Context, string) ([]string, error)) Options {
-	o.lookup = lookup
+	o.lookupHost = lookup
 	return o
 }
 
 // Distrust takes the replica's state out of service, as a leader's notice does.
-func (r *Replica) Distrust(reason string) { r.dir.Distrust(reason) }
+func (r *Replica) Distrust(reason string) { r.dir.MarkCorrupt(reason) }
 
 // SinceSnapshotBytes returns how long ago a part of a snapshot was written or read.
 func (r *Replica) SinceSnapshotBytes() time.Duration { return r.dir.Log.Disk.SinceSnapshotBytes() }
 
 // Confirm returns nil if this replica surely still leads a term.
-func (r *Replica) Confirm(term uint64) error { return r.reads.peers.confirm(term) }
+func (r *Replica) Confirm(term uint64) error { return r.reader.peers.confirmLeadership(term) }
 
 // Fence takes the replica out of Raft, as the loss of confirmed entries does.
 func (r *Replica) Fence(reason string) { r.dir.Fence(reason) }

@@ -15,106 +15,109 @@ import (
 )
 
 const (
-	// probePeriod is how long nothing is applied until the leader proposes a probe, and
-	// how often a follower asks for an index that it should reach.
+	// probePeriod is how long a leader may apply nothing before it proposes a probe, a command that
+	// tests whether its log still advances. It is also how often a follower fetches the leader's read
+	// index to check its own progress.
 	probePeriod = 5 * time.Second
 	// probeTick is how often a replica measures its own progress.
 	probeTick = time.Second
-	// unhealthyAfter is how long a leader may apply nothing: two periods, and half of
-	// what one write may take.
-	unhealthyAfter = 2*probePeriod + storeLimit/2
-	// maxProbeFailures probes in a row may fail until a leader is no good as one.
+	// unhealthyAfter is how long a leader may apply nothing before it is unhealthy: two probe periods,
+	// plus half the timeout of a disk write.
+	unhealthyAfter = 2*probePeriod + diskWriteTimeout/2
+	// maxProbeFailures is how many probe commands must fail in a row before a leader tries to transfer
+	// its leadership.
 	maxProbeFailures = 2
-	// maxLateTick is by how much a tick may be late: with more the process stood still,
-	// and what it measured says nothing.
+	// maxLateTick is how late the periodic check of progress may run. A later check means that the
+	// process was paused, so the measurement is discarded.
 	maxLateTick = 2 * time.Second
-	// requestMemory is how long results of requests are remembered at least (protocol
-	// X1).
-	requestMemory = time.Minute
+	// requestRetention is the minimum time for which the state keeps the result of an operator's
+	// change, so that a retry with the same request id takes effect only once (protocol X1).
+	requestRetention = time.Minute
 )
 
-// health is what a replica knows of itself by what it does, not by what it hears: it
-// applies commands, or it is not healthy.
-type health struct {
+// healthMonitor evaluates this replica's health by its own progress, not by heartbeats: a replica that does
+// not apply commands is unhealthy.
+type healthMonitor struct {
 	raft    consensus
 	store   *fsm.Store
 	disk    *raftlog.Disk
 	leader  *leader
 	life    *lifetime
-	reads   *reads
+	reads   *linearizableReader
 	network connector
 	logger  hclog.Logger
 
-	problem atomic.Value           // string: why the replica is not healthy, "" if it is
-	missed  atomic.Pointer[string] // the leader that it hears and cannot call; nil: none
+	problem           atomic.Value           // string: why the replica is not healthy, "" if it is
+	unreachableLeader atomic.Pointer[string] // id of a leader whose heartbeats arrive but that cannot be called; or nil
 }
 
-func (h *health) set(problem string) { h.problem.Store(problem) }
+func (h *healthMonitor) setProblem(problem string) { h.problem.Store(problem) }
 
-// Problem says why this replica is not healthy as it sees itself, "" if it is.
+// Problem returns why this replica considers itself unhealthy, or "" if it is healthy.
 func (r *Replica) Problem() string {
 	problem, _ := r.health.problem.Load().(string)
 	return problem
 }
 
-// progress measures for how long an index has not moved, on the replica's own
-// monotonic clock.
-type progress struct {
-	index    uint64
-	moved    time.Time // when the index moved last
-	lastTick time.Time
+// stallTimer measures for how long an index has not changed, on the replica's monotonic clock.
+type stallTimer struct {
+	index      uint64
+	movedAt    time.Time // when the index moved last
+	lastTickAt time.Time
 }
 
-func newProgress(index uint64) progress {
+func newStallTimer(index uint64) stallTimer {
 	now := time.Now()
-	return progress{index: index, moved: now, lastTick: now}
+	return stallTimer{index: index, movedAt: now, lastTickAt: now}
 }
 
-// tick notes where the index is. It begins anew if it comes so late that the process
-// stood still, and while the replica writes or reads a snapshot.
-func (p *progress) tick(index uint64, busy bool) (still time.Duration) {
+// tick records the current index, and returns for how long it has not changed. The timer restarts if
+// the tick is so late that the process must have been paused, and while the replica is busy with a
+// snapshot.
+func (p *stallTimer) tick(index uint64, busy bool) (stalledFor time.Duration) {
 	now := time.Now()
-	if index != p.index || busy || now.Sub(p.lastTick) > probeTick+maxLateTick {
-		p.index, p.moved = index, now
+	if index != p.index || busy || now.Sub(p.lastTickAt) > probeTick+maxLateTick {
+		p.index, p.movedAt = index, now
 	}
-	p.lastTick = now
-	return now.Sub(p.moved)
+	p.lastTickAt = now
+	return now.Sub(p.movedAt)
 }
 
-// watchProgress measures while this replica does not lead: what the leader had applied
-// when it was asked has to be applied here a period later.
-func (h *health) watchProgress(ctx context.Context) {
-	p := newProgress(0)
-	var target uint64 // that the leader answered; 0: it was not asked
+// watchProgress checks the progress of a follower: it must apply the leader's read index within a
+// probePeriod of fetching it, or it is unhealthy.
+func (h *healthMonitor) watchProgress(ctx context.Context) {
+	p := newStallTimer(0)
+	var target uint64 // the leader's read index; 0: none was fetched
 	var asked time.Time
 	sleep.Every(ctx, probeTick, func() {
 		leader := h.raft.leaderID()
 		if leader == "" || leader == h.raft.ownID {
 			if target != 0 {
-				h.set("")
+				h.setProblem("")
 			}
-			target, p = 0, newProgress(0)
+			target, p = 0, newStallTimer(0)
 			return
 		}
 		applied := h.store.View().Index()
-		if applied >= target { // it is where it should be
+		if applied >= target { // the follower has caught up
 			if target != 0 {
-				h.set("")
+				h.setProblem("")
 			}
 			if time.Since(asked) >= probePeriod {
-				asked, target = time.Now(), h.askTarget(ctx)
-				p = newProgress(target)
+				asked, target = time.Now(), h.fetchLeaderIndex(ctx)
+				p = newStallTimer(target)
 			}
 			return
 		}
-		if still := p.tick(target, h.disk.SinceSnapshotBytes() < probePeriod); still > probePeriod {
-			h.set(fmt.Sprintf("it has applied entry %d, and the leader had applied %d %s ago", applied, target, still.Round(time.Second)))
+		if stalledFor := p.tick(target, h.disk.SinceSnapshotBytes() < probePeriod); stalledFor > probePeriod {
+			h.setProblem(fmt.Sprintf("it has applied entry %d, and the leader had applied %d %s ago", applied, target, stalledFor.Round(time.Second)))
 		}
 	})
 }
 
-// askTarget asks the leader for an index; 0 if it does not answer, which others notice.
-func (h *health) askTarget(ctx context.Context) uint64 {
+// fetchLeaderIndex returns the leader's read index, or 0 if the leader does not answer. Other checks
+// report an unreachable leader.
+func (h *healthMonitor) fetchLeaderIndex(ctx context.Context) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout)
 	defer cancel()
 	index, err := h.reads.peers.leaderIndex(ctx)
@@ -124,7 +127,7 @@ func (h *health) askTarget(ctx context.Context) uint64 {
 	return index
 }
 
-// DiskProblem says why this replica's last write to its log failed, "" if it did not.
+// DiskProblem returns why this replica's last write to its log failed, or "" if it succeeded.
 func (r *Replica) DiskProblem() string {
 	problem, _ := r.dir.Log.Disk.Report()
 	return problem

@@ -16,14 +16,14 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// reachTimeout bounds the proof that a joiner can be reached.
+// reachTimeout is the timeout for reaching another replica, as when the leader connects back to a joiner.
 const reachTimeout = 3 * time.Second
 
 func (m *membership) init(ctx context.Context) error {
 	for _, address := range m.options.Peers.Join {
-		description, err := m.describeAddress(ctx, address, address)
+		description, err := m.identifyReplicaAt(ctx, address, address)
 		switch {
-		case m.dir.ClusterID() != "": // On a member, init does nothing.
+		case m.dir.ClusterID() != "": // This replica is a member already: there is nothing to check.
 		case err != nil && m.options.Peers.StrictInit && address != m.options.Peers.Advertise:
 			return fmt.Errorf("%w: %s does not answer, and may have a cluster: start it, or turn cluster.strict_init off: %w",
 				ErrMembership, address, err)
@@ -36,27 +36,27 @@ func (m *membership) init(ctx context.Context) error {
 
 // bootstrap makes this replica the only voter of a new cluster.
 func (m *membership) bootstrap(ctx context.Context) error {
-	if err := m.changes.lock(ctx); err != nil {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return err
 	}
-	defer m.changes.unlock()
+	defer m.changeLock.unlock()
 	if len(m.raft.members()) == 0 {
-		if joining := m.dir.OwnCluster(); joining != "" {
+		if joining := m.dir.OwnOrJoiningClusterID(); joining != "" {
 			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
 		}
-		if held := m.promised; held.replicaID != m.raft.ownID && time.Now().Before(held.until) {
+		if held := m.bootstrapPromise; held.replicaID != m.raft.ownID && time.Now().Before(held.expiresAt) {
 			return fmt.Errorf("%w: %s is forming the cluster, and this replica will join it", ErrMembership, held.replicaID)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
 			Suffrage: raft.Voter, ID: raft.ServerID(m.raft.ownID), Address: raft.ServerAddress(m.options.Peers.Advertise),
 		}}}
-		err := m.life.calls.await(ctx, func() error { return m.raft.BootstrapCluster(configuration).Error() })
+		err := m.life.blockingCalls.await(ctx, func() error { return m.raft.BootstrapCluster(configuration).Error() })
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return fmt.Errorf("init: %w", err)
 		}
 	}
 	if m.dir.ClusterID() != "" {
-		return nil // whether it has a leader now is another matter
+		return nil // already initialised, whether or not there is a leader now
 	}
 	if err := m.readiness.wait(ctx); err != nil {
 		return fmt.Errorf("initialised, and not ready yet: %w", err)
@@ -68,11 +68,12 @@ func (m *membership) join(ctx context.Context, address string) error {
 	return m.joinVia(ctx, address, address)
 }
 
-// joinVia is join through one IP:PORT of those that the name in an address stands for.
+// joinVia joins the cluster of the replica at address. It dials via, which is the same address or an
+// IP:PORT that its host name resolves to.
 func (m *membership) joinVia(ctx context.Context, address, via string) error {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	description, err := m.describeAddress(ctx, address, via)
+	description, err := m.identifyReplicaAt(ctx, address, via)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrMembership, err)
 	}
@@ -82,17 +83,17 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 		return fmt.Errorf("%w: %s is this replica: name the cluster port of a member, and the new replica with --server", ErrMembership, address)
 	case clusterID == "" && own != "":
 		return fmt.Errorf("%w: %s is not a member of a cluster, and this replica is: the new replica must ask, so run %s",
-			ErrMembership, address, reversedJoin(m.options.Peers, address))
+			ErrMembership, address, joinCommandForOther(m.options.Peers, address))
 	case clusterID == "":
 		return fmt.Errorf("%w: %s is not a member of a cluster either: name the cluster port of a member", ErrMembership, address)
 	case own != "" && own != clusterID:
 		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; %s",
 			ErrMembership, own, address, clusterID, adviceForTwoClusters(len(m.raft.members())))
 	}
-	conn, err := m.network.ConnVia(address, via)
+	conn, err := m.network.ConnToAddress(address, via)
 	if err == nil {
-		m.ask(description.GetReplicaId())
-		err = m.enterSoon(ctx, conn, clusterID)
+		m.recordJoinContact(description.GetReplicaId())
+		err = m.requestJoinWithRetry(ctx, conn, clusterID)
 	}
 	if err == nil {
 		m.logger.Info("joined a cluster", "cluster", clusterID, "through", address)
@@ -100,11 +101,12 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 	return err
 }
 
-// reversedJoin is the command by which the replica at an address joins this one. A hello does not name
-// the port for operators, so that is taken to be the same as here only if the cluster ports are the same too.
-func reversedJoin(own *Peers, address string) string {
-	host, port, _ := net.SplitHostPort(address)       // It has been dialled.
-	_, ownPort, _ := net.SplitHostPort(own.Advertise) // The options have been checked.
+// joinCommandForOther returns the command line that makes the replica at address join this one. That
+// replica's port for operators is not known. The command assumes that it equals this replica's only if
+// both have the same cluster port, and otherwise has a placeholder.
+func joinCommandForOther(own *Peers, address string) string {
+	host, port, _ := net.SplitHostPort(address)       // The address is valid, since it was dialled.
+	_, ownPort, _ := net.SplitHostPort(own.Advertise) // The advertised address was validated with the options.
 	command := "slim-cp cluster join " + own.Advertise + " --server "
 	if port == ownPort && own.OperatorPort != "" {
 		return fmt.Sprintf("%q", command+net.JoinHostPort(host, own.OperatorPort))
@@ -112,8 +114,9 @@ func reversedJoin(own *Peers, address string) string {
 	return fmt.Sprintf("%q with the new replica's port for operators", command+net.JoinHostPort(host, "PORT"))
 }
 
-// adviceForTwoClusters goes by the size of this replica's cluster: one that was made by mistake, on a
-// rebuilt machine, usually has a single member.
+// adviceForTwoClusters returns the remedy for a join between two different clusters. It depends on the
+// size of this replica's cluster: a cluster that was made by mistake, on a rebuilt machine, usually has
+// a single member.
 func adviceForTwoClusters(members int) string {
 	if members > 1 {
 		return fmt.Sprintf("this cluster has %d members: if the other was made by mistake, keep this replica's data, "+
@@ -122,25 +125,26 @@ func adviceForTwoClusters(members int) string {
 	return "if this replica's cluster was made by mistake, set its data directory aside to let it join"
 }
 
-// enterSoon is enter that waits for a leader, as other changes do.
-func (m *membership) enterSoon(ctx context.Context, conn *grpc.ClientConn, clusterID string) (err error) {
+// requestJoinWithRetry repeats requestJoin while the cluster has no leader, for up to
+// propose.LeaderTimeout, like other changes.
+func (m *membership) requestJoinWithRetry(ctx context.Context, conn *grpc.ClientConn, clusterID string) (err error) {
 	waiting, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
 	defer cancel()
-	m.leaders.until(waiting, func() bool {
-		err = m.enter(ctx, conn, clusterID)
+	m.leaderWatch.retryUntil(waiting, func() bool {
+		err = m.requestJoin(ctx, conn, clusterID)
 		return !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader)
 	})
 	return err
 }
 
-// enter asks a member for membership, under the cluster id that it told.
-func (m *membership) enter(ctx context.Context, conn *grpc.ClientConn, clusterID string) (err error) {
+// requestJoin sends a Join request to a member of the cluster with the given id.
+func (m *membership) requestJoin(ctx context.Context, conn *grpc.ClientConn, clusterID string) (err error) {
 	if m.dir.ClusterID() == "" {
-		if err := m.noteJoining(ctx, clusterID); err != nil {
+		if err := m.beginJoin(ctx, clusterID); err != nil {
 			return err
 		}
 		defer func() {
-			if failed := m.settleOwnCluster(err); failed != nil {
+			if failed := m.endJoin(err); failed != nil {
 				err = fmt.Errorf("%w, and that is not noted: %w", err, failed)
 			}
 		}()
@@ -151,75 +155,77 @@ func (m *membership) enter(ctx context.Context, conn *grpc.ClientConn, clusterID
 			Version: m.options.Version, Schema: m.store.Schema(),
 		}, header)
 		if err == nil {
-			m.ask(response.GetLeaderId())
+			m.recordJoinContact(response.GetLeaderId())
 		}
 		return err
 	})
-	if errors.Is(err, ErrDuplicate) { // the other one lives, so this one must not
+	if errors.Is(err, ErrDuplicate) { // another process with this replica id is running, so this one must stop
 		m.life.fail(err)
 	}
 	return err
 }
 
-// joins are the requests of this replica for membership that are under way.
-type joins struct {
-	mu     sync.Mutex
-	open   int
-	before string // what this replica was joining before the first of them
-	kept   bool   // one of them took, or may have taken, effect
+// pendingJoins tracks this replica's Join requests that are in flight.
+type pendingJoins struct {
+	mu                sync.Mutex
+	count             int
+	previousClusterID string // the cluster that this replica was joining before the first request
+	mayHaveJoined     bool   // true if a request succeeded, or has an unknown outcome
 }
 
-// noteJoining notes which cluster this replica asks for membership, before it
-// asks. settleOwnCluster follows.
-func (m *membership) noteJoining(ctx context.Context, clusterID string) error {
-	if err := m.changes.lock(ctx); err != nil {
+// beginJoin stores in the data directory which cluster this replica is about to join. The caller must
+// call endJoin after the request.
+func (m *membership) beginJoin(ctx context.Context, clusterID string) error {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return err
 	}
-	defer m.changes.unlock()
-	// A replica has the list of members a moment before it has the id of their cluster.
-	switch own := m.dir.OwnCluster(); {
-	case m.raft.isOutside() || own == clusterID:
+	defer m.changeLock.unlock()
+	// This replica may know members but no cluster id: a joiner receives Raft's configuration a moment
+	// before the id.
+	switch own := m.dir.OwnOrJoiningClusterID(); {
+	case m.raft.hasNoCluster() || own == clusterID:
 	case own != "" && m.dir.ClusterID() == "":
 		return fmt.Errorf("%w: this replica is joining cluster %s", ErrMembership, own)
 	default:
 		return fmt.Errorf("%w: this replica has initialised a cluster of its own", ErrMembership)
 	}
-	joins := &m.joins
+	joins := &m.pendingJoins
 	joins.mu.Lock()
 	defer joins.mu.Unlock()
-	before := m.dir.Joining()
-	if err := m.dir.Join(clusterID); err != nil {
+	before := m.dir.JoiningClusterID()
+	if err := m.dir.SetJoiningClusterID(clusterID); err != nil {
 		return err
 	}
-	if joins.open == 0 {
-		joins.before, joins.kept = before, false
+	if joins.count == 0 {
+		joins.previousClusterID, joins.mayHaveJoined = before, false
 	}
-	joins.open++
+	joins.count++
 	return nil
 }
 
-// settleOwnCluster takes back what was noted once every request was surely refused,
-// so that this replica may join or form another cluster.
-func (m *membership) settleOwnCluster(outcome error) error {
-	joins := &m.joins
+// endJoin undoes beginJoin once every pending request was certainly refused, so that this replica may
+// join or form another cluster.
+func (m *membership) endJoin(outcome error) error {
+	joins := &m.pendingJoins
 	joins.mu.Lock()
 	defer joins.mu.Unlock()
-	joins.open--
-	joins.kept = joins.kept || outcome == nil || errors.Is(outcome, ErrUnknownOutcome)
-	if joins.open > 0 || joins.kept || m.dir.ClusterID() != "" || len(m.raft.members()) > 0 {
+	joins.count--
+	joins.mayHaveJoined = joins.mayHaveJoined || outcome == nil || errors.Is(outcome, ErrUnknownOutcome)
+	if joins.count > 0 || joins.mayHaveJoined || m.dir.ClusterID() != "" || len(m.raft.members()) > 0 {
 		return nil
 	}
-	return m.dir.Join(joins.before)
+	return m.dir.SetJoiningClusterID(joins.previousClusterID)
 }
 
-// describeAddress asks the replica at an address what it is.
-func (m *membership) describeAddress(ctx context.Context, address, via string) (*slimcppb.HelloAnswer, error) {
+// identifyReplicaAt connects to the replica at an address, and returns its answer in the connection's
+// handshake, which has its replica id and cluster id.
+func (m *membership) identifyReplicaAt(ctx context.Context, address, via string) (*slimcppb.HelloAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	conn, answer, err := m.trust.Port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 	switch {
 	case errors.Is(err, peer.ErrWrongCluster), errors.Is(err, peer.ErrNoCluster):
-		// It told what it is with its refusal.
+		// A refusal includes the other replica's ids, which is all that is needed.
 	case err != nil:
 		return nil, err
 	default:
@@ -228,9 +234,10 @@ func (m *membership) describeAddress(ctx context.Context, address, via string) (
 	return answer, nil
 }
 
-// ask notes a replica that this one asked to let it join, or the leader that did.
-func (m *membership) ask(id string) {
-	if replicaID.MatchString(id) {
-		m.trust.Asked(id)
+// recordJoinContact remembers the replica that a Join request goes to, or the leader that accepted it.
+// This replica treats both as members until it has Raft's configuration.
+func (m *membership) recordJoinContact(id string) {
+	if replicaIDPattern.MatchString(id) {
+		m.trust.AddJoinContact(id)
 	}
 }

@@ -18,41 +18,43 @@ import (
 )
 
 const (
-	// startTimeout bounds one try to open a leadership.
-	startTimeout = 5 * time.Second
-	// stuckTransfer is how long a new leader may be told that it is just handing
-	// over.
-	stuckTransfer = 2 * time.Second
-	// stepAsidePause is the wait before a replica that must not lead tries again to
-	// hand over.
-	stepAsidePause = time.Second
-	// stepAsideTries are all it makes; then it stops, and the others elect.
-	stepAsideTries = 5
+	// leaderStartTimeout is the timeout of one attempt to start a leadership.
+	leaderStartTimeout = 5 * time.Second
+	// stuckTransferTimeout is how long Raft may refuse a new leader's writes with "transfer in
+	// progress" before the replica stops.
+	stuckTransferTimeout = 2 * time.Second
+	// abdicateRetryInterval is the time between two attempts to transfer the leadership away from a
+	// replica whose state must not be served.
+	abdicateRetryInterval = time.Second
+	// maxAbdicateTries is how often a leader whose state must not be served tries to transfer its
+	// leadership. Then it stops, and the other voters elect a leader.
+	maxAbdicateTries = 5
 )
 
-// leader is this replica in the role of the leader: it opens each leadership, and proposes
-// what is decided in it.
+// leader is this replica in the role of the leader: it starts each leadership, and proposes the
+// commands of that leadership.
 type leader struct {
 	*leadership
 	proposer *propose.Proposer
 
-	raft             consensus
-	store            *fsm.Store
-	dir              *datadir.Dir
-	life             *lifetime
-	leaders          *leaderWatch
-	elections        <-chan bool // raft's channel
-	commands         commandMetrics
-	bootID           string
-	schema           uint32 // of a new cluster
-	election         time.Duration
-	logger, repeated hclog.Logger
+	raft                  consensus
+	store                 *fsm.Store
+	dir                   *datadir.Dir
+	life                  *lifetime
+	leaderWatch           *leaderWatch
+	electedCh             <-chan bool // Raft's NotifyCh
+	commandMetrics        commandMetrics
+	bootID                string
+	initialSchema         uint32 // the schema with which a new cluster starts
+	electionTimeout       time.Duration
+	logger, limitedLogger hclog.Logger
 }
 
-// working returns the term of this replica's leadership once that has started its work,
-// else ErrNotLeader if another replica leads or ErrNoLeader.
-func (l *leader) working() (term uint64, err error) {
-	if leading, term := l.current(); leading {
+// activeTerm returns the term of this replica's leadership, once that leadership's first command,
+// LeaderStarted, is applied. Otherwise it returns ErrNotLeader if another replica leads, or else
+// ErrNoLeader.
+func (l *leader) activeTerm() (term uint64, err error) {
+	if leading, term := l.leadingTerm(); leading {
 		return term, nil
 	}
 	if id := l.raft.leaderID(); id != "" && id != l.raft.ownID {
@@ -61,104 +63,106 @@ func (l *leader) working() (term uint64, err error) {
 	return 0, ErrNoLeader
 }
 
-// leads is working without the term.
-func (l *leader) leads() error {
-	_, err := l.working()
+// checkLeading returns nil if this replica's leadership has started, and otherwise the error of activeTerm.
+func (l *leader) checkLeading() error {
+	_, err := l.activeTerm()
 	return err
 }
 
-// awaitOpen waits a moment if this replica is elected and has not started its work yet. A follower
-// forwards proposals as soon as it hears of a new leader. If they were refused, it would try again
-// only when it learns that LeaderStarted is committed, which takes up to twice the commitTimeout.
-func (l *leader) awaitOpen(ctx context.Context) {
-	settled := func() bool { return l.leads() == nil || l.raft.State() != raft.Leader }
+// awaitLeadershipStart waits briefly if this replica is elected but has not applied its LeaderStarted
+// command yet. A follower forwards proposals as soon as it learns of a new leader. If they were
+// refused, the follower would retry only when it learns that LeaderStarted is committed, which takes up
+// to twice the commitTimeout.
+func (l *leader) awaitLeadershipStart(ctx context.Context) {
+	settled := func() bool { return l.checkLeading() == nil || l.raft.State() != raft.Leader }
 	if settled() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, routePause)
+	ctx, cancel := context.WithTimeout(ctx, leaderRecheckInterval)
 	defer cancel()
-	l.leaders.until(ctx, settled)
+	l.leaderWatch.retryUntil(ctx, settled)
 }
 
 func (l *leader) propose(ctx context.Context, term uint64, command *slimcppb.Command) (result fsm.Result, err error) {
 	begun := time.Now()
-	defer func() { l.commands.count(command, begun, result, err) }()
-	leading, current := l.current()
+	defer func() { l.commandMetrics.observe(command, begun, result, err) }()
+	leading, current := l.leadingTerm()
 	if !leading || current != term {
 		return fsm.Result{}, fmt.Errorf("%w: the leadership of term %d is over", ErrNotLeader, term)
 	}
 	command.Term = term
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	return exported(l.proposer.Propose(ctx, command, true))
+	return withPublicError(l.proposer.Propose(ctx, command, true))
 }
 
-// decide proposes a command of the present leadership, and returns Apply's refusal too.
-func (l *leader) decide(ctx context.Context, command *slimcppb.Command) error {
-	_, term := l.current()
-	return accepted(l.propose(ctx, term, command))
+// proposeInCurrentTerm proposes a command under the current leadership. A rejection by Apply is
+// returned as an error too.
+func (l *leader) proposeInCurrentTerm(ctx context.Context, command *slimcppb.Command) error {
+	_, term := l.leadingTerm()
+	return proposalError(l.propose(ctx, term, command))
 }
 
-// accepted returns the error of a proposal, or that of Apply.
-func accepted(result fsm.Result, err error) error {
+// proposalError returns the error of a proposal, or else the error with which Apply rejected the command.
+func proposalError(result fsm.Result, err error) error {
 	if err == nil && result.Err != nil {
 		err = fmt.Errorf("command refused: %w", result.Err)
 	}
 	return err
 }
 
-// barrier returns when all entries before it are applied here. Only a leader
-// can do it.
+// barrier waits until all log entries that precede the call are applied on this replica. It works only
+// on the leader.
 func (l *leader) barrier(ctx context.Context) error {
-	err := l.life.calls.await(ctx, func() error { return l.raft.Barrier(propose.EnqueueTimeout).Error() })
+	err := l.life.blockingCalls.await(ctx, func() error { return l.raft.Barrier(propose.EnqueueTimeout).Error() })
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) {
 		return fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}
 	return err
 }
 
-// drainElections reads raft's channel and nothing else, until raft has ended.
-func (l *leader) drainElections(raftEnded <-chan struct{}) {
+// drainNotifyCh reads Raft's NotifyCh until Raft has shut down. It does nothing that could block.
+func (l *leader) drainNotifyCh(raftEnded <-chan struct{}) {
 	for {
 		select {
-		case elected := <-l.elections:
-			l.set(elected)
-			l.leaders.notify()
+		case elected := <-l.electedCh:
+			l.setElected(elected)
+			l.leaderWatch.requestRecheck()
 		case <-raftEnded:
 			return
 		}
 	}
 }
 
-// lead runs one leadership after the other until the context ends. Two never
-// overlap.
-func (l *leader) lead(ctx context.Context) {
+// runLeaderships runs one leadership after another until the context ends. Two leaderships never overlap.
+func (l *leader) runLeaderships(ctx context.Context) {
 	for {
 		select {
-		case <-l.changed:
+		case <-l.electedChanged:
 		case <-ctx.Done():
 			return
 		}
-		round := l.begin(ctx)
+		round := l.newContext(ctx)
 		if round == nil {
 			continue
 		}
-		if term, ok := l.open(round); ok {
-			l.run(round, term, l.leaders.notify, func() { l.life.fail(ErrWorkStuck) })
+		if term, ok := l.startLeadership(round); ok {
+			l.runWorkers(round, term, l.leaderWatch.requestRecheck, func() { l.life.fail(ErrWorkStuck) })
 		}
 	}
 }
 
-// open tries until LeaderStarted is applied, or gives up when the
-// leadership was lost.
-func (l *leader) open(ctx context.Context) (term uint64, ok bool) {
+// startLeadership proposes LeaderStarted, the command with which a leadership begins, and retries until
+// it is applied. It gives up when the leadership is lost, or if this replica's state must not be
+// served.
+func (l *leader) startLeadership(ctx context.Context) (term uint64, ok bool) {
 	began := time.Now()
 	for {
-		if l.dir.Corruption() != "" {
-			l.stepAside(ctx)
+		if l.dir.CorruptionReason() != "" {
+			l.abdicate(ctx)
 			return 0, false
 		}
-		term, err := l.tryOpen(ctx)
+		term, err := l.tryStartLeadership(ctx)
 		if err == nil {
 			l.logger.Info("leading", "term", term)
 			return term, true
@@ -170,32 +174,32 @@ func (l *leader) open(ctx context.Context) (term uint64, ok bool) {
 			l.life.fail(err)
 			return 0, false
 		}
-		if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > max(stuckTransfer, 2*l.election) {
-			// The library's flag is never cleared; only a restart does it
+		if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > max(stuckTransferTimeout, 2*l.electionTimeout) {
+			// The library never clears its "transfer in progress" flag here; only a restart does
 			// (hashicorp/raft#696).
 			l.life.fail(fmt.Errorf("%w for %s", ErrTransferStuck, time.Since(began).Round(time.Second)))
 			return 0, false
 		}
-		l.repeated.Warn("leadership could not start yet", "error", err)
-		if !sleep.For(ctx, startPause) {
+		l.limitedLogger.Warn("leadership could not start yet", "error", err)
+		if !sleep.For(ctx, startRetryInterval) {
 			return 0, false
 		}
 	}
 }
 
-func (l *leader) tryOpen(ctx context.Context) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+func (l *leader) tryStartLeadership(ctx context.Context) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderStartTimeout)
 	defer cancel()
 	if err := l.barrier(ctx); err != nil {
 		return 0, err
 	}
-	// Should the leadership be lost and won again from here on, the command's
-	// term is not its entry's and the command does nothing.
+	// If the leadership is lost and won again after this line, the command's term differs from its
+	// entry's term, and Apply ignores the command.
 	term := l.raft.CurrentTerm()
-	if err := l.initCluster(ctx); err != nil {
+	if err := l.ensureClusterID(ctx); err != nil {
 		return 0, err
 	}
-	return term, accepted(l.proposer.Start(ctx, &slimcppb.Command{
+	return term, proposalError(l.proposer.ProposeAtLeaderStart(ctx, &slimcppb.Command{
 		Term: term,
 		Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{
 			Term: term, ReplicaId: l.raft.ownID, BootId: l.bootID,
@@ -203,35 +207,35 @@ func (l *leader) tryOpen(ctx context.Context) (uint64, error) {
 	}))
 }
 
-// initCluster gives a new cluster its id and the newest schema: no older replica can
-// be in it yet. It is called behind a barrier, so that the state is complete.
-func (l *leader) initCluster(ctx context.Context) error {
+// ensureClusterID gives a new cluster its id and the newest schema, since no older replica can be a member
+// yet. It is called after a barrier, so that the state is complete.
+func (l *leader) ensureClusterID(ctx context.Context) error {
 	if id := l.store.View().ClusterID(); id != "" || l.dir.ClusterID() != "" {
-		return l.dir.Adopt(id)
+		return l.dir.AdoptClusterID(id)
 	}
-	err := accepted(l.proposer.Start(ctx, &slimcppb.Command{
+	err := proposalError(l.proposer.ProposeAtLeaderStart(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{
-			ClusterId: uuid.NewString(), ActiveSchema: l.schema, MembershipKey: newMembershipKey(),
+			ClusterId: uuid.NewString(), ActiveSchema: l.initialSchema, MembershipKey: newMembershipKey(),
 		}},
 	}))
 	if err != nil {
 		return err
 	}
-	return l.dir.Adopt(l.store.View().ClusterID())
+	return l.dir.AdoptClusterID(l.store.View().ClusterID())
 }
 
-// stepAside has a leader whose state is not to be used hand over, as often as it is
-// elected.
-func (l *leader) stepAside(ctx context.Context) {
-	for range stepAsideTries {
-		err := l.life.calls.await(ctx, func() error { return l.raft.LeadershipTransfer().Error() })
+// abdicate transfers the leadership away from a replica whose state must not be served, each time it is
+// elected. If that keeps failing, it stops the replica.
+func (l *leader) abdicate(ctx context.Context) {
+	for range maxAbdicateTries {
+		err := l.life.blockingCalls.await(ctx, func() error { return l.raft.LeadershipTransfer().Error() })
 		if ctx.Err() != nil {
 			return
 		}
 		if err != nil {
 			l.logger.Warn("a leader whose state differs could not transfer the leadership", "error", err)
 		}
-		if !sleep.For(ctx, stepAsidePause) {
+		if !sleep.For(ctx, abdicateRetryInterval) {
 			return
 		}
 	}

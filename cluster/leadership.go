@@ -9,34 +9,34 @@ import (
 )
 
 const (
-	// startPause is the wait before the next try.
-	startPause = 100 * time.Millisecond
-	// workTimeout is how long an elected replica waits for the work of its last
-	// leadership to end.
-	workTimeout = 10 * time.Second
+	// startRetryInterval is the interval between two attempts to start a leadership.
+	startRetryInterval = 100 * time.Millisecond
+	// workStopTimeout is how long a re-elected replica waits for the workers of its previous leadership
+	// to return.
+	workStopTimeout = 10 * time.Second
 )
 
-// leadership holds what this replica knows of its own leadership. A goroutine
-// that only drains raft's channel tells it; another one runs the leader's work.
+// leadership is the state of this replica's own leadership. One goroutine, which only drains Raft's
+// NotifyCh, updates it; another one runs the leader's workers.
 type leadership struct {
-	changed chan struct{} // holds a token after each change of elected
+	electedChanged chan struct{} // signalled after each change of elected
 
 	mu       sync.Mutex
-	elected  bool // newest value of raft's channel
-	resigned bool // by resign; elections do not count any more
-	// suspended: elected, but no work begins meanwhile.
-	suspended bool
-	cancel    context.CancelFunc // of the present leadership; nil if there is none
-	term      uint64             // of the leadership that has started, else 0
-	work      []func(context.Context, uint64)
-	start     func(func(context.Context, uint64)) // runs one more piece of work; nil if there is none to run
+	elected  bool // the latest value from Raft's NotifyCh
+	resigned bool // set by resign; later elections are ignored
+	// suspended is true while no leadership may start, even if this replica is elected.
+	suspended   bool
+	cancel      context.CancelFunc // cancels the current leadership's context; nil if there is none
+	term        uint64             // the term of the current leadership once it has started, else 0
+	workers     []func(context.Context, uint64)
+	startWorker func(func(context.Context, uint64)) // starts a worker in the current leadership; nil if there is none
 }
 
-// set takes a value of raft's channel. On a loss everything that was done for
-// the leadership is cancelled before anything else. It never blocks: raft's main
-// loop stands still while its channel is full, and a replica in that state looks
-// like a good follower but is none (hashicorp/consul#6852).
-func (l *leadership) set(elected bool) {
+// setElected handles a value from Raft's NotifyCh. When the leadership is lost, it cancels the
+// leadership's context before anything else. It never blocks: Raft's main loop stalls while that
+// channel is full, and the replica then looks like a healthy follower although it is stuck
+// (hashicorp/consul#6852).
+func (l *leadership) setElected(elected bool) {
 	l.mu.Lock()
 	l.elected = elected && !l.resigned
 	if !l.elected {
@@ -46,7 +46,7 @@ func (l *leadership) set(elected bool) {
 		}
 	}
 	l.mu.Unlock()
-	sleep.Wake(l.changed)
+	sleep.Wake(l.electedChanged)
 }
 
 // resign ends the present leadership and every later one.
@@ -54,11 +54,11 @@ func (l *leadership) resign() {
 	l.mu.Lock()
 	l.resigned = true
 	l.mu.Unlock()
-	l.set(false)
+	l.setElected(false)
 }
 
-// suspend ends the work of the leadership of a term; it does not begin again
-// before resume. False if that leadership is over.
+// suspend cancels the workers of the leadership of a term, and keeps them stopped until resume. It
+// returns false if that leadership is already over.
 func (l *leadership) suspend(term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -70,17 +70,17 @@ func (l *leadership) suspend(term uint64) bool {
 	return true
 }
 
-// resume lets work begin again, behind another LeaderStarted, if the replica still
-// leads.
+// resume undoes suspend. If the replica is still elected, it starts a new leadership with a
+// LeaderStarted command, and its workers run again.
 func (l *leadership) resume() {
 	l.mu.Lock()
 	l.suspended = false
 	l.mu.Unlock()
-	sleep.Wake(l.changed)
+	sleep.Wake(l.electedChanged)
 }
 
-// begin returns a context for a leadership, nil if this replica is not elected.
-func (l *leadership) begin(parent context.Context) context.Context {
+// newContext returns the context for a new leadership, or nil if this replica is not elected or is suspended.
+func (l *leadership) newContext(parent context.Context) context.Context {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if !l.elected || l.suspended {
@@ -91,18 +91,18 @@ func (l *leadership) begin(parent context.Context) context.Context {
 	return ctx
 }
 
-// run starts the leader's work for a leadership that has started, and returns
-// when it was lost and all work has ended. It calls stuck when that holds up the
-// next leadership.
-func (l *leadership) run(ctx context.Context, term uint64, started func(), stuck func()) {
+// runWorkers runs the registered workers for a leadership that has started, and returns when the
+// leadership is lost and all have returned. It calls stuck if they delay the next leadership for more
+// than workStopTimeout.
+func (l *leadership) runWorkers(ctx context.Context, term uint64, started func(), stuck func()) {
 	var running sync.WaitGroup
 	start := func(work func(context.Context, uint64)) {
 		running.Go(func() { work(ctx, term) })
 	}
 	l.mu.Lock()
 	if ctx.Err() == nil {
-		l.term, l.start = term, start
-		for _, work := range l.work {
+		l.term, l.startWorker = term, start
+		for _, work := range l.workers {
 			start(work)
 		}
 	}
@@ -111,22 +111,22 @@ func (l *leadership) run(ctx context.Context, term uint64, started func(), stuck
 
 	<-ctx.Done()
 	l.mu.Lock()
-	l.term, l.start = 0, nil
+	l.term, l.startWorker = 0, nil
 	l.mu.Unlock()
 	ended := make(chan struct{})
 	go func() {
 		running.Wait()
 		close(ended)
 	}()
-	for waited := time.Duration(0); ; waited += startPause {
+	for waited := time.Duration(0); ; waited += startRetryInterval {
 		select {
 		case <-ended:
 			return
-		case <-time.After(startPause):
+		case <-time.After(startRetryInterval):
 		}
 		if !l.isElected() {
 			waited = 0
-		} else if waited > workTimeout {
+		} else if waited > workStopTimeout {
 			stuck()
 			<-ended
 			return
@@ -140,32 +140,31 @@ func (l *leadership) isElected() bool {
 	return l.elected
 }
 
-func (l *leadership) leadWith(work func(context.Context, uint64)) {
+func (l *leadership) addWorker(work func(context.Context, uint64)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.work = append(l.work, work)
-	if l.start != nil {
-		l.start(work)
+	l.workers = append(l.workers, work)
+	if l.startWorker != nil {
+		l.startWorker(work)
 	}
 }
 
-func (l *leadership) current() (bool, uint64) {
+func (l *leadership) leadingTerm() (bool, uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.term != 0, l.term
 }
 
-// LeadWith registers work that only a leader does. It is called in a goroutine
-// of its own after LeaderStarted was applied, once for each leadership, with a
-// context that ends first thing when the leadership is lost. The next leadership
-// does not start before it has returned. Registered while this replica leads, it
-// starts at once.
+// LeadWith registers work that only a leader does. For each leadership, work runs in its own goroutine
+// once the leadership's first command (LeaderStarted) is applied, with a context that is cancelled as
+// soon as the leadership is lost. The next leadership does not start until work has returned. If this
+// replica already leads, work starts at once.
 func (r *Replica) LeadWith(work func(ctx context.Context, term uint64)) {
-	r.leader.leadWith(work)
+	r.leader.addWorker(work)
 }
 
 // Leadership reports whether this replica leads and its leadership has started
 // its work (LeaderStarted applied), and in which term.
 func (r *Replica) Leadership() (leading bool, term uint64) {
-	return r.leader.current()
+	return r.leader.leadingTerm()
 }

@@ -11,46 +11,46 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// leaderWatch watches who leads.
+// leaderWatch tracks whether a leader is known, and wakes the goroutines that wait for a change of leader.
 type leaderWatch struct {
-	notified chan struct{}   // holds a token when something may have changed
-	stopped  <-chan struct{} // closed when the replica stops
-	begun    atomic.Uint64   // counts the leaders that began
+	recheckRequested chan struct{}   // signalled by requestRecheck
+	stopped          <-chan struct{} // closed when the replica stops
+	leaderChanges    atomic.Uint64   // counts each new leader that this replica has seen
 
-	mu      sync.Mutex
-	known   bool
-	since   time.Time
-	changed chan struct{} // closed and replaced after each look
+	mu             sync.Mutex
+	leaderKnown    bool
+	knownChangedAt time.Time
+	changed        chan struct{} // closed and replaced each time that run has checked who leads
 }
 
 func newLeaderWatch(now time.Time, stopped <-chan struct{}) *leaderWatch {
-	return &leaderWatch{notified: make(chan struct{}, 1), stopped: stopped, since: now, changed: make(chan struct{})}
+	return &leaderWatch{recheckRequested: make(chan struct{}, 1), stopped: stopped, knownChangedAt: now, changed: make(chan struct{})}
 }
 
-// notify says that something may have changed. It never blocks.
-func (w *leaderWatch) notify() { sleep.Wake(w.notified) }
+// requestRecheck wakes the watch's goroutine, so that it checks again who leads. It never blocks.
+func (w *leaderWatch) requestRecheck() { sleep.Wake(w.recheckRequested) }
 
-func (w *leaderWatch) update(known bool, now time.Time) {
+func (w *leaderWatch) setLeaderKnown(known bool, now time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if known != w.known {
-		w.known, w.since = known, now
+	if known != w.leaderKnown {
+		w.leaderKnown, w.knownChangedAt = known, now
 	}
 	close(w.changed)
 	w.changed = make(chan struct{})
 }
 
-func (w *leaderWatch) watch() <-chan struct{} {
+func (w *leaderWatch) changedCh() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.changed
 }
 
-// run looks again whenever raft says that the leader changed, this
-// replica's leadership changed, or a LeaderStarted was applied.
+// run checks who leads whenever Raft reports a change of leader, this replica's leadership changes, or
+// a new leader's LeaderStarted command is applied.
 func (w *leaderWatch) run(ctx context.Context, library consensus, now func() time.Time, adoptCluster func()) {
-	// An observation only says that there is something to look at. One that
-	// finds the channel full is dropped, and nothing is lost.
+	// An observation is only a wake-up signal, so nothing is lost when Raft drops one because the
+	// channel is full.
 	observations := make(chan raft.Observation, 1)
 	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
 		_, ok := o.Data.(raft.LeaderObservation)
@@ -64,28 +64,28 @@ func (w *leaderWatch) run(ctx context.Context, library consensus, now func() tim
 		leader := library.leaderID()
 		if leader != "" && leader != last {
 			last = leader
-			w.begun.Add(1)
+			w.leaderChanges.Add(1)
 		}
-		w.update(leader != "", now())
+		w.setLeaderKnown(leader != "", now())
 		select {
 		case <-observations:
-		case <-w.notified:
+		case <-w.recheckRequested:
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// routePause is how long a proposal waits at most until it looks again where to
-// go: not everything that helps is announced.
-const routePause = 100 * time.Millisecond
+// leaderRecheckInterval is the longest that a proposal waits before it checks again who leads, since
+// not every event that would let it succeed is signalled.
+const leaderRecheckInterval = 100 * time.Millisecond
 
-// waitChange waits until something changed about who leads, or for a
-// moment; false when the context has ended or the replica stops.
+// waitChange waits until changed is closed, or for leaderRecheckInterval at most. It returns false if
+// the context has ended or the replica stops.
 func (w *leaderWatch) waitChange(ctx context.Context, changed <-chan struct{}) bool {
 	select {
 	case <-changed:
-	case <-time.After(routePause):
+	case <-time.After(leaderRecheckInterval):
 	case <-w.stopped:
 		return false
 	case <-ctx.Done():
@@ -94,11 +94,11 @@ func (w *leaderWatch) waitChange(ctx context.Context, changed <-chan struct{}) b
 	return ctx.Err() == nil
 }
 
-// until calls done at once, and again after each waitChange, until it returns true.
-// False: the context ended before, or the replica stops.
-func (w *leaderWatch) until(ctx context.Context, done func() bool) bool {
+// retryUntil calls done at once, and again after each waitChange, until done returns true. It returns
+// false if the context ends or the replica stops first.
+func (w *leaderWatch) retryUntil(ctx context.Context, done func() bool) bool {
 	for {
-		changed := w.watch()
+		changed := w.changedCh()
 		if done() {
 			return true
 		}
@@ -108,14 +108,13 @@ func (w *leaderWatch) until(ctx context.Context, done func() bool) bool {
 	}
 }
 
-// LeaderKnown reports whether some replica is known to lead, and since when
-// that is so or not so (protocol A2).
+// LeaderKnown reports whether this replica knows a leader, and when that last changed (protocol A2).
 func (r *Replica) LeaderKnown() (known bool, since time.Time) {
-	r.leaders.mu.Lock()
-	defer r.leaders.mu.Unlock()
-	return r.leaders.known, r.leaders.since
+	r.leaderWatch.mu.Lock()
+	defer r.leaderWatch.mu.Unlock()
+	return r.leaderWatch.leaderKnown, r.leaderWatch.knownChangedAt
 }
 
-// LeaderChanged returns a channel that is closed when the leader is lost, another replica
-// may lead, or the leader has begun its work. Call it before looking who leads.
-func (r *Replica) LeaderChanged() <-chan struct{} { return r.leaders.watch() }
+// LeaderChanged returns a channel that is closed when the leader is lost, another replica may lead, or
+// the leader has begun its work. Call it before checking who leads.
+func (r *Replica) LeaderChanged() <-chan struct{} { return r.leaderWatch.changedCh() }

@@ -10,45 +10,47 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// leave asks the leader to remove this replica. The removal itself often breaks the request: the
-// leader cuts the connections of a removed replica, and refuses its next call. So the outcome is
-// also read from the replica's own end, which the news of its removal brings about.
+// leave requests the leader to remove this replica. The removal itself often breaks the request: the
+// leader closes the connections of a removed replica, and refuses its next call. So leave also succeeds
+// if this replica has stopped with ErrRemoved.
 func (m *membership) leave(ctx context.Context) error {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
 	defer context.AfterFunc(m.life.ctx, cancel)()
 	var err error
-	var open error // This is the error of a request whose outcome is not known.
-	m.leaders.until(ctx, func() bool {
+	var unknownOutcome error // the error of an earlier request whose outcome is not known
+	m.leaderWatch.retryUntil(ctx, func() bool {
 		if err = m.stepDown(ctx); err == nil {
-			err = m.askRelease(ctx)
+			err = m.requestOwnRemoval(ctx)
 		}
 		if errors.Is(err, ErrUnknownOutcome) {
-			open = err
+			unknownOutcome = err
 		}
-		// A refusal says nothing about an earlier request, which may be its very cause.
-		refused := open == nil && !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader)
+		// A refusal is final only if no earlier request has an unknown outcome, since that request may
+		// have caused the refusal.
+		refused := unknownOutcome == nil && !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader)
 		return err == nil || refused
 	})
-	if errors.Is(m.life.err(), ErrRemoved) {
+	if errors.Is(m.life.failure(), ErrRemoved) {
 		return nil
 	}
-	return errs.StillOpen(open, err)
+	return errs.PreferUnknownOutcome(unknownOutcome, err)
 }
 
-// stepDown hands over if this replica leads. Any successor will do, not only the one that was told to lead.
+// stepDown transfers the leadership if this replica leads. It succeeds if any other replica leads
+// afterwards, even if that is not the transfer's target.
 func (m *membership) stepDown(ctx context.Context) error {
-	if leading, _ := m.leader.current(); !leading {
+	if leading, _ := m.leader.leadingTerm(); !leading {
 		return nil
 	}
-	if _, err := m.transfer(ctx, ""); err != nil && !m.toLeader.Elsewhere() {
+	if _, err := m.transferLeadership(ctx, ""); err != nil && !m.leaderClient.LeadsElsewhere() {
 		return err
 	}
 	return nil
 }
 
-func (m *membership) askRelease(ctx context.Context) error {
-	return m.toLeader.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+func (m *membership) requestOwnRemoval(ctx context.Context) error {
+	return m.leaderClient.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		return callMember(ctx, conn, func(header grpc.CallOption) error {
 			_, err := slimcppb.NewReplicaServiceClient(conn).Release(ctx, &slimcppb.ReleaseRequest{ReplicaId: m.raft.ownID}, header)
 			return err

@@ -18,7 +18,7 @@ func TestNobodyWaitsForALeaderOnAStoppedReplica(t *testing.T) {
 	close(stopped)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if newLeaderWatch(time.Now(), stopped).until(ctx, func() bool { return false }) || ctx.Err() != nil {
+	if newLeaderWatch(time.Now(), stopped).retryUntil(ctx, func() bool { return false }) || ctx.Err() != nil {
 		t.Errorf("the wait ended with the context's error %v", ctx.Err())
 	}
 }
@@ -34,14 +34,14 @@ func TestARefusedRecordStopsTheReplica(t *testing.T) {
 		t.Fatal(err)
 	}
 	for refusal, want := range map[error]error{fsm.ErrReplicaRemoved: ErrRemoved, fsm.ErrEarlierStart: ErrDuplicate, fsm.ErrOldSchema: nil} {
-		life := newLifetime(hclog.NewNullLogger(), dir.MarkRemoved)
-		c := &recorder{
+		life := newLifetime(hclog.NewNullLogger(), dir.RecordRemoval)
+		c := &recordUpdater{
 			store: fsm.New(), dir: dir, keys: keys, peers: &Peers{}, life: life,
-			own:     func() *slimcppb.RecordReplica { return &slimcppb.RecordReplica{ReplicaId: dir.ReplicaID()} },
-			propose: func(context.Context, *slimcppb.Command) (fsm.Result, error) { return fsm.Result{Err: refusal}, nil },
+			ownRecordCommand: func() *slimcppb.RecordReplica { return &slimcppb.RecordReplica{ReplicaId: dir.ReplicaID()} },
+			propose:          func(context.Context, *slimcppb.Command) (fsm.Result, error) { return fsm.Result{Err: refusal}, nil },
 		}
-		if recorded := c.record(t.Context()); recorded || !errors.Is(life.err(), want) {
-			t.Errorf("%v: recorded %t, stopped with %v", refusal, recorded, life.err())
+		if recorded := c.proposeRecord(t.Context()); recorded || !errors.Is(life.failure(), want) {
+			t.Errorf("%v: recorded %t, stopped with %v", refusal, recorded, life.failure())
 		}
 	}
 }

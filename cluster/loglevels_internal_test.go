@@ -23,7 +23,7 @@ func TestARemovalIsNoError(t *testing.T) {
 		r := newLifetime(hclog.New(&hclog.LoggerOptions{Output: &log}), nil)
 		r.fail(c.err)
 		r.fail(errors.New("another reason"))
-		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, c.level) || !errors.Is(r.err(), c.err) {
+		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, c.level) || !errors.Is(r.failure(), c.err) {
 			t.Errorf("%v: the log is %q", c.err, text)
 		}
 	}

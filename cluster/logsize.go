@@ -10,35 +10,36 @@ import (
 )
 
 const (
-	// defaultMaxLogBytes bounds the entries of the log together (protocol X6).
+	// defaultMaxLogBytes is the default limit for the total size of the log's entries (protocol X6).
 	defaultMaxLogBytes = 256 << 20
-	// defaultMaxLogBytesInMemory bounds an in-memory log.
+	// defaultMaxLogBytesInMemory is the default size limit of an in-memory log.
 	defaultMaxLogBytesInMemory = 64 << 20
-	// minMaxLogBytes is the least that may be set: what can be in flight, several
-	// times.
+	// minMaxLogBytes is the lowest accepted MaxLogBytes: several times the bytes of the proposals that
+	// can be in flight.
 	minMaxLogBytes = 32 << 20
-	// logSizePeriod is how often the log's size is looked at. It bounds how far
-	// the log grows beyond what makes a snapshot due.
+	// logSizePeriod is how often the log's size is checked. It bounds how far the log can grow past the
+	// size at which a snapshot is due.
 	logSizePeriod = time.Second
-	// logSizePauses are the periods to wait after a snapshot that did not shorten the
-	// log enough.
-	logSizePauses = 10
-	// logSnapshotTimeout is how long a snapshot is waited for.
+	// logSizeBackoffFactor multiplies logSizePeriod for the next check, after a snapshot that did not
+	// shorten the log enough.
+	logSizeBackoffFactor = 10
+	// logSnapshotTimeout is how long compactLog waits for its snapshot.
 	logSnapshotTimeout = 10 * time.Minute
 )
 
-// boundLog keeps the entries of the log within their bound: when three quarters of it
-// are in use it has a snapshot written, behind which half of it stays.
-func (k *logKeeper) boundLog(ctx context.Context) {
-	limit := k.options.MaxLogBytes
-	trailing := k.options.trailingLogs
-	pause := k.options.logSizePeriod
-	for sleep.For(ctx, pause) {
-		pause = k.options.logSizePeriod
-		// The library writes snapshots of its own too, by the number of entries.
-		wanted := min(k.options.trailingLogs, k.dir.Log.Size.Fitting(limit/2))
+// limitLogSize keeps the log within MaxLogBytes. At three quarters of the limit it triggers a snapshot,
+// after which the newest entries stay, up to half the limit.
+func (k *logKeeper) limitLogSize(ctx context.Context) {
+	limit := k.replicaOptions.MaxLogBytes
+	trailing := k.replicaOptions.trailingLogs
+	interval := k.replicaOptions.logSizePeriod
+	for sleep.For(ctx, interval) {
+		interval = k.replicaOptions.logSizePeriod
+		// Keep Raft's TrailingLogs, the number of entries that stay after a snapshot, up to date at all
+		// times, since the library also takes snapshots by itself, by the number of entries.
+		wanted := min(k.replicaOptions.trailingLogs, k.dir.Log.Size.Fitting(limit/2))
 		if k.dir.Log.Size.Bytes() <= limit/2 {
-			wanted = k.options.trailingLogs
+			wanted = k.replicaOptions.trailingLogs
 		}
 		if wanted != trailing {
 			if err := k.reloadRaft(func(config *raft.ReloadableConfig) { config.TrailingLogs = wanted }); err != nil {
@@ -49,16 +50,16 @@ func (k *logKeeper) boundLog(ctx context.Context) {
 		if k.dir.Log.Size.Bytes() <= limit/4*3 {
 			continue
 		}
-		if k.shortenLog(ctx); k.dir.Log.Size.Bytes() > limit/4*3 {
-			pause *= logSizePauses
+		if k.compactLog(ctx); k.dir.Log.Size.Bytes() > limit/4*3 {
+			interval *= logSizeBackoffFactor
 		}
 	}
 }
 
-func (k *logKeeper) shortenLog(ctx context.Context) {
+func (k *logKeeper) compactLog(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logSnapshotTimeout)
 	defer cancel()
 	if err := k.snapshot(ctx); err != nil && ctx.Err() == nil {
-		k.repeated.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", k.dir.Log.Size.Bytes(), "error", err)
+		k.limitedLogger.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", k.dir.Log.Size.Bytes(), "error", err)
 	}
 }

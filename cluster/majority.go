@@ -14,37 +14,41 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// confirmTimeout bounds the wait for a majority that confirms a leader.
+// confirmTimeout is how long a leader waits for a majority to confirm its term.
 const confirmTimeout = time.Second
 
-// majority implements readPeers for one of several replicas.
-type majority struct {
-	toLeader
+// clusterReadPeers makes the calls to other replicas that a linearizable read needs: a leader confirms
+// its term with a majority, and a follower fetches the read index. It implements readPeers.
+type clusterReadPeers struct {
+	leaderClient
 	life *lifetime
-	// byLibrary is set by tests, to see the fault that confirmTerm is for.
-	byLibrary bool
+	// useVerifyLeader makes reads use the library's VerifyLeader. Only tests set it, to reproduce the
+	// bug that confirmTerm avoids.
+	useVerifyLeader bool
 
-	index verification // of the leader's read index
+	readIndexCalls batchedCall // batches the requests for the leader's read index
 }
 
-func (m *majority) leaderIndex(ctx context.Context) (uint64, error) { return m.index.join(ctx) }
-
-func (m *majority) mayRetry(ctx context.Context, changed <-chan struct{}) bool {
-	return m.leaders.waitChange(ctx, changed)
+func (m *clusterReadPeers) leaderIndex(ctx context.Context) (uint64, error) {
+	return m.readIndexCalls.do(ctx)
 }
 
-func (m *majority) confirm(term uint64) error {
-	if m.byLibrary {
-		return m.raft.verify()
+func (m *clusterReadPeers) waitForRetry(ctx context.Context, changed <-chan struct{}) bool {
+	return m.leaderWatch.waitChange(ctx, changed)
+}
+
+func (m *clusterReadPeers) confirmLeadership(term uint64) error {
+	if m.useVerifyLeader {
+		return m.raft.verifyLeader()
 	}
 	ctx, cancel := context.WithTimeout(m.life.ctx, confirmTimeout)
 	defer cancel()
 	return m.confirmTerm(ctx, term)
 }
 
-// askReadIndex asks the leader for an index to wait for. It blocks until the leader
-// answers, another one leads, or 10 s have passed.
-func (m *majority) askReadIndex() (uint64, error) {
+// fetchReadIndex requests a read index from the leader. It blocks until the leader answers, another
+// replica leads, or 10 s have passed.
+func (m *clusterReadPeers) fetchReadIndex() (uint64, error) {
 	ctx, cancel := context.WithTimeout(m.life.ctx, defaultDeadline)
 	defer cancel()
 	var index uint64
@@ -59,14 +63,17 @@ func (m *majority) askReadIndex() (uint64, error) {
 	return index, err
 }
 
-// confirmTerm asks the other voters for their terms, until a majority of all voters
-// is in that of this replica's leadership. Its own is asked for too: it may have
-// voted for another one and not yet know that it leads no more. Who leads a later term was voted for by a majority, so by one
-// of these, after it answered: what was answered before the call was so by this
-// replica, or by one before it. The library's own verification takes an answer to a
-// heartbeat for one, which may have been sent before the call, by a process that
-// stood still since; and it counts non-voters.
-func (m *majority) confirmTerm(ctx context.Context, term uint64) error {
+// confirmTerm verifies that this replica still leads: it requests the other voters' terms, and succeeds
+// once a majority of all voters is in the given term. It checks this replica's own term too, since the
+// replica may have voted for another and not yet know that it has lost the leadership.
+//
+// A leader of a later term needs a vote from that majority, and the voter can have cast it only after
+// it answered here. So every command that completed before the call was completed by this leader or an
+// earlier one.
+//
+// The library's VerifyLeader is not safe for this. It accepts a heartbeat response that may have been
+// sent before the call, by a process that has been paused since, and it counts non-voters.
+func (m *clusterReadPeers) confirmTerm(ctx context.Context, term uint64) error {
 	if now := m.raft.CurrentTerm(); now != term {
 		return fmt.Errorf("%w: this replica led term %d and is in %d", ErrNoLeader, term, now)
 	}
@@ -81,7 +88,7 @@ func (m *majority) confirmTerm(ctx context.Context, term uint64) error {
 	defer cancel()
 	answers := make(chan error, len(others))
 	for _, other := range others {
-		asking.Go(func() { answers <- m.askTerm(ctx, other.ReplicaID, term) })
+		asking.Go(func() { answers <- m.checkVoterTerm(ctx, other.ReplicaID, term) })
 	}
 	missing := errors.New("nobody votes")
 	for range others {
@@ -100,8 +107,8 @@ func (m *majority) confirmTerm(ctx context.Context, term uint64) error {
 	return nil
 }
 
-// askTerm returns nil if a voter is in the term.
-func (m *majority) askTerm(ctx context.Context, voter string, term uint64) error {
+// checkVoterTerm returns nil if a voter answers that it is in the given term.
+func (m *clusterReadPeers) checkVoterTerm(ctx context.Context, voter string, term uint64) error {
 	conn, err := m.network.ConnTo(voter, false)
 	if err != nil {
 		return err

@@ -14,30 +14,30 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
-// answeredKey is in the headers of a member's answer to a call about the
-// membership: with it, what failed was answered, and did not break on the way.
-const answeredKey = "slimcp-member-answered"
+// answeredHeader is a gRPC header that a member sets when it handles a request to join or to leave. It
+// shows that an error comes from the member's handler, and not from a broken connection.
+const answeredHeader = "slimcp-member-answered"
 
-// sayAnswered marks the answer of this replica.
-func (s service) sayAnswered(ctx context.Context) {
-	_ = grpc.SetHeader(ctx, metadata.Pairs(answeredKey, s.raft.ownID))
+// setAnsweredHeader adds answeredHeader to this replica's response.
+func (s replicaService) setAnsweredHeader(ctx context.Context) {
+	_ = grpc.SetHeader(ctx, metadata.Pairs(answeredHeader, s.raft.ownID))
 }
 
-// callMember makes a call about the membership over a connection, and returns its
-// error as it was at the other end. What was not sent surely had no effect.
+// callMember makes a membership call over a connection, and converts its gRPC status back to the
+// handler's error. If it cannot connect, it returns ErrNoLeader, since the call certainly had no
+// effect.
 func callMember(ctx context.Context, conn *grpc.ClientConn, call func(grpc.CallOption) error) error {
 	if err := WaitConnected(ctx, conn); err != nil {
 		return fmt.Errorf("%w: %s cannot be reached", ErrNoLeader, strings.TrimPrefix(conn.Target(), "passthrough:///"))
 	}
 	var headers metadata.MD
 	if err := call(grpc.Header(&headers)); err != nil {
-		return membershipError(err, len(headers.Get(answeredKey)) > 0)
+		return membershipErrorFromStatus(err, len(headers.Get(answeredHeader)) > 0)
 	}
 	return nil
 }
 
-// membershipErrors maps the errors of membership changes to the wire. The first
-// match counts.
+// membershipErrors maps the errors of membership changes to gRPC codes. The first match is used.
 var membershipErrors = []struct {
 	err  error
 	code codes.Code
@@ -53,7 +53,7 @@ var membershipErrors = []struct {
 	{context.Canceled, codes.Canceled},
 }
 
-func membershipStatus(err error) error {
+func membershipErrorToStatus(err error) error {
 	for _, known := range membershipErrors {
 		if errors.Is(err, known.err) {
 			return status.Error(known.code, err.Error())
@@ -62,23 +62,23 @@ func membershipStatus(err error) error {
 	return status.Error(codes.Internal, err.Error())
 }
 
-// membershipError is the reverse of membershipStatus. What broke on the way, and
-// what is not surely a refusal, has an unknown outcome.
-func membershipError(err error, answered bool) error {
+// membershipErrorFromStatus is the inverse of membershipErrorToStatus. A transport failure, and any
+// error that is not certainly a refusal, becomes an UnknownOutcomeError.
+func membershipErrorFromStatus(err error, answered bool) error {
 	text := status.Convert(err).Message()
 	switch code := status.Code(err); {
 	case code == codes.FailedPrecondition:
-		return errs.Remote(text, ErrMembership)
-	case code == codes.PermissionDenied, code == codes.Unimplemented, code == codes.InvalidArgument: // it never came to the change
+		return errs.FromRemote(text, ErrMembership)
+	case code == codes.PermissionDenied, code == codes.Unimplemented, code == codes.InvalidArgument: // rejected before the change was attempted
 		return fmt.Errorf("%w: %s", ErrMembership, text)
 	case code == codes.AlreadyExists:
-		return errs.Remote(text, ErrDuplicate)
+		return errs.FromRemote(text, ErrDuplicate)
 	case code == codes.NotFound:
-		return errs.Remote(text, ErrUnknownReplica)
+		return errs.FromRemote(text, ErrUnknownReplica)
 	case code == codes.Unavailable && answered:
-		return errs.Remote(text, ErrNoLeader)
+		return errs.FromRemote(text, ErrNoLeader)
 	case code == codes.Aborted && answered:
-		return errs.Remote(text, ErrUnknownOutcome)
+		return errs.FromRemote(text, ErrUnknownOutcome)
 	}
 	return &UnknownOutcomeError{Cause: err}
 }

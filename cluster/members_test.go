@@ -77,11 +77,11 @@ func TestLeaveWhoseAnswerIsLost(t *testing.T) {
 		}
 		(<-frozen)()
 		e.kill("c")
-		stopped, err := datadir.Take(e.dirs["c"])
+		stopped, err := datadir.LockStopped(e.dirs["c"])
 		if err != nil {
 			t.Fatal(err)
 		}
-		if removed, err := stopped.Removed(), stopped.Release(); !removed || err != nil {
+		if removed, err := stopped.WasRemoved(), stopped.Release(); !removed || err != nil {
 			t.Errorf("the removal is noted: %t, %v", removed, err)
 		}
 	})

@@ -22,52 +22,52 @@ import (
 )
 
 const (
-	// changeTimeout bounds one change of the membership.
+	// changeTimeout is the timeout of one membership change.
 	changeTimeout = 10 * time.Second
-	// maxReplicas bounds a cluster. More voters make each write slower and no
-	// failure less likely.
+	// maxReplicas is the maximum number of members. More voters would make each write slower, without
+	// making a failure less likely.
 	maxReplicas = 9
 )
 
-// membership changes who the members are, and keeps this replica's place among them. Its
-// files are membership.go, membership_admit.go and transfer.go for the leader's side, and
-// join.go, leave.go, bootstrap.go and membership_watch.go for the replica's own.
+// membership changes the cluster's members, and maintains this replica's own membership. The leader's
+// side is in membership.go, membership_admit.go and transfer.go. The replica's own side is in join.go,
+// leave.go, bootstrap.go and membership_watch.go.
 type membership struct {
-	raft             consensus
-	leaders          *leaderWatch
-	toLeader         toLeader
-	store            *fsm.Store
-	dir              *datadir.Dir
-	life             *lifetime
-	leader           *leader
-	readiness        *readiness
-	survey           *survey
-	trust            *trust.Trust
-	network          *rpcnet.Network
-	dials            *dials
-	options          Options
-	bootID           string
-	logger, repeated hclog.Logger
+	raft                  consensus
+	leaderWatch           *leaderWatch
+	leaderClient          leaderClient
+	store                 *fsm.Store
+	dir                   *datadir.Dir
+	life                  *lifetime
+	leader                *leader
+	readiness             *readiness
+	poller                *memberPoller
+	trust                 *trust.Trust
+	network               *rpcnet.Network
+	dials                 *dialMonitor
+	options               Options
+	bootID                string
+	logger, limitedLogger hclog.Logger
 
-	joins     joins
-	obstacles *atomic.Pointer[joinObstacles]
+	pendingJoins      pendingJoins
+	lastJoinObstacles *atomic.Pointer[joinObstacles]
 
-	changes  *changeLock // guards the following fields
-	promised promise
-	// refused are the terms in which a transfer to a member failed. A second one in
-	// the same term can leave the library refusing every write later on
+	changeLock       *changeLock // guards the following fields
+	bootstrapPromise bootstrapPromise
+	// failedTransferTerms has, by replica id, the term in which a leadership transfer to that member
+	// last failed. A second attempt in the same term can leave the library refusing every later write
 	// (hashicorp/raft#696).
-	refused map[string]uint64
+	failedTransferTerms map[string]uint64
 }
 
-// change makes one change of Raft's configuration, with a deadline that the
-// library does not have. The caller holds the lock.
-func (m *membership) change(ctx context.Context, what string, apply func() raft.IndexFuture) error {
+// changeRaftConfig makes one change of Raft's configuration, and adds the deadline that the library
+// lacks. The caller holds the change lock.
+func (m *membership) changeRaftConfig(ctx context.Context, what string, apply func() raft.IndexFuture) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	made := make(chan struct{})
-	m.changes.made = made
-	err := m.life.calls.await(ctx, func() error {
+	m.changeLock.lastChangeDone = made
+	err := m.life.blockingCalls.await(ctx, func() error {
 		defer close(made)
 		return apply().Error()
 	})
@@ -83,24 +83,24 @@ func (m *membership) change(ctx context.Context, what string, apply func() raft.
 	return fmt.Errorf("%s: %w", what, err)
 }
 
-// changed finishes a change: connections to former members are closed.
-func (m *membership) changed() {
+// closeFormerMemberConns closes the connections to replicas that are not members any more.
+func (m *membership) closeFormerMemberConns() {
 	members := m.raft.members()
-	m.network.Forget(func(id string) bool {
+	m.network.CloseConnsExcept(func(id string) bool {
 		return slices.ContainsFunc(members, func(member Member) bool { return member.ReplicaID == id })
 	})
 }
 
-// changeMember makes a change of one member, the only one at a time. It is the
-// leader's.
+// changeMember finds a member by name or id, and calls change for it under the change lock. It fails
+// unless this replica leads.
 func (m *membership) changeMember(ctx context.Context, nameOrID string, change func(Member) error) error {
-	if err := m.leader.leads(); err != nil {
+	if err := m.leader.checkLeading(); err != nil {
 		return err
 	}
-	if err := m.changes.lock(ctx); err != nil {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return err
 	}
-	defer m.changes.unlock()
+	defer m.changeLock.unlock()
 	member, err := m.raft.findMember(nameOrID)
 	if err != nil {
 		return err
@@ -108,12 +108,12 @@ func (m *membership) changeMember(ctx context.Context, nameOrID string, change f
 	return change(member)
 }
 
-// changeFollower is changeMember for what would end the leadership if the leader
-// did it to itself.
+// changeFollower is like changeMember, but refuses to change the leader itself. Removal and demotion
+// use it, since they would end the leadership.
 func (m *membership) changeFollower(ctx context.Context, nameOrID string, change func(Member) error) error {
 	return m.changeMember(ctx, nameOrID, func(member Member) error {
 		if member.ReplicaID == m.raft.ownID {
-			if err := m.raft.onlyMember(); err != nil {
+			if err := m.raft.errIfOnlyMember(); err != nil {
 				return err
 			}
 			return fmt.Errorf("%w: %s leads: transfer the leadership first", ErrMembership, member.ReplicaID)
@@ -123,22 +123,23 @@ func (m *membership) changeFollower(ctx context.Context, nameOrID string, change
 }
 
 func (m *membership) remove(ctx context.Context, nameOrID string) error {
-	err := m.changeFollower(ctx, nameOrID, func(member Member) error { return m.takeOut(ctx, member) })
+	err := m.changeFollower(ctx, nameOrID, func(member Member) error { return m.removeMember(ctx, member) })
 	if errors.Is(err, ErrUnknownReplica) && m.finishRemoval(ctx, nameOrID) {
 		return nil
 	}
 	return err
 }
 
-// finishRemoval reports whether only removed replicas had that name or id. It bars
-// those whose removal stopped half way, which else the next leadership does.
+// finishRemoval handles the removal of a name or id that no member has. It reports whether that name or
+// id belongs to replicas that were removed earlier, and to no others. If such a removal stopped half
+// way, it bars the id from joining again, which the next leader would otherwise do.
 func (m *membership) finishRemoval(ctx context.Context, nameOrID string) bool {
-	if err := m.changes.lock(ctx); err != nil {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return false
 	}
-	defer m.changes.unlock()
+	defer m.changeLock.unlock()
 	if _, err := m.raft.findMember(nameOrID); err == nil {
-		return false // it has joined in between
+		return false // a member with that name or id has joined meanwhile
 	}
 	removed := false
 	for record := range m.store.View().Replicas() {
@@ -146,8 +147,8 @@ func (m *membership) finishRemoval(ctx context.Context, nameOrID string) bool {
 			continue
 		}
 		if !record.Removed {
-			if record.BootID == "" || m.deny(ctx, record.ID) != nil {
-				return false // it never was a member, or has to be tried again
+			if record.BootID == "" || m.barReplicaID(ctx, record.ID) != nil {
+				return false // the replica never was a member, or barring its id failed and must be retried
 			}
 			go m.sendRemovalNotice(Member{ReplicaID: record.ID, Address: record.Address})
 		}
@@ -156,134 +157,139 @@ func (m *membership) finishRemoval(ctx context.Context, nameOrID string) bool {
 	return removed
 }
 
-// finishGivenUp ends a removal that its caller has given up on: Raft may yet make
-// it, and the replica would go on as a stranger whose id is not barred.
-func (m *membership) finishGivenUp(member Member) {
+// finishAbandonedRemoval completes a removal that its caller has stopped waiting for. Raft may still
+// commit the removal, and the replica would then keep running as a non-member that could join again.
+func (m *membership) finishAbandonedRemoval(member Member) {
 	ctx, cancel := context.WithTimeout(m.life.ctx, 2*changeTimeout)
 	defer cancel()
-	if err := m.changes.lock(ctx); err != nil {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return
 	}
-	defer m.changes.unlock()
+	defer m.changeLock.unlock()
 	if _, stays := m.raft.member(member.ReplicaID); stays {
 		return
 	}
-	if err := m.deny(ctx, member.ReplicaID); err != nil {
+	if err := m.barReplicaID(ctx, member.ReplicaID); err != nil {
 		m.logger.Warn("could not record a removal: the removed replica can still join", "removed", member.ReplicaID, "error", err)
 		return
 	}
 	go m.sendRemovalNotice(member)
 }
 
-// takeOut takes a member out of Raft, bars its id and tells it, unless that would cost the quorum.
-func (m *membership) takeOut(ctx context.Context, member Member) error {
-	if err := m.survey.keepsQuorum(ctx, member); err != nil {
+// removeMember removes a member from Raft's configuration, bars its id from joining again, and notifies
+// it. It refuses if the removal would cost the quorum.
+func (m *membership) removeMember(ctx context.Context, member Member) error {
+	if err := m.poller.checkQuorumWithout(ctx, member); err != nil {
 		return err
 	}
-	err := m.change(ctx, "remove "+member.ReplicaID, func() raft.IndexFuture {
+	err := m.changeRaftConfig(ctx, "remove "+member.ReplicaID, func() raft.IndexFuture {
 		return m.raft.RemoveServer(raft.ServerID(member.ReplicaID), 0, changeTimeout)
 	})
 	if errors.Is(err, ErrUnknownOutcome) {
-		go m.finishGivenUp(member)
+		go m.finishAbandonedRemoval(member)
 	}
 	if err != nil {
 		return err
 	}
 	m.logger.Info("removed a replica", "removed", member.ReplicaID, "address", member.Address)
-	if err := m.deny(ctx, member.ReplicaID); err != nil {
-		go m.finishGivenUp(member) // or the next leadership does: see denyRemoved
+	if err := m.barReplicaID(ctx, member.ReplicaID); err != nil {
+		go m.finishAbandonedRemoval(member) // if this fails too, the next leader bars the id: see barRemovedIDs
 		return &UnknownOutcomeError{Cause: fmt.Errorf("%s is removed, its id is not barred yet: %w", member.ReplicaID, err)}
 	}
 	go m.sendRemovalNotice(member)
 	return nil
 }
 
-// deny notes in the state that an id never joins again, and rotates the membership key.
-func (m *membership) deny(ctx context.Context, replicaID string) error {
-	return m.leader.decide(ctx, &slimcppb.Command{
+// barReplicaID records in the state that a replica id may never join again. It also rotates the
+// membership key, the shared secret with which replicas prove that they are members.
+func (m *membership) barReplicaID(ctx context.Context, replicaID string) error {
+	return m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: replicaID, MembershipKey: newMembershipKey()}},
 	})
 }
 
-// sendRemovalNotice tells a removed replica, which Raft does not. It may be dead.
+// sendRemovalNotice notifies a replica that it was removed, which Raft does not do. The replica may be
+// dead, so a failure is only logged.
 func (m *membership) sendRemovalNotice(member Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), raftnet.Timeout)
 	defer cancel()
-	conn, err := m.network.ConnVia(member.Address, member.Address) // by its id it would have to prove the new key
+	conn, err := m.network.ConnToAddress(member.Address, member.Address) // dial by address: a dial by id would require the membership key that the removal has made
 	if err == nil {
 		_, err = slimcppb.NewReplicaServiceClient(conn).Farewell(ctx, &slimcppb.RemovalNoticeRequest{ReplicaId: member.ReplicaID})
 	}
 	if err != nil {
 		m.logger.Info("could not notify a removed replica", "removed", member.ReplicaID, "error", err)
 	}
-	m.changed()
+	m.closeFormerMemberConns()
 }
 
 func (m *membership) promote(ctx context.Context, nameOrID string) error {
 	return m.changeMember(ctx, nameOrID, func(member Member) error {
-		if err := m.giveVote(ctx, member); err != nil {
+		if err := m.makeVoter(ctx, member); err != nil {
 			return err
 		}
 		return m.setDemoted(ctx, member.ReplicaID, false)
 	})
 }
 
-// giveVote makes a member that is well a voter, never one whose id is barred: its
-// process ends. The caller holds the lock.
-func (m *membership) giveVote(ctx context.Context, member Member) error {
+// makeVoter promotes a healthy member. It never promotes a member that the state records as removed,
+// since that member's process stops. The caller holds the change lock.
+func (m *membership) makeVoter(ctx context.Context, member Member) error {
 	if member.Voter {
 		return nil
 	}
 	if m.store.View().ReplicaRemoved(member.ReplicaID) {
 		return fmt.Errorf("%w: %s was removed from the cluster", ErrMembership, member.ReplicaID)
 	}
-	if status := m.survey.these(ctx, []Member{member})[0]; !status.Healthy {
+	if status := m.poller.poll(ctx, []Member{member})[0]; !status.Healthy {
 		return fmt.Errorf("%w: %s cannot vote yet: %s", ErrMembership, member.ReplicaID, status.Problem)
 	}
-	return m.change(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {
+	return m.changeRaftConfig(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {
 		return m.raft.AddVoter(raft.ServerID(member.ReplicaID), m.raft.addressInRaft(member.ReplicaID, member.Address), 0, changeTimeout)
 	})
 }
 
-// takeVote makes a voter a member without a vote. The caller holds the lock.
-func (m *membership) takeVote(ctx context.Context, member Member) error {
+// makeNonvoter demotes a voter in Raft's configuration. The caller holds the change lock.
+func (m *membership) makeNonvoter(ctx context.Context, member Member) error {
 	if !member.Voter {
 		return nil
 	}
-	return m.change(ctx, "demote "+member.ReplicaID, func() raft.IndexFuture {
+	return m.changeRaftConfig(ctx, "demote "+member.ReplicaID, func() raft.IndexFuture {
 		return m.raft.DemoteVoter(raft.ServerID(member.ReplicaID), 0, changeTimeout)
 	})
 }
 
 func (m *membership) demote(ctx context.Context, nameOrID string) error {
 	return m.changeFollower(ctx, nameOrID, func(member Member) error {
-		if err := m.survey.keepsQuorum(ctx, member); err != nil {
+		if err := m.poller.checkQuorumWithout(ctx, member); err != nil {
 			return err
 		}
 		if err := m.setDemoted(ctx, member.ReplicaID, true); err != nil {
 			return err
 		}
-		return m.takeVote(ctx, member)
+		return m.makeNonvoter(ctx, member)
 	})
 }
 
-// setDemoted notes whether an operator keeps a replica from voting.
-func (m *membership) setDemoted(ctx context.Context, replicaID string, held bool) error {
-	if record, ok := m.store.View().Replica(replicaID); ok && record.Demoted == held || !ok && !held {
+// setDemoted records in the state whether an operator has demoted a replica, which keeps autopilot from
+// promoting it.
+func (m *membership) setDemoted(ctx context.Context, replicaID string, demoted bool) error {
+	if record, ok := m.store.View().Replica(replicaID); ok && record.Demoted == demoted || !ok && !demoted {
 		return nil
 	}
-	return m.leader.decide(ctx, &slimcppb.Command{
-		Payload: &slimcppb.Command_HoldReplica{HoldReplica: &slimcppb.HoldReplica{ReplicaId: replicaID, Held: held}},
+	return m.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{
+		Payload: &slimcppb.Command_HoldReplica{HoldReplica: &slimcppb.HoldReplica{ReplicaId: replicaID, Held: demoted}},
 	})
 }
 
-// recordsTimeout bounds the wait for members that were just replaced to record
-// themselves.
+// recordsTimeout is how long an upgrade waits for members that have just restarted to store their new
+// schema in the replicated state.
 const recordsTimeout = 5 * time.Second
 
-// updateRecords waits until the state says of the members what they say of themselves:
-// Apply judges by the state, and a member records itself a moment after it started.
-func (m *membership) updateRecords(ctx context.Context, members []MemberStatus, schema uint32) error {
+// syncSchemaRecords waits until the members' records in the replicated state show the schema that the
+// members report. Apply validates an upgrade against those records, and a member updates its record
+// only a moment after it starts.
+func (m *membership) syncSchemaRecords(ctx context.Context, members []MemberStatus, schema uint32) error {
 	ctx, cancel := context.WithTimeout(ctx, recordsTimeout)
 	defer cancel()
 	lags := func(status MemberStatus) bool {
@@ -292,7 +298,7 @@ func (m *membership) updateRecords(ctx context.Context, members []MemberStatus, 
 	}
 	for slices.ContainsFunc(members, lags) {
 		if !sleep.For(ctx, membershipInterval/5) {
-			break // Apply says who lags
+			break // the upgrade then fails, with an error that names the lagging member
 		}
 	}
 	return nil
@@ -300,6 +306,6 @@ func (m *membership) updateRecords(ctx context.Context, members []MemberStatus, 
 
 func newMembershipKey() []byte {
 	key := make([]byte, fsm.MembershipKeyBytes)
-	_, _ = rand.Read(key) // it never fails
+	_, _ = rand.Read(key) // rand.Read never fails
 	return key
 }

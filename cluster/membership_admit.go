@@ -17,20 +17,23 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// admitMember takes a replica in, or passes its request on to the leader.
+// admitMember handles a Join request: the leader adds the replica, and any other member forwards the
+// request to the leader.
 func (m *membership) admitMember(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {
-	// A proof at the new address is not enough: a stranger may forward it to the member.
+	// Only the member itself may change its address, so the request must come on a member's connection.
+	// It is not enough that the new address answers with a proof of membership, since an
+	// unauthenticated client there could relay the handshake to the real member.
 	if member, ok := m.raft.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && rpcnet.DisconnectNonMember(ctx, time.Second) {
 		return nil, fmt.Errorf("%w: %w: only %s can change its address", ErrMembership, peer.ErrUnproven, member.ReplicaID)
 	}
-	if leading, _ := m.leader.current(); !leading {
-		return m.passJoinOn(ctx, request)
+	if leading, _ := m.leader.leadingTerm(); !leading {
+		return m.forwardJoin(ctx, request)
 	}
-	if err := m.changes.lock(ctx); err != nil {
+	if err := m.changeLock.lock(ctx); err != nil {
 		return nil, err
 	}
-	defer m.changes.unlock()
-	if err := m.acceptable(ctx, request); err != nil {
+	defer m.changeLock.unlock()
+	if err := m.validateJoin(ctx, request); err != nil {
 		return nil, err
 	}
 	if err := m.addMember(ctx, request); err != nil {
@@ -39,8 +42,8 @@ func (m *membership) admitMember(ctx context.Context, request *slimcppb.JoinRequ
 	return &slimcppb.JoinResponse{ClusterId: m.dir.ClusterID(), LeaderId: m.raft.ownID}, nil
 }
 
-func (m *membership) passJoinOn(ctx context.Context, request *slimcppb.JoinRequest) (response *slimcppb.JoinResponse, err error) {
-	conn, _, err := m.toLeader.conn(false)
+func (m *membership) forwardJoin(ctx context.Context, request *slimcppb.JoinRequest) (response *slimcppb.JoinResponse, err error) {
+	conn, _, err := m.leaderClient.conn(false)
 	if err != nil {
 		return nil, err
 	}
@@ -54,14 +57,14 @@ func (m *membership) passJoinOn(ctx context.Context, request *slimcppb.JoinReque
 	return response, err
 }
 
-// acceptable says why a replica cannot be taken in.
-func (m *membership) acceptable(ctx context.Context, request *slimcppb.JoinRequest) error {
+// validateJoin returns why a replica may not join, or nil if it may.
+func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinRequest) error {
 	view, id := m.store.View(), request.GetReplicaId()
 	if err := peer.CheckNames(request.GetBootId(), request.GetAdvertise(), request.GetVersion()); err != nil {
 		return fmt.Errorf("%w: %w", ErrMembership, err)
 	}
 	switch {
-	case !replicaID.MatchString(id):
+	case !replicaIDPattern.MatchString(id):
 		return fmt.Errorf("%w: %.100q is not a replica id", ErrMembership, id)
 	case view.ReplicaRemoved(id):
 		return fmt.Errorf("%w: %s was removed from cluster %s: set its data directory aside and let it join anew", ErrMembership, id, m.dir.ClusterID())
@@ -70,29 +73,31 @@ func (m *membership) acceptable(ctx context.Context, request *slimcppb.JoinReque
 			ErrMembership, id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())
 	}
 	present, known := m.raft.member(id)
-	if known && present.Address != request.GetAdvertise() && m.trust.LivesAt(ctx, present.Address, id, request.GetBootId()) {
-		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectory(id, request.GetAdvertise(), present.Address))
+	if known && present.Address != request.GetAdvertise() && m.trust.OtherProcessAt(ctx, present.Address, id, request.GetBootId()) {
+		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectoryMessage(id, request.GetAdvertise(), present.Address))
 	}
-	// Only where certificates bind names does a name stand for a credential.
+	// A removed replica's name is blocked only if certificates are bound to names, since only then is a
+	// name a credential.
 	if name := fsm.ReplicaName(id); !known && m.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
 		return fmt.Errorf("%w: a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
 			ErrMembership, name, name)
 	}
-	if _, replaces := m.rival(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
+	if _, replaces := m.findPredecessor(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
 		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(m.raft.members()), maxReplicas)
 	}
-	// Another member may have had the address: that this one answers there is proof.
-	return m.provesReachable(ctx, request)
+	// The joiner's address may have belonged to another member. That is no obstacle: if the joiner
+	// answers there, it has the address now.
+	return m.checkReachable(ctx, request)
 }
 
-// provesReachable connects back to a joiner: one that cannot be reached would
-// count for the quorum and never answer (openziti/ziti#3841).
-func (m *membership) provesReachable(ctx context.Context, request *slimcppb.JoinRequest) error {
+// checkReachable connects back to a joiner at its advertised address. An unreachable member would count
+// towards the quorum and never answer (openziti/ziti#3841).
+func (m *membership) checkReachable(ctx context.Context, request *slimcppb.JoinRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	wanted := ""
 	if _, known := m.raft.member(request.GetReplicaId()); known {
-		wanted = request.GetReplicaId() // only the member itself can change its address
+		wanted = request.GetReplicaId() // dial by id, so that only the member itself can change its address
 	}
 	conn, answer, err := m.trust.Port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
 	if err != nil {
@@ -107,7 +112,7 @@ func (m *membership) provesReachable(ctx context.Context, request *slimcppb.Join
 	return nil
 }
 
-// addMember adds a joiner without a vote, or notes the new address of a member.
+// addMember adds a joiner as a non-voter, or updates the address of an existing member.
 func (m *membership) addMember(ctx context.Context, request *slimcppb.JoinRequest) error {
 	id, address := raft.ServerID(request.GetReplicaId()), m.raft.addressInRaft(request.GetReplicaId(), request.GetAdvertise())
 	member, known := m.raft.member(request.GetReplicaId())
@@ -118,31 +123,31 @@ func (m *membership) addMember(ctx context.Context, request *slimcppb.JoinReques
 	if known && member.Voter {
 		add = m.raft.AddVoter
 	}
-	err := m.change(ctx, "add "+request.GetReplicaId(), func() raft.IndexFuture { return add(id, address, 0, changeTimeout) })
+	err := m.changeRaftConfig(ctx, "add "+request.GetReplicaId(), func() raft.IndexFuture { return add(id, address, 0, changeTimeout) })
 	if err == nil {
 		m.logger.Info("added a replica", "joined", request.GetReplicaId(), "address", request.GetAdvertise(), "known", known)
-		m.changed()
+		m.closeFormerMemberConns()
 	}
 	return err
 }
 
-// keepAddress has a leader note its own address: that of a lone replica that got
-// a cluster section, or of one that moved.
-func (m *membership) keepAddress(ctx context.Context, _ uint64) {
+// updateLeaderAddress updates the leader's own address in Raft's configuration. That is needed when the
+// replica has moved, or was a lone replica and has got a cluster section.
+func (m *membership) updateLeaderAddress(ctx context.Context, _ uint64) {
 	for {
 		own, ok := m.raft.member(m.raft.ownID)
 		if !ok || own.Address == m.options.Peers.Advertise {
 			return
 		}
-		err := m.changes.lock(ctx)
+		err := m.changeLock.lock(ctx)
 		if err == nil {
 			err = m.addMember(ctx, &slimcppb.JoinRequest{ReplicaId: m.raft.ownID, Advertise: m.options.Peers.Advertise})
-			m.changes.unlock()
+			m.changeLock.unlock()
 		}
 		if err == nil {
 			return
 		}
-		m.repeated.Warn("could not save this replica's address", "advertise", m.options.Peers.Advertise, "error", err)
+		m.limitedLogger.Warn("could not save this replica's address", "advertise", m.options.Peers.Advertise, "error", err)
 		if !sleep.For(ctx, membershipInterval) {
 			return
 		}

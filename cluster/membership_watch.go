@@ -13,71 +13,72 @@ import (
 )
 
 const (
-	// membershipInterval is how often a replica looks whether it is still what it
-	// takes itself for.
+	// membershipInterval is how often a replica checks its own membership and address.
 	membershipInterval = 500 * time.Millisecond
-	// suspicion is how long a member hears from no leader until it asks the
-	// others whether it is still one: Raft does not tell a removed replica, which
-	// would go on as a follower without a leader (hashicorp/raft#524).
-	suspicion = 1500 * time.Millisecond
-	// retakePause is the least time between two tries of such a member to have its
-	// address noted again.
-	retakePause = 5 * time.Second
+	// leaderSilenceTimeout is how long a member goes without contact from a leader before it checks
+	// with the other members whether it was removed. Raft does not notify a removed replica, which
+	// would stay a follower without a leader (hashicorp/raft#524).
+	leaderSilenceTimeout = 1500 * time.Millisecond
+	// rejoinInterval is the minimum interval between two attempts of a member without a leader to
+	// register its address again.
+	rejoinInterval = 5 * time.Second
 )
 
-// keepMembership watches this replica's place in the cluster until the context
-// ends.
-func (m *membership) keepMembership(ctx context.Context, recorder *recorder, adoptCluster func()) {
-	automaticBootstrap := &automaticBootstrap{membership: m, waits: logging.Limit(m.logger, hclog.Info), obstacles: m.obstacles}
+// watchMembership runs until the context ends. It joins or forms a cluster, detects this replica's
+// removal, and keeps this replica's address in Raft and its record in the replicated state up to date.
+func (m *membership) watchMembership(ctx context.Context, recorder *recordUpdater, adoptCluster func()) {
+	automaticBootstrap := &automaticBootstrap{membership: m, waitLogger: logging.Limit(m.logger, hclog.Info), joinObstacles: m.lastJoinObstacles}
 	var retaken time.Time
 	sleep.Every(ctx, membershipInterval, func() {
 		adoptCluster()
 		m.trust.Port.Cut(m.store.View().ReplicaRemoved)
-		if m.raft.isOutside() {
-			automaticBootstrap.try(ctx)
+		if m.raft.hasNoCluster() {
+			automaticBootstrap.tryJoinOrForm(ctx)
 			return
 		}
 		own, isMember := m.raft.member(m.raft.ownID)
 		switch {
 		case !isMember && m.dir.ClusterID() != "":
-			// The entry that removed it has come.
-			m.askMembership(ctx)
+			// This replica has received the log entry that removes it.
+			m.checkIfRemoved(ctx)
 		case isMember && own.Address != m.options.Peers.Advertise:
-			m.tellAddress(ctx)
-		case m.isLost():
-			m.askMembership(ctx)
-			if m.life.err() == nil && time.Since(retaken) > retakePause {
-				m.retakePlace(ctx)
+			m.announceNewAddress(ctx)
+		case m.hasLostLeader():
+			m.checkIfRemoved(ctx)
+			if m.life.failure() == nil && time.Since(retaken) > rejoinInterval {
+				m.reassertAddress(ctx)
 				retaken = time.Now()
 			}
 		case m.readiness.ready():
-			recorder.update(ctx)
+			recorder.proposeIfInputsChanged(ctx)
 		}
 	})
 }
 
-// isLost reports whether this replica has not heard from a leader for a while.
-func (m *membership) isLost() bool {
-	if leading, _ := m.leader.current(); leading {
+// hasLostLeader reports whether this follower once had contact with a leader, but has had none for
+// leaderSilenceTimeout.
+func (m *membership) hasLostLeader() bool {
+	if leading, _ := m.leader.leadingTerm(); leading {
 		return false
 	}
 	contact := m.raft.LastContact()
-	return m.dir.ClusterID() != "" && !contact.IsZero() && time.Since(contact) > suspicion
+	return m.dir.ClusterID() != "" && !contact.IsZero() && time.Since(contact) > leaderSilenceTimeout
 }
 
-// askMembership connects to the other members: one that knows that this replica
-// was removed refuses, and package trust then stops this replica.
-func (m *membership) askMembership(ctx context.Context) {
-	for _, member := range m.raft.others() {
-		m.greet(ctx, member.ReplicaID)
-		if ctx.Err() != nil || m.life.err() != nil {
+// checkIfRemoved connects to each other member. A member that knows that this replica was removed
+// refuses the connection, and package trust then stops this replica.
+func (m *membership) checkIfRemoved(ctx context.Context) {
+	for _, member := range m.raft.otherMembers() {
+		m.dialAndClose(ctx, member.ReplicaID)
+		if ctx.Err() != nil || m.life.failure() != nil {
 			return
 		}
 	}
 }
 
-// greet connects to a replica, so that each of the two hears of the other.
-func (m *membership) greet(ctx context.Context, id string) {
+// dialAndClose opens a connection to a replica and closes it again. Only the handshake matters, in
+// which each side identifies itself and may be refused.
+func (m *membership) dialAndClose(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	if conn, err := m.dials.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id); err == nil {
@@ -85,25 +86,26 @@ func (m *membership) greet(ctx context.Context, id string) {
 	}
 }
 
-// enterAgain tells a member where this replica, which is one too, can be reached.
-func (m *membership) enterAgain(ctx context.Context, id string) error {
+// rejoinVia sends a Join request to another member, to update the address of this replica, which is a
+// member already.
+func (m *membership) rejoinVia(ctx context.Context, id string) error {
 	conn, err := m.network.ConnTo(id, false)
 	if err != nil {
 		return err
 	}
-	return m.enter(ctx, conn, m.dir.ClusterID())
+	return m.requestJoin(ctx, conn, m.dir.ClusterID())
 }
 
-// retakePlace has the leader note this replica's address once more: another process,
-// of a copied data directory, may have had it changed. Mostly it changes nothing, and
-// without a leader it cannot: that is logged by others.
-func (m *membership) retakePlace(ctx context.Context) {
-	for _, member := range m.raft.others() {
+// reassertAddress registers this replica's address with the leader again, since a process with a copy
+// of its data directory may have registered another one. Usually the address is still right, and
+// nothing changes. Without a leader the call fails silently, since other code logs the missing leader.
+func (m *membership) reassertAddress(ctx context.Context) {
+	for _, member := range m.raft.otherMembers() {
 		if ctx.Err() != nil {
 			return
 		}
 		bounded, cancel := context.WithTimeout(ctx, reachTimeout)
-		err := m.enterAgain(bounded, member.ReplicaID)
+		err := m.rejoinVia(bounded, member.ReplicaID)
 		cancel()
 		if err == nil {
 			return
@@ -111,34 +113,34 @@ func (m *membership) retakePlace(ctx context.Context) {
 	}
 }
 
-// tellAddress has the leader note the address at which this replica can be
-// reached now.
-func (m *membership) tellAddress(ctx context.Context) {
-	if leading, _ := m.leader.current(); leading {
-		return // keepAddress does it
+// announceNewAddress requests the leader to store the address that this replica advertises now.
+func (m *membership) announceNewAddress(ctx context.Context) {
+	if leading, _ := m.leader.leadingTerm(); leading {
+		return // a leader stores its own address: see updateLeaderAddress
 	}
-	for _, member := range m.raft.others() {
+	for _, member := range m.raft.otherMembers() {
 		ctx, cancel := context.WithTimeout(ctx, changeTimeout)
-		err := m.enterAgain(ctx, member.ReplicaID)
+		err := m.rejoinVia(ctx, member.ReplicaID)
 		cancel()
 		if err == nil {
 			return
 		}
-		m.repeated.Warn("the other replicas do not know this replica's new address yet",
+		m.limitedLogger.Warn("the other replicas do not know this replica's new address yet",
 			"advertise", m.options.Peers.Advertise, "asked", member.Address, "error", err)
 	}
 }
 
-// denyRemoved denies the ids of replicas that the state knows and Raft does not any
-// more: a leader died between the two steps of their removal.
-func (m *membership) denyRemoved(ctx context.Context, _ uint64) {
+// barRemovedIDs bars from joining again the replicas that the state lists as members, but that are not
+// in Raft's configuration any more. That happens when a leader dies after it has removed a replica from
+// Raft, and before it has recorded that in the state.
+func (m *membership) barRemovedIDs(ctx context.Context, _ uint64) {
 	members := m.raft.members()
 	for record := range m.store.View().Replicas() {
 		isMember := slices.ContainsFunc(members, func(m Member) bool { return m.ReplicaID == record.ID })
 		if record.Removed || record.BootID == "" || isMember {
 			continue
 		}
-		if err := m.deny(ctx, record.ID); err != nil {
+		if err := m.barReplicaID(ctx, record.ID); err != nil {
 			m.logger.Warn("could not record a removal: the removed replica can still join", "removed", record.ID, "error", err)
 		}
 	}

@@ -17,9 +17,9 @@ import (
 )
 
 const (
-	// statusInterval is how often the members are asked for the metrics.
+	// statusInterval is how long the members' statuses are cached for the metrics.
 	statusInterval = 5 * time.Second
-	// logStatsInterval is how often the log file tells how it is doing.
+	// logStatsInterval is how often bbolt's statistics of the log file are published as metrics.
 	logStatsInterval = 10 * time.Second
 )
 
@@ -51,8 +51,8 @@ func newCommandMetrics() commandMetrics {
 	}
 }
 
-// count notes a proposal that began at a time.
-func (m commandMetrics) count(command *slimcppb.Command, begun time.Time, result fsm.Result, err error) {
+// observe records the outcome and the duration of a proposal.
+func (m commandMetrics) observe(command *slimcppb.Command, begun time.Time, result fsm.Result, err error) {
 	kind := commandType(command)
 	outcome := outcomeApplied
 	switch {
@@ -67,20 +67,19 @@ func (m commandMetrics) count(command *slimcppb.Command, begun time.Time, result
 	m.durations.WithLabelValues(kind).Observe(time.Since(begun).Seconds())
 }
 
-// payloads is the choice between the types of commands.
-var payloads = (&slimcppb.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("payload")
+// payloadOneof describes the "payload" oneof of Command, whose fields are the command types.
+var payloadOneof = (&slimcppb.Command{}).ProtoReflect().Descriptor().Oneofs().ByName("payload")
 
-// commandType is the name of a command's type in the log's schema, of which there are a
-// few.
+// commandType returns the field name of a command's payload. There are few of them, so it can be a metric label.
 func commandType(command *slimcppb.Command) string {
-	field := command.ProtoReflect().WhichOneof(payloads)
+	field := command.ProtoReflect().WhichOneof(payloadOneof)
 	if field == nil {
 		return "none"
 	}
 	return string(field.Name())
 }
 
-// runLogMetrics has the log file tell how it is doing until the context ends.
+// runLogMetrics publishes bbolt's statistics of the log file until the context ends.
 func (r *Replica) runLogMetrics(ctx context.Context) {
 	if bolt, ok := r.dir.Log.Stable.(*raftboltdb.BoltStore); ok {
 		bolt.RunMetrics(ctx, logStatsInterval)
@@ -96,24 +95,24 @@ func (r *Replica) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		r.leader.commands.outcomes, r.leader.commands.durations, newStatusCollector(r),
+		r.leader.commandMetrics.outcomes, r.leader.commandMetrics.durations, newStatusCollector(r),
 		metrics.Gauge(subsystem, "is_leader", "1 if this replica leads and has begun its work.", nil, func() int {
-			leading, _ := r.leader.current()
+			leading, _ := r.leader.leadingTerm()
 			return metrics.Flag(leading)
 		}),
 		metrics.Gauge(subsystem, "has_leader", "1 if this replica knows a leader.", nil, func() int {
 			known, _ := r.LeaderKnown()
 			return metrics.Flag(known)
 		}),
-		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaders.begun.Load),
-		metrics.Counter(subsystem, "early_elections_total", "Elections that this replica began before its timeout, because the leader's port refused every voter.", nil, r.earlyElections),
+		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaderWatch.leaderChanges.Load),
+		metrics.Counter(subsystem, "early_elections_total", "Elections that this replica began before its timeout, because the leader's port refused every voter.", nil, r.countEarlyElections),
 		metrics.Gauge(subsystem, "term", "Raft's term.", nil, r.raft.CurrentTerm),
 		metrics.Gauge(subsystem, "last_index", "Index of the last entry of this replica's log.", nil, r.raft.LastIndex),
 		metrics.Gauge(subsystem, "commit_index", "Index of the last entry that this replica knows to be committed.", nil, r.raft.CommitIndex),
 		metrics.Gauge(subsystem, "applied_index", "Index of the last command in this replica's state.", nil, func() uint64 { return r.store.View().Index() }),
 		metrics.Gauge(subsystem, "generation", "Generation of the state: how many snapshots were restored.", nil, func() uint64 { return r.store.View().Generation() }),
 		metrics.Gauge(subsystem, "active_schema", "Schema of the commands in use.", nil, func() uint32 { return r.store.View().ActiveSchema() }),
-		metrics.Gauge(subsystem, "leader_contact_age_seconds", "Time since this replica heard from its leader; 0 if it leads, NaN if it never did.", nil, r.contactAge),
+		metrics.Gauge(subsystem, "leader_contact_age_seconds", "Time since this replica heard from its leader; 0 if it leads, NaN if it never did.", nil, r.leaderContactSeconds),
 		metrics.Gauge(subsystem, "proposals_in_flight", "Proposals of this replica whose outcome is not known yet.", nil, func() int {
 			proposals, _ := r.leader.proposer.InFlight()
 			return proposals
@@ -133,7 +132,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 	return list
 }
 
-func (r *Replica) contactAge() float64 {
+func (r *Replica) leaderContactSeconds() float64 {
 	if r.raft.State() == raft.Leader {
 		return 0
 	}
@@ -144,7 +143,7 @@ func (r *Replica) contactAge() float64 {
 	return time.Since(contact).Seconds()
 }
 
-// newStatusCollector shows what all members have to be asked for.
+// newStatusCollector returns the metrics that are computed from the statuses of all members.
 func newStatusCollector(r *Replica) prometheus.Collector {
 	cached := metrics.NewCached(statusInterval, func() Status { return r.Status(r.life.ctx) })
 	gauges := &metrics.Gauges{}

@@ -9,57 +9,60 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// missesLeaderAfter is for how long a follower hears a leader that it cannot call,
-// until it says so.
-const missesLeaderAfter = probePeriod
+// leaderUnreachableAfter is how long a follower must be unable to call a leader whose heartbeats it
+// receives before it reports that.
+const leaderUnreachableAfter = probePeriod
 
-// problemMissesLeader is what the status says of such a follower.
-const problemMissesLeader = "it hears the leader, and cannot call it"
+// problemLeaderUnreachable is the status text of a follower that receives the leader's heartbeats but
+// cannot call it.
+const problemLeaderUnreachable = "it hears the leader, and cannot call it"
 
-// watchCalls notices that this replica cannot call the leader that it hears: Raft needs
-// only the leader's calls, and goes on. Proposals, reads and all that nodes need go the
-// other way. The leader's address may lead elsewhere.
-func (h *health) watchCalls(ctx context.Context) {
-	watch := newCallWatch(h.raft.ownID, time.Now())
+// watchLeaderReachability detects that this replica receives the leader's heartbeats but cannot call
+// the leader, for example because the leader's address leads elsewhere. Raft keeps working, since it
+// needs only calls from the leader. But proposals, reads and everything that nodes need are calls to
+// the leader.
+func (h *healthMonitor) watchLeaderReachability(ctx context.Context) {
+	watch := newLeaderReachability(h.raft.ownID, time.Now())
 	sleep.Every(ctx, probeTick, func() {
-		h.missed.Store(watch.missed(time.Now(), h.raft.leaderID(), h.raft.LastContact(), h.connected))
+		h.unreachableLeader.Store(watch.unreachableLeader(time.Now(), h.raft.leaderID(), h.raft.LastContact(), h.isConnectedTo))
 	})
 }
 
-// callWatch knows since when a replica has heard a leader that it cannot call.
-type callWatch struct {
-	own, leader string
-	since, last time.Time
+// leaderReachability tracks since when a follower has received heartbeats from a leader that it cannot call.
+type leaderReachability struct {
+	ownID, leaderID              string
+	unreachableSince, lastTickAt time.Time
 }
 
-func newCallWatch(own string, now time.Time) *callWatch {
-	return &callWatch{own: own, since: now, last: now}
+func newLeaderReachability(own string, now time.Time) *leaderReachability {
+	return &leaderReachability{ownID: own, unreachableSince: now, lastTickAt: now}
 }
 
-// missed returns the leader that is missed, nil if none is. It is called every probeTick
-// with the leader, when it was heard last, and what says whether it can be called.
-func (w *callWatch) missed(now time.Time, leader string, heard time.Time, callable func(id string) bool) *string {
-	stoodStill := now.Sub(w.last) > probeTick+maxLateTick
-	hears := leader != "" && leader != w.own && now.Sub(heard) < maxHealthyContact
-	if leader != w.leader || stoodStill || !hears || callable(leader) {
-		w.leader, w.since = leader, now
+// unreachableLeader returns the leader's id if its heartbeats have arrived, but calls to it were
+// impossible, for leaderUnreachableAfter, and otherwise nil. It is called every probeTick with the
+// current leader, the time of the last contact, and a function that reports whether a replica can be
+// called.
+func (w *leaderReachability) unreachableLeader(now time.Time, leader string, heard time.Time, callable func(id string) bool) *string {
+	stoodStill := now.Sub(w.lastTickAt) > probeTick+maxLateTick
+	hears := leader != "" && leader != w.ownID && now.Sub(heard) < maxHealthyContact
+	if leader != w.leaderID || stoodStill || !hears || callable(leader) {
+		w.leaderID, w.unreachableSince = leader, now
 	}
-	w.last = now
-	if now.Sub(w.since) < missesLeaderAfter {
+	w.lastTickAt = now
+	if now.Sub(w.unreachableSince) < leaderUnreachableAfter {
 		return nil
 	}
 	return &leader
 }
 
-// misses reports whether this replica hears a leader and cannot call it.
-func (h *health) misses(leader string) bool {
-	missed := h.missed.Load()
+// cannotCallLeader reports whether this replica receives the given leader's heartbeats but cannot call it.
+func (h *healthMonitor) cannotCallLeader(leader string) bool {
+	missed := h.unreachableLeader.Load()
 	return missed != nil && *missed == leader
 }
 
-// connected reports whether the connection for calls to a replica stands. If it does
-// not, it is made.
-func (h *health) connected(id string) bool {
+// isConnectedTo reports whether the gRPC connection to a replica is ready. If it is not, it starts connecting.
+func (h *healthMonitor) isConnectedTo(id string) bool {
 	conn, err := h.network.ConnTo(id, false)
 	if err != nil {
 		return false
@@ -68,21 +71,21 @@ func (h *health) connected(id string) bool {
 	return conn.GetState() == connectivity.Ready
 }
 
-// missed reports whether most voters hear a leader and cannot call it.
-func missed(members []MemberStatus, leader string) bool {
-	voters, missing := countVoters(members, func(m MemberStatus) bool { return m.missesLeader && m.follows == leader })
+// mostCannotCallLeader reports whether most voters receive the leader's heartbeats but cannot call it.
+func mostCannotCallLeader(members []MemberStatus, leader string) bool {
+	voters, missing := countVoters(members, func(m MemberStatus) bool { return m.cannotCallLeader && m.leaderID == leader })
 	return missing > voters/2
 }
 
-// handOverIfMissed has somebody else lead whom the others can call. The target is one
-// that this leader can call.
-func (p *pilot) handOverIfMissed(members []MemberStatus) {
-	if !missed(members, p.raft.ownID) {
+// transferIfLeaderUnreachable transfers the leadership if most voters cannot call this leader. The target is
+// a voter that this leader can call.
+func (p *autopilotDelegate) transferIfLeaderUnreachable(members []MemberStatus) {
+	if !mostCannotCallLeader(members, p.raft.ownID) {
 		return
 	}
-	p.aside(&p.handingOver, func() {
+	p.runInBackground(&p.transferRunning, func() {
 		p.logger.Warn("most voters hear this leader but cannot connect to it: transferring the leadership", "address", p.options.Peers.Advertise)
-		if _, err := p.transfer(p.ctx, ""); err != nil && p.ctx.Err() == nil {
+		if _, err := p.transferLeadership(p.ctx, ""); err != nil && p.ctx.Err() == nil {
 			p.logger.Warn("could not transfer the leadership", "error", err)
 		}
 	})

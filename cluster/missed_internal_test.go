@@ -47,10 +47,10 @@ func TestMissedLeader(t *testing.T) {
 		"this process stood still in between": {append(append(ticks(2, missing), check{after: 10 * time.Second, leader: "a"}), ticks(4, missing)...), false},
 	} {
 		now, missed := start, (*string)(nil)
-		watch := newCallWatch("own", now)
+		watch := newLeaderReachability("own", now)
 		for _, l := range c.looks {
 			now = now.Add(l.after)
-			missed = watch.missed(now, l.leader, now.Add(-l.silent), func(string) bool { return l.callable })
+			missed = watch.unreachableLeader(now, l.leader, now.Add(-l.silent), func(string) bool { return l.callable })
 		}
 		if (missed != nil) != c.missed {
 			t.Errorf("%s: missed is %v", name, missed != nil)
@@ -60,20 +60,20 @@ func TestMissedLeader(t *testing.T) {
 
 // A replica misses one leader, and no other.
 func TestMissesIsOfOneLeader(t *testing.T) {
-	replica, leader := &health{}, "a"
-	if replica.misses("a") {
+	replica, leader := &healthMonitor{}, "a"
+	if replica.cannotCallLeader("a") {
 		t.Error("missed before anything is known")
 	}
-	replica.missed.Store(&leader)
-	if !replica.misses("a") || replica.misses("b") {
-		t.Errorf("misses a: %v, misses b: %v", replica.misses("a"), replica.misses("b"))
+	replica.unreachableLeader.Store(&leader)
+	if !replica.cannotCallLeader("a") || replica.cannotCallLeader("b") {
+		t.Errorf("misses a: %v, misses b: %v", replica.cannotCallLeader("a"), replica.cannotCallLeader("b"))
 	}
 }
 
 // A leader hands over when most voters miss it, and not another one.
 func TestMostVotersMissTheLeader(t *testing.T) {
 	member := func(voter, misses bool, follows string) MemberStatus {
-		status := MemberStatus{missesLeader: misses, follows: follows}
+		status := MemberStatus{cannotCallLeader: misses, leaderID: follows}
 		status.Voter = voter
 		return status
 	}
@@ -89,7 +89,7 @@ func TestMostVotersMissTheLeader(t *testing.T) {
 		"two who miss another one": {[]MemberStatus{fine, member(true, true, "b"), member(true, true, "b")}, false},
 		"nobody votes":             {nil, false},
 	} {
-		if got := missed(c.members, "a"); got != c.want {
+		if got := mostCannotCallLeader(c.members, "a"); got != c.want {
 			t.Errorf("%s: %v", name, got)
 		}
 	}
@@ -115,18 +115,18 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 	if err := replica.Init(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := replica.changes.lock(ctx); err != nil { // so that a transfer takes a while
+	if err := replica.changeLock.lock(ctx); err != nil { // so that a transfer takes a while
 		t.Fatal(err)
 	}
-	p := &pilot{membership: replica.members.(*membership), ctx: ctx}
-	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, follows: replica.ReplicaID(), missesLeader: true}
-	p.handOverIfMissed([]MemberStatus{missing})
-	p.handOverIfMissed([]MemberStatus{missing})
-	replica.changes.unlock()
+	p := &autopilotDelegate{membership: replica.memberChanges.(*membership), ctx: ctx}
+	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, leaderID: replica.ReplicaID(), cannotCallLeader: true}
+	p.transferIfLeaderUnreachable([]MemberStatus{missing})
+	p.transferIfLeaderUnreachable([]MemberStatus{missing})
+	replica.changeLock.unlock()
 	for busy := true; busy && ctx.Err() == nil; {
-		busy = p.handingOver.Load()
+		busy = p.transferRunning.Load()
 	}
-	p.handOverIfMissed([]MemberStatus{missing})
+	p.transferIfLeaderUnreachable([]MemberStatus{missing})
 	if err := replica.Shutdown(ctx); err != nil { // it waits for what it has begun
 		t.Fatal(err)
 	}

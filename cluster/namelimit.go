@@ -13,21 +13,23 @@ import (
 )
 
 const (
-	// nameLimitInterval is how often the limit on names follows the fleet.
+	// nameLimitInterval is how often the leader recomputes the limit on the number of names.
 	nameLimitInterval = 2 * time.Second
-	// memoryInterval is how often the voters are asked for their memory.
-	memoryInterval = 10 * time.Second
-	// assumedReach is how many groups a name is assumed to reach while the fleet is starting.
-	assumedReach = 100
+	// memoryPollInterval is how often the leader polls the voters for their memory limits.
+	memoryPollInterval = 10 * time.Second
+	// assumedGroupsPerName is how many groups are assumed to have a route to each announced name while
+	// the fleet is starting.
+	assumedGroupsPerName = 100
 )
 
-// keepNameLimit has a leader bound the names by the memory of the smallest voter (protocol A12).
-func (r *Replica) keepNameLimit(ctx context.Context, _ uint64) {
-	limits, asked := map[string]int64{}, time.Time{} // A voter that does not answer keeps its last limit.
+// runNameLimitUpdates runs on the leader, and limits the number of names that nodes may announce to
+// what fits into the voter with the least memory (protocol A12).
+func (r *Replica) runNameLimitUpdates(ctx context.Context, _ uint64) {
+	limits, asked := map[string]int64{}, time.Time{} // A voter that does not answer keeps its last reported memory limit.
 	nodes := 0
 	for ok := true; ok; ok = sleep.For(ctx, nameLimitInterval) {
-		if time.Since(asked) >= memoryInterval {
-			for _, status := range r.survey.these(ctx, r.raft.voters()) {
+		if time.Since(asked) >= memoryPollInterval {
+			for _, status := range r.poller.poll(ctx, r.raft.voters()) {
 				if status.BootID != "" {
 					limits[status.ReplicaID] = cmp.Or(status.memoryLimit, math.MaxInt64)
 				}
@@ -38,39 +40,40 @@ func (r *Replica) keepNameLimit(ctx context.Context, _ uint64) {
 		old, _ := view.NameLimit()
 		memory := int64(math.MaxInt64)
 		for _, voter := range r.raft.voters() {
-			// One that has never answered this leader may be the smallest, and have been killed for that.
+			// For a voter that has never answered this leader, use the stored memory limit: it may have
+			// the least memory, and have been killed for that reason.
 			memory = min(memory, cmp.Or(limits[voter.ReplicaID], old.GetMemoryBytes(), math.MaxInt64))
 		}
 		nodes = 0
 		for group := range view.Groups() {
 			nodes += group.Present
 		}
-		if limit := nameLimit(view, memory, nodes, nodes > before+before/50); view.ActiveSchema() >= fsm.WitnessSchema && differs(limit, old) {
+		if limit := computeNameLimit(view, memory, nodes, nodes > before+before/50); view.ActiveSchema() >= fsm.WitnessSchema && nameLimitDiffersEnough(limit, old) {
 			command := &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_NameLimit{NameLimit: limit}}
-			_ = r.leader.decide(ctx, command) // The next turn tries again.
+			_ = r.leader.proposeInCurrentTerm(ctx, command) // The next iteration tries again.
 		}
 	}
 }
 
-// nameLimit returns the limit that fits a fleet now.
+// computeNameLimit returns the limit on the number of names for the current fleet.
 //
-// A name costs more with each group that has a route to it, and no route is taken away later. When 100
-// groups start together, the first few must not fill the memory with names that look cheap. So the limit
-// begins at half of what 100 groups could hold. While few nodes arrive, it stays a half above the names
-// that there are.
+// A name costs more memory with each group that has a route to it, and routes are not taken away later
+// to save memory. When 100 groups start together, the first few must not fill the memory with names
+// that look cheap. So the limit starts at half of the names that would fit with 100 groups. While few
+// new nodes register, the limit is kept 50% above the current number of names.
 //
-// The budget is cautious. The names that a fleet has when it gets its first limit have shown that they
-// fit, so the limit never falls below a tenth more than these.
-func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb.NameLimit {
+// The estimate of memory is conservative. The names that a fleet already has when it gets its first
+// limit evidently fit, so the limit never falls below their number plus 10%.
+func computeNameLimit(view *fsm.View, memory int64, nodes int, nodesArriving bool) *slimcppb.NameLimit {
 	if memory == math.MaxInt64 {
 		return &slimcppb.NameLimit{}
 	}
 	old, names := view.NameLimit()
 	capacity, next := budget.Names(memory, nodes, view.ReachOfNames()), names+names/2
-	if arriving && old != nil {
+	if nodesArriving && old != nil {
 		next = min(next, int(old.GetAllowed()))
 	}
-	allowed := uint64(min(capacity, max(budget.Names(memory, nodes, assumedReach)/2, next)))
+	allowed := uint64(min(capacity, max(budget.Names(memory, nodes, assumedGroupsPerName)/2, next)))
 	floor := old.GetFloor()
 	if old == nil {
 		floor = uint64(names + names/10)
@@ -78,9 +81,9 @@ func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb
 	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: max(allowed, floor), Floor: floor, MemoryBytes: memory}
 }
 
-// differs reports whether a new limit is worth an entry in the log.
-func differs(limit, old *slimcppb.NameLimit) bool {
+// nameLimitDiffersEnough reports whether a new limit differs enough from the old one to be worth a log entry.
+func nameLimitDiffersEnough(limit, old *slimcppb.NameLimit) bool {
 	far := func(a, b uint64) bool { return max(a, b)-min(a, b) > b/20 }
-	raised := limit.GetAllowed() == limit.GetCapacity() && old.GetAllowed() < old.GetCapacity() // The last step may be small.
+	raised := limit.GetAllowed() == limit.GetCapacity() && old.GetAllowed() < old.GetCapacity() // Propose the last rise, to the full capacity, even if it is small.
 	return far(limit.GetCapacity(), old.GetCapacity()) || far(limit.GetAllowed(), old.GetAllowed()) || raised
 }

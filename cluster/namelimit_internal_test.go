@@ -33,23 +33,23 @@ func fleetWith(t *testing.T, names int, limit *slimcppb.NameLimit) *fsm.View {
 
 func TestAFleetAboveItsFirstLimitKeepsRoomForItsNames(t *testing.T) {
 	const tight, ample = 1 << 20, 1 << 30
-	first := nameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{}), tight, 1, false)
+	first := computeNameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{}), tight, 1, false)
 	if first.GetCapacity() >= 1000 || first.GetAllowed() != 1100 {
 		t.Fatalf("the first limit is %v", first)
 	}
 	for _, names := range []int{10, 1000} {
-		if next := nameLimit(fleetWith(t, names, first), tight, 1, false); differs(next, first) {
+		if next := computeNameLimit(fleetWith(t, names, first), tight, 1, false); nameLimitDiffersEnough(next, first) {
 			t.Errorf("with %d names the limit becomes %v", names, next)
 		}
 	}
-	more := nameLimit(fleetWith(t, 1000, first), ample, 1, false)
+	more := computeNameLimit(fleetWith(t, 1000, first), ample, 1, false)
 	if more.GetAllowed() <= 1100 || more.GetAllowed() > more.GetCapacity() {
 		t.Errorf("with more room the limit becomes %v", more)
 	}
-	if next := nameLimit(fleetWith(t, 1000, more), tight, 1, false); next.GetAllowed() != 1100 {
+	if next := computeNameLimit(fleetWith(t, 1000, more), tight, 1, false); next.GetAllowed() != 1100 {
 		t.Errorf("when that room has gone the limit becomes %v", next)
 	}
-	if next := nameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{Capacity: 2000, Allowed: 1500}), tight, 1, false); next.GetAllowed() != next.GetCapacity() {
+	if next := computeNameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{Capacity: 2000, Allowed: 1500}), tight, 1, false); next.GetAllowed() != next.GetCapacity() {
 		t.Errorf("a fleet that has had a limit gets %v", next)
 	}
 }
@@ -57,7 +57,7 @@ func TestAFleetAboveItsFirstLimitKeepsRoomForItsNames(t *testing.T) {
 func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
 	view := fleetWith(t, 300, &slimcppb.NameLimit{Capacity: 500, Allowed: 300})
 	for arriving, want := range map[bool]uint64{true: 300, false: 450} {
-		if limit := nameLimit(view, 32<<20, 1, arriving); limit.GetAllowed() != want {
+		if limit := computeNameLimit(view, 32<<20, 1, arriving); limit.GetAllowed() != want {
 			t.Errorf("arriving: %t: %v, want %d allowed", arriving, limit, want)
 		}
 	}
@@ -66,7 +66,7 @@ func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
 func TestASmallStepOfTheLimitOnNamesIsWrittenOnlyIfItIsTheLast(t *testing.T) {
 	old := &slimcppb.NameLimit{Capacity: 1000, Allowed: 980}
 	for allowed, want := range map[uint64]bool{900: true, 980: false, 990: false, 1000: true} {
-		if got := differs(&slimcppb.NameLimit{Capacity: 1000, Allowed: allowed}, old); got != want {
+		if got := nameLimitDiffersEnough(&slimcppb.NameLimit{Capacity: 1000, Allowed: allowed}, old); got != want {
 			t.Errorf("from 980 to %d of 1000: %t", allowed, got)
 		}
 	}

@@ -18,54 +18,51 @@ import (
 )
 
 const (
-	// defaultDeadline bounds a call whose context has no deadline.
+	// defaultDeadline is the timeout of a call whose context has no deadline.
 	defaultDeadline = 10 * time.Second
-	// defaultSnapshotThreshold is the number of entries after a snapshot that
-	// makes the next one due.
+	// defaultSnapshotThreshold is the default number of log entries between two snapshots.
 	defaultSnapshotThreshold = 8192
-	// snapshotInterval is how often raft looks whether a snapshot is due; it
-	// draws between one and two of it.
+	// snapshotInterval is how often Raft checks whether a snapshot is due. Raft randomises it to
+	// between one and two times this value.
 	snapshotInterval = 30 * time.Second
-	// trailingLogs entries stay in the log after a snapshot (protocol X6). With
-	// few of them a follower can be sent snapshots for ever (hashicorp/raft#697).
+	// trailingLogs is how many entries stay in the log after a snapshot (protocol X6). With too few, a
+	// follower can be sent snapshots for ever (hashicorp/raft#697).
 	trailingLogs = 100_000
-	// trailingLogsInMemory entries stay in an in-memory log: nobody will ever
-	// read them.
+	// trailingLogsInMemory replaces trailingLogs for an in-memory log, which has no followers that
+	// would read old entries.
 	trailingLogsInMemory = 1024
-	// cachedEntries of the log are kept in memory for the other replicas.
+	// cachedEntries is how many of the newest log entries are cached in memory for replication.
 	cachedEntries = 256
-	// commitTimeout bounds how late followers learn of the last commit when
-	// nothing follows it.
+	// commitTimeout is Raft's CommitTimeout: it bounds how late followers learn of a commit when no
+	// further entry follows.
 	commitTimeout = 20 * time.Millisecond
 	// minTiming is the library's lower bound of each of its timeouts.
 	minTiming = 5 * time.Millisecond
-	// storeLimit is how long one write to the disk may take before the replica
-	// counts as failed.
-	storeLimit = 10 * time.Second
+	// diskWriteTimeout is how long one write to the disk may take before the replica counts as failed.
+	diskWriteTimeout = 10 * time.Second
 )
 
 // Timings are Raft's timeouts, each at least 5 ms. For replicas in one region
 // 500, 500 and 400 ms are a good choice.
 type Timings struct {
-	// Heartbeat is how long a follower waits for its leader; it draws between
-	// one and two of it.
+	// Heartbeat is how long a follower waits for its leader before it starts an election. Raft
+	// randomises it to between one and two times this value.
 	Heartbeat time.Duration
-	// Election is a candidate's retry; at least Heartbeat.
+	// Election is how long a candidate waits before it retries an election; at least Heartbeat.
 	Election time.Duration
-	// LeaderLease is how long a leader goes on without a quorum; at most
-	// Heartbeat.
+	// LeaderLease is how long a leader keeps leading without contact to a quorum; at most Heartbeat.
 	LeaderLease time.Duration
 }
 
-// loneTimings are a lone replica's: nobody else can win its election, so it
-// need not wait long before it holds it.
+// loneTimings are the defaults for a lone replica. It has no rival, so it need not wait long before it
+// elects itself.
 var loneTimings = Timings{
 	Heartbeat:   100 * time.Millisecond,
 	Election:    100 * time.Millisecond,
 	LeaderLease: 100 * time.Millisecond,
 }
 
-// peerTimings are good for replicas in one region.
+// peerTimings are the defaults for a replica with peers. They suit replicas in one region.
 var peerTimings = Timings{
 	Heartbeat:   500 * time.Millisecond,
 	Election:    500 * time.Millisecond,
@@ -74,75 +71,76 @@ var peerTimings = Timings{
 
 // Options configure a replica.
 type Options struct {
-	// Name is the operator's name of the replica: up to 63 letters, digits, dots,
-	// hyphens and underscores. The replica id is drawn from it once.
+	// Name is the operator's name of the replica: up to 63 letters, digits, dots, hyphens and
+	// underscores. The replica id is generated from it once.
 	Name string
-	// Version of the binary, for people.
+	// Version is the version of the binary, for display.
 	Version string
-	// DataDir holds the log, the snapshots and the identity. Empty: everything
-	// is in memory and lost when the process ends.
+	// DataDir is the directory for the log, the snapshots and the identity. If it is empty, everything
+	// is kept in memory and lost when the process ends.
 	DataDir string
-	// Timings default to short ones for a lone replica, which has no rival, and
-	// to 500, 500 and 400 ms for one of several.
+	// Timings are Raft's timeouts. The defaults are short for a lone replica, which has no rival, and
+	// 500, 500 and 400 ms for a replica with peers.
 	Timings Timings
-	// Peers make the replica one of several. Nil: it is alone.
+	// Peers connects the replica to the other replicas of a cluster. If it is nil, the replica runs alone.
 	Peers *Peers
 	// SnapshotThreshold is the number of log entries between snapshots, 8192 if
 	// it is 0.
 	SnapshotThreshold uint64
-	// MaxLogBytes bounds the entries of the log together (protocol X6). 0 stands for
-	// 256 MiB, or for 64 MiB in memory; less than 32 MiB is refused.
+	// MaxLogBytes limits the total size of the log's entries (protocol X6). 0 means 256 MiB, or 64 MiB
+	// for an in-memory log; less than 32 MiB is refused.
 	MaxLogBytes uint64
 	// EncryptionKeys are the ids of the keys with which this replica can decrypt secrets.
 	EncryptionKeys []string
-	// ImportSecret converts the secrets of a snapshot that is restored; nil: they stay.
+	// ImportSecret converts the secrets of a snapshot that is restored. If it is nil, they stay unchanged.
 	ImportSecret fsm.SecretImporter
-	// Now is the clock that stamps commands (protocol D6), time.Now if nil.
+	// Now is the clock from which the leader takes each command's timestamp (protocol D6), time.Now if nil.
 	Now func() time.Time
 	// MemoryLimit returns the bytes that this process may use, 0 if no limit is known. It may be nil.
 	MemoryLimit func() int64
 
-	// Set by tests only.
+	// The fields below are set only by tests.
 	wrapLogs   func(raft.LogStore) raft.LogStore
 	wrapStable func(raft.StableStore) raft.StableStore
-	// wrapTransport is for replicas of a cluster.
+	// wrapTransport is used only by a replica with peers.
 	wrapTransport func(raftnet.Transport) raftnet.Transport
 	trailingLogs  uint64
-	maxLogBytes   uint64        // if not 0, instead of MaxLogBytes
-	commitTimeout time.Duration // if not 0, instead of the constant
-	// lookup returns the IP addresses of a name; nil: the system does, unless Peers.Dial is set.
-	lookup func(ctx context.Context, host string) ([]string, error)
-	// logSizePeriod of the look at the log's size.
+	maxLogBytes   uint64        // if not 0, overrides MaxLogBytes
+	commitTimeout time.Duration // if not 0, overrides the constant commitTimeout
+	// lookupHost returns the IP addresses of a host name. If it is nil, the system's resolver is used,
+	// unless Peers.Dial is set.
+	lookupHost func(ctx context.Context, host string) ([]string, error)
+	// logSizePeriod, if not 0, overrides how often the log's size is checked.
 	logSizePeriod time.Duration
-	// checkpointPeriod of the comparison of states.
+	// checkpointPeriod, if not 0, overrides how often the replicas' states are compared.
 	checkpointPeriod time.Duration
-	// schema of a new cluster, the store's newest if it is 0.
-	schema uint32
-	// failpoints that tests switch off, to see the fault that each is for.
-	without failpoints
+	// initialSchema is the schema of a new cluster. If it is 0, the store's newest schema is used.
+	initialSchema uint32
+	// disabledWorkarounds has the workarounds that a test switches off, to reproduce the bug that each prevents.
+	disabledWorkarounds workarounds
 }
 
-// failpoints are what keeps public faults of the library away; true switches one
-// off.
-type failpoints struct {
-	mainLoopHeartbeats bool // hashicorp/raft#695
-	singleFlight       bool // hashicorp/raft#612
-	readConfirmation   bool // VerifyLeader counts non-voters and old answers
-	earlyElections     bool // The replica does not answer MayStand, like one of 0.4.0.
+// workarounds has a flag for each workaround of a known bug or limit of the Raft library. True switches
+// the workaround off.
+type workarounds struct {
+	mainLoopHeartbeats bool // heartbeats go through Raft's main loop (hashicorp/raft#695)
+	oneAppendInFlight  bool // replication is not pipelined (hashicorp/raft#612)
+	termCheckForReads  bool // reads avoid VerifyLeader, which counts non-voters and old answers
+	earlyElections     bool // if off, the replica acts like version 0.4.0, and does not answer MayStand
 }
 
-var replicaName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
+var replicaNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
-var replicaID = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}-[0-9a-f]{8}$`)
+var replicaIDPattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}-[0-9a-f]{8}$`)
 
 // withDefaults returns the options with all defaults filled in, or an error
 // that names the option, its value and what is accepted.
 func (o Options) withDefaults() (Options, error) {
-	if !replicaName.MatchString(o.Name) {
+	if !replicaNamePattern.MatchString(o.Name) {
 		return o, fmt.Errorf("replica name %q: must be 1 to 63 letters, digits, '.', '-' or '_' and start with a letter or digit", o.Name)
 	}
 	if o.Peers != nil {
-		if err := o.withPeers(); err != nil {
+		if err := o.validatePeers(); err != nil {
 			return o, err
 		}
 		o.Timings = cmp.Or(o.Timings, peerTimings)
@@ -175,8 +173,8 @@ func (o Options) withDefaults() (Options, error) {
 	return o, nil
 }
 
-// withPeers checks what makes the replica one of several.
-func (o Options) withPeers() error {
+// validatePeers checks the options that a replica with peers needs.
+func (o Options) validatePeers() error {
 	host, port, err := net.SplitHostPort(o.Peers.Advertise)
 	switch {
 	case err != nil || host == "" || port == "" || port == "0":
@@ -193,52 +191,52 @@ func (o Options) withPeers() error {
 
 // Peers connect a replica with the others of its cluster.
 type Peers struct {
-	// Listener is that of the cluster port. The replica closes it.
+	// Listener is the listener of the cluster port. The replica closes it.
 	Listener net.Listener
-	// Advertise is the HOST:PORT at which the others reach this replica: a name
-	// rather than an address, since it is resolved for each connection.
+	// Advertise is the HOST:PORT at which the other replicas reach this one. Prefer a host name to an
+	// IP address, since it is resolved for each connection.
 	Advertise string
-	// OperatorPort is the TCP port for operators, which only messages use; "" if there is none.
+	// OperatorPort is the TCP port for operators, or "" if there is none. It is used only in error messages.
 	OperatorPort string
-	// ServerTLS and ClientTLS are mutual; both nil: plaintext. ClientTLS returns the
-	// settings of the next connection, nil while there is no certificate to show.
+	// ServerTLS and ClientTLS configure mutual TLS; if both are nil, the port uses plaintext. ClientTLS
+	// returns the settings for the next connection, or nil while there is no client certificate.
 	ServerTLS *tls.Config
 	ClientTLS func() *tls.Config
-	// Identity binds the certificates to the replicas that use them.
+	// Identity sets which names the certificate of each replica must contain.
 	Identity PeerIdentity
-	// BootstrapExpect replicas, found through Join, form a cluster on their own.
-	// 0: the replica waits for Init or Join.
+	// BootstrapExpect is how many replicas, found through Join, form a cluster automatically. If it is
+	// 0, the replica waits for Init or Join.
 	BootstrapExpect int
-	// Join are HOST:PORT of members or members to be.
+	// Join lists the HOST:PORT of current or future members, through which this replica finds its cluster.
 	Join []string
-	// StrictInit refuses Init unless every address of Join answers.
+	// StrictInit makes Replica.Init fail unless a replica answers at every address of Join.
 	StrictInit bool
 	Autopilot  Autopilot
 	// Dial opens a TCP connection; nil: the system's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Memory is for the calls of other replicas; nil: as much as without a limit of memory.
+	// Memory limits the memory for calls from other replicas. If it is nil, the size for a process
+	// without a memory limit is used.
 	Memory *budget.Memory
-	// MaxHandshakes bounds the connections that nobody has been recognised on yet; 0:
-	// 1024.
+	// MaxHandshakes limits the connections whose caller has not been identified yet. 0 means 1024.
 	MaxHandshakes int
 }
 
-// PeerIdentity binds a replica's certificate to the name in its id. Without it
-// whoever has a certificate of the cluster's authority may speak for any replica.
+// PeerIdentity requires a replica's certificate to contain the replica's name, which is part of its id.
+// Without that check, whoever has a certificate from the cluster's CA can impersonate any replica.
 type PeerIdentity struct {
 	Mode IdentityMode
-	// Names are DNS names or URIs of which a certificate has to hold one. {name} is
-	// the name in the replica's id. They are compared as a whole, without regard to
-	// case; the certificate's common name and wildcards do not count.
+	// Names are DNS names or URIs, of which a certificate must contain one. {name} stands for the name
+	// in the replica's id. They are compared as a whole, ignoring case; the certificate's common name
+	// and wildcards do not count.
 	Names []string
 }
 
-// IdentityMode says what becomes of a replica whose certificate does not bear its name.
+// IdentityMode selects how to treat a replica whose certificate does not contain its name.
 type IdentityMode string
 
-// Modes. The zero value is IdentityOff.
+// The identity modes. The zero value is IdentityOff.
 const (
-	IdentityOff     IdentityMode = ""        // its certificate is not looked at
-	IdentityWarn    IdentityMode = "warn"    // the log names it
-	IdentityRequire IdentityMode = "require" // it is refused
+	IdentityOff     IdentityMode = ""        // names in certificates are not checked
+	IdentityWarn    IdentityMode = "warn"    // a mismatch is logged
+	IdentityRequire IdentityMode = "require" // a replica with a mismatch is refused
 )

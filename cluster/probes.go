@@ -12,7 +12,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// requestAges tells which results of requests are old enough to be forgotten.
+// requestAges samples the applied index over time. The state keeps the results of operators' requests
+// by log index, and the samples show which of them are old enough to be dropped.
 type requestAges struct {
 	samples []requestSample // the oldest first, probePeriod apart
 }
@@ -22,17 +23,17 @@ type requestSample struct {
 	index uint64
 }
 
-// until notes the index of now, and returns the one up to which everything is older
-// than requestMemory; 0 if nothing is.
-func (a *requestAges) until(index uint64) uint64 {
+// expiredUpTo samples the current index, and returns the index up to which all entries are older than
+// requestRetention, or 0 if none is.
+func (a *requestAges) expiredUpTo(index uint64) uint64 {
 	now := time.Now()
 	if n := len(a.samples); n == 0 || now.Sub(a.samples[n-1].at) >= probePeriod {
 		a.samples = append(a.samples, requestSample{at: now, index: index})
 	}
 	var until uint64
-	for len(a.samples) > 0 && now.Sub(a.samples[0].at) >= requestMemory {
+	for len(a.samples) > 0 && now.Sub(a.samples[0].at) >= requestRetention {
 		until = a.samples[0].index
-		if len(a.samples) == 1 || now.Sub(a.samples[1].at) < requestMemory {
+		if len(a.samples) == 1 || now.Sub(a.samples[1].at) < requestRetention {
 			break
 		}
 		a.samples = a.samples[1:]
@@ -40,70 +41,72 @@ func (a *requestAges) until(index uint64) uint64 {
 	return until
 }
 
-// prober proposes probes for one leadership.
+// prober tests, during one leadership, that the leader's commands are still applied. It does so by
+// proposing Probe commands.
 type prober struct {
-	*health
-	peers    probePeers
-	term     uint64
-	progress progress
-	ages     requestAges
-	answers  chan error // of the probe that is under way
-	asked    uint64     // the index when it was proposed
-	noted    time.Time  // a probe that says how far logs reach was proposed
-	failures int
+	*healthMonitor
+	peers             probePeers
+	term              uint64
+	stallTimer        stallTimer
+	requestAges       requestAges
+	probeResult       chan error // receives the result of the probe in flight; nil if there is none
+	indexAtProbe      uint64     // the applied index when the probe was proposed
+	indexesProposedAt time.Time  // when a probe last carried the log indexes that replicas have acknowledged
+	failuresInARow    int
 }
 
-// runProbes shows that this leader's commands are applied, and hands over if they are
-// not, while it leads.
-func (h *health) runProbes(ctx context.Context, term uint64, peers probePeers) {
-	p := &prober{health: h, peers: peers, term: term, progress: newProgress(h.store.View().Index())}
-	defer h.set("")
+// runProbes runs on the leader, and proposes Probe commands to check that its commands are still
+// applied. If they are not, it transfers the leadership.
+func (h *healthMonitor) runProbes(ctx context.Context, term uint64, peers probePeers) {
+	p := &prober{healthMonitor: h, peers: peers, term: term, stallTimer: newStallTimer(h.store.View().Index())}
+	defer h.setProblem("")
 	for ticks := time.Tick(probeTick); ; {
 		select {
 		case <-ticks:
-			p.check(ctx)
-		case err := <-p.answers:
-			p.answers = nil
-			p.settle(ctx, err)
+			p.tick(ctx)
+		case err := <-p.probeResult:
+			p.probeResult = nil
+			p.onProbeResult(ctx, err)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// check measures, and proposes a probe if one is due and none is under way.
-func (p *prober) check(ctx context.Context) {
+// tick updates the leader's health from its progress, and proposes a probe if one is due and none is in flight.
+func (p *prober) tick(ctx context.Context) {
 	view := p.store.View()
-	still := p.progress.tick(view.Index(), p.disk.SinceSnapshotBytes() < probePeriod)
-	if still <= unhealthyAfter {
-		p.set("")
+	stalledFor := p.stallTimer.tick(view.Index(), p.disk.SinceSnapshotBytes() < probePeriod)
+	if stalledFor <= unhealthyAfter {
+		p.setProblem("")
 	} else {
-		p.set(fmt.Sprintf("it leads, and no command was applied for %s", still.Round(time.Second)))
+		p.setProblem(fmt.Sprintf("it leads, and no command was applied for %s", stalledFor.Round(time.Second)))
 	}
-	forget := p.ages.until(view.Index())
+	forget := p.requestAges.expiredUpTo(view.Index())
 	oldest, remembers := view.OldestRequest()
-	confirmed := p.confirmedLogs(view)
+	confirmed := p.newConfirmedIndexes(view)
 	due := remembers && oldest <= forget || len(confirmed) > 0
-	if p.answers != nil || still < probePeriod && !due {
+	if p.probeResult != nil || stalledFor < probePeriod && !due {
 		return
 	}
-	p.asked, p.answers = view.Index(), make(chan error, 1)
-	answers := p.answers
+	p.indexAtProbe, p.probeResult = view.Index(), make(chan error, 1)
+	answers := p.probeResult
 	if len(confirmed) > 0 {
-		p.noted = time.Now()
+		p.indexesProposedAt = time.Now()
 	}
 	command := probeCommand(view.ActiveSchema(), &slimcppb.Probe{ForgetRequests: forget, Confirmed: confirmed})
 	ctx, cancel := context.WithTimeout(ctx, unhealthyAfter)
-	if !p.life.calls.run(func() {
+	if !p.life.blockingCalls.run(func() {
 		defer cancel()
-		answers <- accepted(p.leader.propose(ctx, p.term, command))
+		answers <- proposalError(p.leader.propose(ctx, p.term, command))
 	}) {
 		cancel()
 	}
 }
 
-// probeCommand is a command that changes nothing but what is forgotten. Before the
-// upgrade to schema 2 is finalized it is one of schema 1 that has no effect.
+// probeCommand returns the command for a probe. It only drops old results of operators' requests, and
+// records up to which index each replica has acknowledged the log. Until the upgrade to schema 2 is
+// finalized, it returns a command of schema 1 that has no effect.
 func probeCommand(schema uint32, probe *slimcppb.Probe) *slimcppb.Command {
 	if schema < fsm.HistorySchema {
 		return &slimcppb.Command{Payload: &slimcppb.Command_PurgeTombstones{PurgeTombstones: &slimcppb.PurgeTombstones{}}}
@@ -111,65 +114,70 @@ func probeCommand(schema uint32, probe *slimcppb.Probe) *slimcppb.Command {
 	return &slimcppb.Command{Payload: &slimcppb.Command_Probe{Probe: probe}}
 }
 
-// confirmedLogs returns how far the replicas' logs reach, where it is farther than the state
-// knows; once in a period.
-func (p *prober) confirmedLogs(view *fsm.View) []*slimcppb.ConfirmedIndex {
-	if view.ActiveSchema() < fsm.HistorySchema || time.Since(p.noted) < probePeriod {
+// newConfirmedIndexes returns the log index that each replica has acknowledged, if it is higher than
+// the one stored in the state. It returns nothing if a probe has carried such indexes within the last
+// probePeriod.
+func (p *prober) newConfirmedIndexes(view *fsm.View) []*slimcppb.ConfirmedIndex {
+	if view.ActiveSchema() < fsm.HistorySchema || time.Since(p.indexesProposedAt) < probePeriod {
 		return nil
 	}
-	return slices.DeleteFunc(p.peers.confirmed(p.term), func(log *slimcppb.ConfirmedIndex) bool {
+	return slices.DeleteFunc(p.peers.confirmedIndexes(p.term), func(log *slimcppb.ConfirmedIndex) bool {
 		record, ok := view.Replica(log.GetReplicaId())
 		return !ok || record.Removed || record.Confirmed >= log.GetIndex()
 	})
 }
 
-// settle judges the answer of a probe. One that fails while other commands are applied
-// says that there are too many, not that they are not applied.
-func (p *prober) settle(ctx context.Context, err error) {
-	if err == nil || ctx.Err() != nil || p.store.View().Index() > p.asked {
-		p.failures = 0
+// onProbeResult counts failed probes, and after maxProbeFailures transfers the leadership or stops the
+// replica. A probe that fails while other commands are applied shows overload, not a stall, and does
+// not count.
+func (p *prober) onProbeResult(ctx context.Context, err error) {
+	if err == nil || ctx.Err() != nil || p.store.View().Index() > p.indexAtProbe {
+		p.failuresInARow = 0
 		return
 	}
-	p.failures++
-	p.logger.Warn("a probe of this leader was not applied", "failures", p.failures, "error", err)
-	if p.failures < maxProbeFailures || !p.peers.mayStop(ctx) {
+	p.failuresInARow++
+	p.logger.Warn("a probe of this leader was not applied", "failures", p.failuresInARow, "error", err)
+	if p.failuresInARow < maxProbeFailures || !p.peers.otherLeaderCouldHelp(ctx) {
 		return
 	}
 	p.logger.Warn("this leader applies nothing: transferring the leadership")
-	if _, err := p.peers.transfer(ctx, ""); err == nil || ctx.Err() != nil {
+	if _, err := p.peers.transferLeadership(ctx, ""); err == nil || ctx.Err() != nil {
 		return
 	}
 	p.life.fail(fmt.Errorf("%w for %s", ErrNotApplying, (maxProbeFailures * unhealthyAfter).Round(time.Second)))
 }
 
-// ErrNotApplying stops a leader whose commands are not applied, and which could not hand
-// over. The process has to start again.
+// ErrNotApplying stops a leader whose commands are not applied, and which could not transfer its
+// leadership. The process has to be restarted.
 var ErrNotApplying = errors.New("the leader applied no command")
 
-// probePeers is what a leader's probes need of the other replicas: followers, or alone.
+// probePeers is what the leader's check of its own progress needs from the other replicas. It is
+// implemented by the types clusterProbePeers and loneReplica.
 type probePeers interface {
-	// confirmed returns how far the replicas' logs reach, as the leader of a term knows it.
-	confirmed(term uint64) []*slimcppb.ConfirmedIndex
-	// mayStop reports whether somebody else would lead better: a majority of the voters
-	// answers, and says nothing about a disk of its own that would stop the next leader too.
-	mayStop(ctx context.Context) bool
-	transfer(ctx context.Context, nameOrID string) (to string, err error)
+	// confirmedIndexes returns the last log index that each replica has acknowledged to the leader of a term.
+	confirmedIndexes(term uint64) []*slimcppb.ConfirmedIndex
+	// otherLeaderCouldHelp reports whether a change of leader could help: a majority of the voters answers,
+	// and reports no disk problem that would stop the next leader too.
+	otherLeaderCouldHelp(ctx context.Context) bool
+	transferLeadership(ctx context.Context, nameOrID string) (to string, err error)
 }
 
-// followers implements probePeers for one of several replicas.
-type followers struct {
+// clusterProbePeers implements probePeers for a replica that has peers.
+type clusterProbePeers struct {
 	memberChanges
-	gate         *raftnet.Gate
-	verification *verification
-	survey       *survey
+	gate            *raftnet.Gate
+	leadershipCheck *batchedCall
+	poller          *memberPoller
 }
 
-func (f followers) confirmed(term uint64) []*slimcppb.ConfirmedIndex { return f.gate.Confirmed(term) }
+func (f clusterProbePeers) confirmedIndexes(term uint64) []*slimcppb.ConfirmedIndex {
+	return f.gate.ConfirmedIndexes(term)
+}
 
-func (f followers) mayStop(ctx context.Context) bool {
-	if _, err := f.verification.join(ctx); err != nil {
+func (f clusterProbePeers) otherLeaderCouldHelp(ctx context.Context) bool {
+	if _, err := f.leadershipCheck.do(ctx); err != nil {
 		return false
 	}
-	voters, able := countVoters(f.survey.all(ctx), func(m MemberStatus) bool { return m.BootID != "" && m.DiskProblem == "" })
+	voters, able := countVoters(f.poller.pollAll(ctx), func(m MemberStatus) bool { return m.BootID != "" && m.DiskProblem == "" })
 	return able > voters/2
 }

@@ -14,22 +14,22 @@ import (
 )
 
 const (
-	// quorumInterval is how often a replica without a leader asks who answers.
+	// quorumInterval is how often a replica without a leader polls the voters.
 	quorumInterval = 250 * time.Millisecond
-	// quorumAskTimeout bounds an answer. It is short: callers are told within 2 s, of
-	// which it may take one until a lost leader is noticed.
-	quorumAskTimeout = 500 * time.Millisecond
-	// quorumHold is for how long the quorum has to be lost until callers do not wait
-	// for a leader any more: a replica that is just being started comes back sooner.
-	quorumHold = 250 * time.Millisecond
-	// quorumLogDelay is for how long until the log says so.
+	// quorumPollTimeout is the timeout of one poll of the voters. It is short, since callers should get
+	// an error within 2 s, and noticing the lost leader may take 1 s of that.
+	quorumPollTimeout = 500 * time.Millisecond
+	// quorumLossGrace is how long the quorum must be lost before callers stop waiting for a leader. A
+	// replica that is just starting returns within that time.
+	quorumLossGrace = 250 * time.Millisecond
+	// quorumLogDelay is how long the quorum must be lost before that is logged.
 	quorumLogDelay = 5 * time.Second
 )
 
-// QuorumLostError says that no leader can be elected. It is an ErrNoLeader.
+// QuorumLostError reports that too few voters answer to elect a leader. It matches ErrNoLeader.
 type QuorumLostError struct {
 	Answering, Voters int
-	Missing           []string // who does not answer
+	Missing           []string // ids of the voters that do not answer
 }
 
 func (e *QuorumLostError) Error() string {
@@ -41,95 +41,96 @@ func (e *QuorumLostError) Error() string {
 // Is makes errors.Is(err, ErrNoLeader) true.
 func (e *QuorumLostError) Is(target error) bool { return target == ErrNoLeader }
 
-// quorum is what a replica knows of the quorum while it has no leader.
-type quorum struct {
-	raft     consensus
-	leaders  *leaderWatch
-	survey   *survey
-	draining *atomic.Bool // this replica is shutting down
-	logger   hclog.Logger
+// quorumWatch detects, while this replica has no leader, that too few voters answer to elect one.
+type quorumWatch struct {
+	raft        consensus
+	leaderWatch *leaderWatch
+	poller      *memberPoller
+	draining    *atomic.Bool // true while this replica shuts down
+	logger      hclog.Logger
 
-	mu     sync.Mutex
-	since  time.Time // when it was found lost; zero: it is not
-	logged bool
-	// waiting ends, with the reason, when nobody should wait for a leader.
-	waiting context.Context
-	end     context.CancelCauseFunc
+	mu         sync.Mutex
+	lostSince  time.Time // zero while there is a quorum
+	lossLogged bool
+	// waitCtx is cancelled, with a QuorumLostError as its cause, when callers should stop waiting for a leader.
+	waitCtx    context.Context
+	cancelWait context.CancelCauseFunc
 }
 
-// note keeps what was found between two times: nil if there is a quorum.
-func (q *quorum) note(lost *QuorumLostError, began, now time.Time) {
+// recordPoll stores the result of a poll that ran from began until now. lost is nil if there is a quorum.
+func (q *quorumWatch) recordPoll(lost *QuorumLostError, began, now time.Time) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if lost == nil {
-		q.since = time.Time{}
-		if q.waiting != nil && q.waiting.Err() != nil {
-			q.waiting = nil
+		q.lostSince = time.Time{}
+		if q.waitCtx != nil && q.waitCtx.Err() != nil {
+			q.waitCtx = nil
 		}
 		return
 	}
-	if q.since.IsZero() {
-		q.since = began
+	if q.lostSince.IsZero() {
+		q.lostSince = began
 	}
-	if now.Sub(q.since) >= quorumHold {
-		q.context()
-		q.end(lost)
+	if now.Sub(q.lostSince) >= quorumLossGrace {
+		q.waitContext()
+		q.cancelWait(lost)
 	}
 }
 
-// context returns the one that ends when the quorum is lost. q.mu is held.
-func (q *quorum) context() context.Context {
-	if q.waiting == nil {
-		q.waiting, q.end = context.WithCancelCause(context.Background())
+// waitContext returns the context that is cancelled when the quorum is lost, and creates it if
+// necessary. q.mu is held.
+func (q *quorumWatch) waitContext() context.Context {
+	if q.waitCtx == nil {
+		q.waitCtx, q.cancelWait = context.WithCancelCause(context.Background())
 	}
-	return q.waiting
+	return q.waitCtx
 }
 
-// report says whether there is something for the log.
-func (q *quorum) report(now time.Time) (lost, back bool) {
+// takeUnloggedChange reports whether the loss or the return of the quorum should be logged now. It reports
+// each change once.
+func (q *quorumWatch) takeUnloggedChange(now time.Time) (lost, back bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
-	case q.logged && q.since.IsZero():
-		q.logged = false
+	case q.lossLogged && q.lostSince.IsZero():
+		q.lossLogged = false
 		return false, true
-	case !q.logged && !q.since.IsZero() && now.Sub(q.since) >= quorumLogDelay:
-		q.logged = true
+	case !q.lossLogged && !q.lostSince.IsZero() && now.Sub(q.lostSince) >= quorumLogDelay:
+		q.lossLogged = true
 		return true, false
 	}
 	return false, false
 }
 
-// WhileQuorum returns a context that also ends, with a QuorumLostError as its cause,
-// when no leader can be elected: whoever waits for one is told at once.
+// WhileQuorum returns a context that is also cancelled, with a QuorumLostError as its cause, when no
+// leader can be elected. Callers that wait for a leader then fail at once.
 func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
-	return r.quorum.while(ctx)
+	return r.quorumWatch.whileQuorum(ctx)
 }
 
-func (q *quorum) while(ctx context.Context) (context.Context, context.CancelFunc) {
+func (q *quorumWatch) whileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if q.raft.leaderID() != "" { // the next look may be half a second away
-		q.note(nil, time.Time{}, time.Time{})
+	if q.raft.leaderID() != "" { // A known leader shows that there is a quorum; the next poll may be half a second away.
+		q.recordPoll(nil, time.Time{}, time.Time{})
 	}
 	q.mu.Lock()
-	lost := q.context()
+	lost := q.waitContext()
 	q.mu.Unlock()
 	end := func() { cancel(context.Cause(lost)) }
 	if lost.Err() != nil {
-		end() // AfterFunc calls it in another goroutine, which may be too late
+		end() // AfterFunc would cancel in another goroutine, which may be too late
 	}
 	stop := context.AfterFunc(lost, end)
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// watch asks the other voters whether they are there while this replica has no
-// leader.
-func (q *quorum) watch(ctx context.Context) {
+// watch polls the other voters while this replica has no leader.
+func (q *quorumWatch) watch(ctx context.Context) {
 	sleep.Every(ctx, quorumInterval, func() {
-		// While there is a leader there is nothing to check. The channel is taken first, so
-		// that no change is missed.
-		changed, led := q.leaders.watch(), q.raft.leaderID() != ""
-		q.check(ctx)
+		// While there is a leader, wait for a change instead of polling. Get the channel before reading
+		// the leader, so that no change is missed.
+		changed, led := q.leaderWatch.changedCh(), q.raft.leaderID() != ""
+		q.checkQuorum(ctx)
 		if led {
 			select {
 			case <-changed:
@@ -139,19 +140,19 @@ func (q *quorum) watch(ctx context.Context) {
 	})
 }
 
-// check notes whether there is a quorum, and logs a change.
-func (q *quorum) check(ctx context.Context) {
+// checkQuorum polls the voters, records whether there is a quorum, and logs a change.
+func (q *quorumWatch) checkQuorum(ctx context.Context) {
 	began := time.Now()
-	lost := q.look(ctx)
+	lost := q.pollVoters(ctx)
 	if ctx.Err() != nil {
 		return
 	}
 	now := time.Now()
-	q.note(lost, began, now)
+	q.recordPoll(lost, began, now)
 	if lost != nil && q.draining.Load() {
-		return // the others were stopped, too
+		return // this replica is stopping, and so are the others: do not log the loss
 	}
-	switch lostNow, back := q.report(now); {
+	switch lostNow, back := q.takeUnloggedChange(now); {
 	case lostNow:
 		q.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
 	case back:
@@ -159,16 +160,17 @@ func (q *quorum) check(ctx context.Context) {
 	}
 }
 
-// look says why no leader can be elected, nil if one leads or can be.
-func (q *quorum) look(ctx context.Context) *QuorumLostError {
+// pollVoters returns an error if too few voters answer to elect a leader, and nil if there is a leader
+// or a quorum.
+func (q *quorumWatch) pollVoters(ctx context.Context) *QuorumLostError {
 	if q.raft.leaderID() != "" {
 		return nil
 	}
 	voters := q.raft.voters()
-	ctx, cancel := context.WithTimeout(ctx, quorumAskTimeout)
+	ctx, cancel := context.WithTimeout(ctx, quorumPollTimeout)
 	defer cancel()
 	lost := &QuorumLostError{Voters: len(voters)}
-	for _, status := range q.survey.these(ctx, voters) {
+	for _, status := range q.poller.poll(ctx, voters) {
 		if status.BootID == "" {
 			lost.Missing = append(lost.Missing, status.ReplicaID)
 		}

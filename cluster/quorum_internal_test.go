@@ -11,11 +11,11 @@ import (
 func TestQuorumLostForAMoment(t *testing.T) {
 	lost := &QuorumLostError{Answering: 1, Voters: 3, Missing: []string{"b", "c"}}
 	begin := time.Now()
-	var q quorum
+	var q quorumWatch
 	ended := func() bool {
 		q.mu.Lock()
 		defer q.mu.Unlock()
-		return q.context().Err() != nil
+		return q.waitContext().Err() != nil
 	}
 	for _, step := range []struct {
 		at          time.Duration
@@ -24,10 +24,10 @@ func TestQuorumLostForAMoment(t *testing.T) {
 		said, unsay bool
 	}{
 		{at: 0, lost: lost},
-		{at: quorumHold / 2, lost: nil},
-		{at: quorumHold, lost: lost},
-		{at: 2 * quorumHold, lost: lost, ended: true},
-		{at: 3 * quorumHold, lost: nil},
+		{at: quorumLossGrace / 2, lost: nil},
+		{at: quorumLossGrace, lost: lost},
+		{at: 2 * quorumLossGrace, lost: lost, ended: true},
+		{at: 3 * quorumLossGrace, lost: nil},
 		{at: time.Minute, lost: lost},
 		{at: time.Minute + quorumLogDelay, lost: lost, ended: true, said: true},
 		{at: time.Minute + 2*quorumLogDelay, lost: lost, ended: true},
@@ -35,13 +35,13 @@ func TestQuorumLostForAMoment(t *testing.T) {
 		{at: 3 * time.Minute, lost: nil},
 	} {
 		now := begin.Add(step.at)
-		q.note(step.lost, now, now)
-		said, unsay := q.report(now)
+		q.recordPoll(step.lost, now, now)
+		said, unsay := q.takeUnloggedChange(now)
 		if ended() != step.ended || said != step.said || unsay != step.unsay {
 			t.Errorf("after %v: ended %v, said %v, unsaid %v", step.at, ended(), said, unsay)
 		}
 	}
-	q.note(lost, begin, begin.Add(quorumAskTimeout)) // those who are asked say nothing
+	q.recordPoll(lost, begin, begin.Add(quorumPollTimeout)) // those who are asked say nothing
 	if !ended() {
 		t.Error("a look that lasts as long as the hold does not count for it")
 	}

@@ -8,50 +8,50 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Ready reports whether a leader is known and this replica has applied the log
-// up to that leader's LeaderStarted, and once since it started all that a leader
-// had. One whose state is not to be used never is.
+// Ready reports whether a leader is known, this replica has applied that leader's first command
+// (LeaderStarted), and it has caught up with a leader at least once since it started. A replica whose
+// state must not be served is never ready.
 func (r *Replica) Ready() bool { return r.readiness.ready() }
 
 // WaitReady returns nil once the replica is ready. It returns the context's
 // error, or why the replica has stopped.
 func (r *Replica) WaitReady(ctx context.Context) error { return r.readiness.wait(ctx) }
 
-// readiness decides whether this replica's state may be served. Package server has more
-// conditions for /readyz, and gives the reasons.
+// readiness decides whether this replica's state may be served. Package server adds more conditions for
+// /readyz, and reports the reasons.
 type readiness struct {
-	raft    consensus
-	store   *fsm.Store
-	dir     *datadir.Dir
-	leader  *leader
-	leaders *leaderWatch
-	life    *lifetime
+	raft        consensus
+	store       *fsm.Store
+	dir         *datadir.Dir
+	leader      *leader
+	leaderWatch *leaderWatch
+	life        *lifetime
 
-	caughtUp atomic.Bool // catchUp has returned
+	caughtUp atomic.Bool // true once this replica has caught up with a leader since its start
 }
 
 func (d *readiness) ready() bool {
-	if d.dir.Corruption() != "" {
+	if d.dir.CorruptionReason() != "" {
 		return false
 	}
 	switch d.raft.leaderID() {
 	case "":
 		return false
 	case d.raft.ownID:
-		leading, _ := d.leader.current()
+		leading, _ := d.leader.leadingTerm()
 		return leading
 	default:
 		return d.caughtUp.Load() && d.store.View().LeaderTerm() == d.raft.CurrentTerm()
 	}
 }
 
-// catchUp returns when this boot has applied what the leader had when it was
-// asked, or leads itself. Before that the state may be that of the newest
-// snapshot, whose leader may still lead: a replica that looks ready, and is not
-// (rqlite/rqlite#2633, istio/istio#50058).
+// catchUp returns when this process has applied the log up to a read index of the leader, or leads
+// itself. Until then the state may be just the newest snapshot. Without this wait, a replica whose
+// snapshot names the current leader would look ready although it is behind (rqlite/rqlite#2633,
+// istio/istio#50058).
 func (d *readiness) catchUp(ctx context.Context, leaderIndex func(context.Context) (uint64, error)) {
-	if !d.leaders.until(ctx, func() bool {
-		if leading, _ := d.leader.current(); leading {
+	if !d.leaderWatch.retryUntil(ctx, func() bool {
+		if leading, _ := d.leader.leadingTerm(); leading {
 			return true
 		}
 		patient, cancel := context.WithTimeout(ctx, defaultDeadline)
@@ -62,12 +62,12 @@ func (d *readiness) catchUp(ctx context.Context, leaderIndex func(context.Contex
 		return
 	}
 	d.caughtUp.Store(true)
-	d.leaders.notify()
+	d.leaderWatch.requestRecheck()
 }
 
 func (d *readiness) wait(ctx context.Context) error {
 	for {
-		changed := d.leaders.watch()
+		changed := d.leaderWatch.changedCh()
 		if d.ready() {
 			return nil
 		}

@@ -9,141 +9,139 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// View returns what this replica has applied so far. It never blocks, and it may
-// be behind what the leader has answered.
+// View returns the state that this replica has applied so far. It never blocks, and may lack commands
+// that the leader has already completed.
 func (r *Replica) View() *fsm.View { return r.store.View() }
 
-// Read returns a view that holds every command whose outcome was known to
-// somebody before the read began (protocol X2). A replica that does not lead asks
-// the leader for the index to wait for. While no leader is ready it waits, at
-// most 10 s if the context has no deadline, and returns ErrNoLeader. A read may
-// always be repeated.
-func (r *Replica) Read(ctx context.Context) (*fsm.View, error) { return r.reads.read(ctx) }
+// Read returns a linearizable view: it contains every command that completed before the read began
+// (protocol X2). A follower gets the index to wait for from the leader. While no leader is ready, Read
+// waits, at most 10 s if the context has no deadline, and then returns ErrNoLeader. A read may always
+// be repeated.
+func (r *Replica) Read(ctx context.Context) (*fsm.View, error) { return r.reader.read(ctx) }
 
-// reads makes reads linearizable (protocol X2).
-type reads struct {
-	raft      consensus
-	store     *fsm.Store
-	dir       *datadir.Dir
-	leader    *leader
-	leaders   *leaderWatch
-	readiness *readiness
-	life      *lifetime
-	peers     readPeers
+// linearizableReader serves reads that include every command that completed before the read began, by
+// Raft's read index (protocol X2).
+type linearizableReader struct {
+	raft        consensus
+	store       *fsm.Store
+	dir         *datadir.Dir
+	leader      *leader
+	leaderWatch *leaderWatch
+	readiness   *readiness
+	life        *lifetime
+	peers       readPeers
 
-	verification verification // of this replica's leadership
+	leadershipCheck batchedCall // confirms this replica's leadership
 }
 
-// readPeers is what a read needs of the other replicas: majority, or alone.
+// readPeers is what a linearizable read needs from the other replicas. It is implemented by the types
+// clusterReadPeers and loneReplica.
 type readPeers interface {
-	// confirm returns nil if this replica surely led the term after the call began.
-	confirm(term uint64) error
-	// leaderIndex asks the leader for an index to wait for.
+	// confirmLeadership returns nil if this replica certainly led in the term at some time after the call began.
+	confirmLeadership(term uint64) error
+	// leaderIndex requests a read index from the leader.
 	leaderIndex(ctx context.Context) (uint64, error)
-	// mayRetry waits until a read that failed may succeed; false if it will not.
-	mayRetry(ctx context.Context, changed <-chan struct{}) bool
+	// waitForRetry waits until a failed read is worth retrying. It returns false if a retry cannot succeed.
+	waitForRetry(ctx context.Context, changed <-chan struct{}) bool
 }
 
-func (s *reads) read(ctx context.Context) (*fsm.View, error) {
-	ctx, cancel := withDeadline(ctx)
+func (s *linearizableReader) read(ctx context.Context) (*fsm.View, error) {
+	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
 	defer context.AfterFunc(s.life.ctx, cancel)()
 	for {
 		if s.life.ctx.Err() != nil {
 			return nil, s.life.stopCause()
 		}
-		if reason := s.dir.Corruption(); reason != "" {
+		if reason := s.dir.CorruptionReason(); reason != "" {
 			return nil, fmt.Errorf("%w here: this replica is out of service: %s", ErrNoLeader, reason)
 		}
 		if err := s.readiness.wait(ctx); err != nil {
-			if ctx.Err() != nil && s.raft.isOutside() {
-				err = errOutside
+			if ctx.Err() != nil && s.raft.hasNoCluster() {
+				err = errNotMember
 			} else if ctx.Err() != nil {
 				err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 			}
 			return nil, err
 		}
-		changed := s.leaders.watch()
-		index, err := s.indexToWaitFor(ctx)
+		changed := s.leaderWatch.changedCh()
+		index, err := s.localOrRemoteReadIndex(ctx)
 		if err == nil {
 			err = s.store.WaitApplied(ctx, index)
 		}
 		if err == nil {
 			return s.store.View(), nil
 		}
-		if s.life.ctx.Err() == nil && !s.peers.mayRetry(ctx, changed) {
+		if s.life.ctx.Err() == nil && !s.peers.waitForRetry(ctx, changed) {
 			return nil, err
 		}
 	}
 }
 
-// errOutside is an ErrNoLeader that says why there is none.
-var errOutside = fmt.Errorf("%w: this replica is not a member of a cluster, it waits for init or join", ErrNoLeader)
+// errNotMember is returned, as an ErrNoLeader, by a replica that has not joined a cluster yet.
+var errNotMember = fmt.Errorf("%w: this replica is not a member of a cluster, it waits for init or join", ErrNoLeader)
 
-func (s *reads) indexToWaitFor(ctx context.Context) (uint64, error) {
-	if leading, _ := s.leader.current(); leading {
+func (s *linearizableReader) localOrRemoteReadIndex(ctx context.Context) (uint64, error) {
+	if leading, _ := s.leader.leadingTerm(); leading {
 		index, _, err := s.readIndex(ctx)
 		return index, err
 	}
 	return s.peers.leaderIndex(ctx)
 }
 
-// readIndex returns, on a leader, the index of a state that holds all that was
-// answered before the call.
-func (s *reads) readIndex(ctx context.Context) (index, term uint64, err error) {
-	term, err = s.leader.working()
+// readIndex returns, on the leader, an index that covers every command that completed before the call.
+func (s *linearizableReader) readIndex(ctx context.Context) (index, term uint64, err error) {
+	term, err = s.leader.activeTerm()
 	if err != nil {
 		return 0, 0, err
 	}
-	// The index of the state itself: raft's applied index counts entries that
-	// are only queued for it.
+	// Use the state's own index, since Raft's applied index also counts entries that are only queued
+	// for the state machine.
 	index = s.store.View().Index()
-	confirmed, err := s.verification.join(ctx)
+	confirmed, err := s.leadershipCheck.do(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
-	if leading, now := s.leader.current(); !leading || now != term || confirmed != term {
+	if leading, now := s.leader.leadingTerm(); !leading || now != term || confirmed != term {
 		return 0, 0, ErrNoLeader
 	}
 	return index, term, nil
 }
 
-// verifyLeader returns the term in which this replica surely led after the call
-// began.
-func (s *reads) verifyLeader() (term uint64, err error) {
-	term, err = s.leader.working()
+// verifyLeader returns the term in which this replica certainly led at some time after the call began.
+func (s *linearizableReader) verifyLeader() (term uint64, err error) {
+	term, err = s.leader.activeTerm()
 	if err != nil {
 		return 0, err
 	}
-	return term, s.peers.confirm(term)
+	return term, s.peers.confirmLeadership(term)
 }
 
-// verification lets reads that come while leadership is being verified share
-// the next verification: it starts after all of them have begun, and however
-// many reads wait, there is one call to the library, or to the leader, which
-// answers with the index to wait for.
-type verification struct {
-	calls  *calls
-	verify func() (answer uint64, err error) // an index, or a term
+// batchedCall lets concurrent reads share one call, which confirms the leadership or fetches the
+// leader's read index. Reads that arrive while a call runs share the next call, so the call always
+// starts after each of its reads has begun.
+type batchedCall struct {
+	calls *callTracker
+	call  func() (answer uint64, err error) // returns a read index, or the confirmed term
 
-	mu      sync.Mutex
-	next    *verified
-	running bool
+	mu         sync.Mutex
+	nextResult *callResult
+	running    bool
 }
 
-type verified struct {
+type callResult struct {
 	done   chan struct{}
 	answer uint64 // set before done is closed
 	err    error
 }
 
-// join waits for a verification that starts after this call.
-func (v *verification) join(ctx context.Context) (uint64, error) {
+// do returns the result of a call that starts after do was called.
+func (v *batchedCall) do(ctx context.Context) (uint64, error) {
 	v.mu.Lock()
-	if v.next == nil {
-		v.next = &verified{done: make(chan struct{})}
+	if v.nextResult == nil {
+		v.nextResult = &callResult{done: make(chan struct{})}
 	}
-	mine := v.next
+	mine := v.nextResult
 	if !v.running {
 		v.running = v.calls.run(v.loop)
 	}
@@ -160,17 +158,17 @@ func (v *verification) join(ctx context.Context) (uint64, error) {
 	}
 }
 
-// loop verifies until nobody waits.
-func (v *verification) loop() {
+// loop makes one call after another until no read is waiting.
+func (v *batchedCall) loop() {
 	for {
 		v.mu.Lock()
-		mine := v.next
-		v.next, v.running = nil, mine != nil
+		mine := v.nextResult
+		v.nextResult, v.running = nil, mine != nil
 		v.mu.Unlock()
 		if mine == nil {
 			return
 		}
-		mine.answer, mine.err = v.verify()
+		mine.answer, mine.err = v.call()
 		close(mine.done)
 	}
 }

@@ -24,7 +24,7 @@ func TestAReadIndexIsNeverZero(t *testing.T) {
 		t.Fatal(err)
 	}
 	leadership := replica.leader.leadership
-	_, term := leadership.current()
+	_, term := leadership.leadingTerm()
 	ctx, cancel := context.WithCancel(t.Context())
 	var flipping sync.WaitGroup
 	defer flipping.Wait()
@@ -39,7 +39,7 @@ func TestAReadIndexIsNeverZero(t *testing.T) {
 	impatient, stop := context.WithCancel(ctx)
 	stop() // no call waits for a confirmation, so that there are many
 	for range 200_000 {
-		if index, _, err := replica.reads.readIndex(impatient); index == 0 && err == nil {
+		if index, _, err := replica.reader.readIndex(impatient); index == 0 && err == nil {
 			t.Fatal("index 0 and no error")
 		}
 	}

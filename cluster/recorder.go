@@ -13,58 +13,62 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// recorder keeps what the state has of this replica up to date. One goroutine uses it.
-type recorder struct {
-	store    *fsm.Store
-	dir      *datadir.Dir
-	keys     *datadir.Keys
-	peers    *Peers
-	life     *lifetime
-	own      func() *slimcppb.RecordReplica
-	propose  func(context.Context, *slimcppb.Command) (fsm.Result, error)
-	snapshot func(context.Context) error
-	repeated hclog.Logger
+// recordUpdater keeps this replica's record in the replicated state (its address, version, schema and
+// boot id) up to date. Only one goroutine uses it.
+type recordUpdater struct {
+	store            *fsm.Store
+	dir              *datadir.Dir
+	keys             *datadir.Keys
+	peers            *Peers
+	life             *lifetime
+	ownRecordCommand func() *slimcppb.RecordReplica
+	propose          func(context.Context, *slimcppb.Command) (fsm.Result, error)
+	takeSnapshot     func(context.Context) error
+	limitedLogger    hclog.Logger
 
-	recorded recordedUnder
+	lastInputs recordInputs
 }
 
-// update records this replica if something has changed that its record depends on.
-func (c *recorder) update(ctx context.Context) {
+// proposeIfInputsChanged proposes this replica's record in the replicated state again if the
+// generation, the schema or the newest membership key has changed.
+func (c *recordUpdater) proposeIfInputsChanged(ctx context.Context) {
 	view := c.store.View()
-	under := recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: c.keys.Newest()}
-	if c.recorded == under {
+	under := recordInputs{generation: view.Generation(), schema: view.ActiveSchema(), newestKeyIndex: c.keys.Newest()}
+	if c.lastInputs == under {
 		return
 	}
-	if c.recorded.schema != 0 && c.recorded.schema < under.schema {
-		c.snapshotUpgrade(ctx)
+	if c.lastInputs.schema != 0 && c.lastInputs.schema < under.schema {
+		c.snapshotAfterUpgrade(ctx)
 	}
-	if c.record(ctx) {
-		c.recorded = under
+	if c.proposeRecord(ctx) {
+		c.lastInputs = under
 	}
 }
 
-// recordedUnder is what decides what the state has of this replica: a restore brings an
-// earlier record back, and a newer schema takes more into it.
-type recordedUnder struct {
-	generation uint64
-	schema     uint32
-	key        uint64 // the newest membership key
+// recordInputs are the values whose change may make this replica's record in the replicated state
+// stale: a restore brings an earlier record back, and a newer schema stores more fields.
+type recordInputs struct {
+	generation     uint64
+	schema         uint32
+	newestKeyIndex uint64 // of the membership keys, with which replicas prove that they are members
 }
 
-// record notes in the state what this replica is.
-func (c *recorder) record(ctx context.Context) bool {
-	own := c.own()
+// proposeRecord proposes a command that stores this replica's address, version and boot id in the
+// replicated state, unless the state already has them. It reports whether the state is up to date.
+func (c *recordUpdater) proposeRecord(ctx context.Context) bool {
+	own := c.ownRecordCommand()
 	own.Address, own.MembershipKey = c.peers.Advertise, c.keys.Newest()
 	known, ok := c.store.View().Replica(own.GetReplicaId())
 	if ok && known.BootID == own.GetBootId() && known.Address == own.GetAddress() && known.MembershipKey >= own.GetMembershipKey() &&
-		(known.Boots == c.dir.Boots() || c.store.View().ActiveSchema() < fsm.HistorySchema) {
+		(known.Boots == c.dir.BootCount() || c.store.View().ActiveSchema() < fsm.HistorySchema) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
 	defer cancel()
 	command := recordCommand(own)
-	// No operator's command puts a join by the configuration into the history. The leader may have
-	// begun the record, without an address.
+	// Name this replica as the caller of its first record, so that the audit history shows the join: a
+	// join through the join list has no operator's command. The leader may already have created the
+	// record, without an address.
 	if (!ok || known.Address == "") && len(c.peers.Join) > 0 {
 		command.Caller = &slimcppb.Caller{
 			Identity: own.GetReplicaId(), Proof: "replica", Address: c.peers.Advertise, Action: "join cluster", Subject: "replica=" + own.GetReplicaId(),
@@ -73,18 +77,19 @@ func (c *recorder) record(ctx context.Context) bool {
 	result, err := c.propose(ctx, command)
 	switch {
 	case errors.Is(result.Err, fsm.ErrReplicaRemoved):
-		c.life.dismiss(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
+		c.life.recordRemovalAndFail(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
 	case errors.Is(result.Err, fsm.ErrEarlierStart):
 		c.life.fail(fmt.Errorf("%w: %w", ErrDuplicate, result.Err))
 	}
 	return err == nil && result.Err == nil
 }
 
-// snapshotUpgrade puts the new schema where an older binary finds it at its start, and
-// stops. No leader would tell it, because it cannot prove its membership.
-func (c *recorder) snapshotUpgrade(ctx context.Context) {
-	if err := c.snapshot(ctx); err != nil {
-		c.repeated.Warn("could not take a snapshot after the upgrade", "error", err)
+// snapshotAfterUpgrade writes a snapshot with the new schema. If an older binary is started on this
+// data directory, it finds that snapshot and stops. It would not learn of the upgrade from a leader,
+// because it cannot prove its membership.
+func (c *recordUpdater) snapshotAfterUpgrade(ctx context.Context) {
+	if err := c.takeSnapshot(ctx); err != nil {
+		c.limitedLogger.Warn("could not take a snapshot after the upgrade", "error", err)
 	}
 }
 

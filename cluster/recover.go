@@ -20,45 +20,45 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// RecoverOptions say which data directory to recover a cluster from.
+// RecoverOptions configure Recover.
 type RecoverOptions struct {
 	DataDir string
 	// Advertise is the HOST:PORT of the replica, as in its configuration.
 	Advertise string
-	// DryRun only says what would be done.
+	// DryRun makes Recover report what it would do, without changing anything.
 	DryRun bool
 	Logger hclog.Logger
 }
 
-// Recovery says what a recovery found and did.
+// Recovery describes what Recover found and did.
 type Recovery struct {
 	ReplicaID string
 	ClusterID string
-	// Members of the configuration that is given up.
+	// Members are the members of the old Raft configuration, which the recovery replaces.
 	Members []Member
-	// LastIndex of what is kept of the log. What is not known to be committed counts
-	// as committed.
+	// LastIndex is the index of the last log entry that is kept. All kept entries count as committed,
+	// even those not known to be.
 	LastIndex uint64
-	// Cut is how many entries behind LastIndex are given up since the first of them
-	// cannot be read, which CutReason says; 0: none.
+	// Cut is how many entries after LastIndex are dropped because the first of them cannot be read.
+	// CutReason has the error.
 	Cut       uint64
 	CutReason string
 	State     fsm.SnapshotInfo
-	// Backup is the copy of the data directory; empty after a dry run.
+	// Backup is the path of the copy of the data directory; empty after a dry run.
 	Backup string
 }
 
-// Recover makes the replica of a data directory the only member of its cluster
-// when a quorum is lost for good. The replica must not run. A copy of the
-// directory is made first. The state gets a new generation, and the ids of the
-// other members are barred: they set their data aside and join anew. Should they
-// go on as a cluster of their own, there are two. Entries from the first one on
-// that cannot be read are cut off. The error is ErrRemoved for a replica that was
-// removed before: it would be a second cluster beside the one that goes on. Run by
-// root, it leaves everything to the owner of the directory.
+// Recover makes the replica of a data directory the only member of its cluster, after the quorum is
+// lost permanently. The replica must not be running. The directory is copied first.
+//
+// The state gets a new generation, and the ids of the other members are barred: they must set their
+// data aside and join again. If they keep running as a cluster, there are two clusters. The first
+// unreadable entry and all later ones are dropped. For a replica that was removed earlier, Recover
+// returns ErrRemoved, since it would form a second cluster beside the running one. When run by root, it
+// leaves all files owned by the owner of the directory.
 func Recover(ctx context.Context, options RecoverOptions) (recovery Recovery, err error) {
 	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
-	stopped, err := datadir.Take(options.DataDir)
+	stopped, err := datadir.LockStopped(options.DataDir)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -71,7 +71,7 @@ func Recover(ctx context.Context, options RecoverOptions) (recovery Recovery, er
 	if err := stopped.Copy(recovery.Backup); err != nil {
 		return recovery, fmt.Errorf("copy the data directory: %w", err)
 	}
-	if err := carryOut(stopped, &recovery, options); err != nil {
+	if err := executeRecovery(stopped, &recovery, options); err != nil {
 		return recovery, fmt.Errorf("%w (a copy is in %s)", err, recovery.Backup)
 	}
 	return recovery, nil
@@ -87,8 +87,8 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 	if recovery.ClusterID == "" {
 		return recovery, fmt.Errorf("%w: %s is not a member of a cluster", ErrDataDir, recovery.ReplicaID)
 	}
-	if stopped.Removed() {
-		return recovery, errNotToBeRecovered(recovery)
+	if stopped.WasRemoved() {
+		return recovery, errRecoverRemoved(recovery)
 	}
 	if err := stopped.CheckState(); err != nil {
 		return recovery, err
@@ -97,42 +97,42 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 	if err != nil {
 		return recovery, err
 	}
-	found, err := replay(dir)
+	found, err := replayDataDir(dir)
 	if err := errors.Join(err, dir.Close()); err != nil {
-		return recovery, storeFailed(err)
+		return recovery, asStoreFailure(err)
 	}
-	recovery.LastIndex, recovery.Cut, recovery.CutReason = found.last, found.cut, found.cutReason
+	recovery.LastIndex, recovery.Cut, recovery.CutReason = found.lastIndex, found.droppedEntries, found.dropReason
 	recovery.Members = membersOf(found.configuration)
-	_, member := raftnet.ServerOf(found.configuration.Servers, recovery.ReplicaID)
+	_, member := raftnet.FindServer(found.configuration.Servers, recovery.ReplicaID)
 	if !member || found.store.View().ReplicaRemoved(recovery.ReplicaID) {
-		return recovery, errNotToBeRecovered(recovery)
+		return recovery, errRecoverRemoved(recovery)
 	}
 	return recovery, nil
 }
 
-func errNotToBeRecovered(found Recovery) error {
+func errRecoverRemoved(found Recovery) error {
 	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join anew", ErrRemoved, found.ClusterID, found.ReplicaID)
 }
 
-// replayed is what the files of a replica come to.
-type replayed struct {
-	store         *fsm.Store
-	configuration raft.Configuration
-	last          uint64 // index of the last entry that can be read
-	cut           uint64 // entries behind it
-	cutReason     string
+// replayResult is the result of replaying a replica's snapshot and log.
+type replayResult struct {
+	store          *fsm.Store
+	configuration  raft.Configuration
+	lastIndex      uint64 // index of the last entry that can be read
+	droppedEntries uint64 // entries after lastIndex
+	dropReason     string
 }
 
-// replay goes through the files as raft.RecoverCluster will do it.
-func replay(dir *datadir.Dir) (found replayed, err error) {
+// replayDataDir rebuilds the state from the snapshot and the log, as raft.RecoverCluster will, but writes nothing.
+func replayDataDir(dir *datadir.Dir) (found replayResult, err error) {
 	defer func() {
-		if reason := recover(); reason != nil { // the libraries', over what no checksum covers
+		if reason := recover(); reason != nil { // the libraries panic on damage that no checksum covers
 			err = fmt.Errorf("the log cannot be read: %v", reason)
 		}
 	}()
 	found.store = fsm.New()
-	machine := &stateMachine{store: found.store, fail: func(error) {}, leaderStarted: func() {}}
-	if err := found.restore(dir, machine); err != nil {
+	machine := &stateMachine{store: found.store, fail: func(error) {}, onLeaderStarted: func() {}}
+	if err := found.restoreNewestSnapshot(dir, machine); err != nil {
 		return found, err
 	}
 	first, err := dir.Log.Logs.FirstIndex()
@@ -143,13 +143,13 @@ func replay(dir *datadir.Dir) (found replayed, err error) {
 	if err != nil {
 		return found, err
 	}
-	if end > found.last && first > found.last+1 {
-		return found, fmt.Errorf("the log begins at index %d, and the snapshot ends at index %d", first, found.last)
+	if end > found.lastIndex && first > found.lastIndex+1 {
+		return found, fmt.Errorf("the log begins at index %d, and the snapshot ends at index %d", first, found.lastIndex)
 	}
-	for index := found.last + 1; index <= end; index++ {
+	for index := found.lastIndex + 1; index <= end; index++ {
 		var entry raft.Log
 		if err := dir.Log.Logs.GetLog(index, &entry); err != nil {
-			found.cut, found.cutReason = end-index+1, fmt.Sprintf("entry %d cannot be read: %v", index, err)
+			found.droppedEntries, found.dropReason = end-index+1, fmt.Sprintf("entry %d cannot be read: %v", index, err)
 			return found, nil
 		}
 		switch entry.Type {
@@ -158,16 +158,16 @@ func replay(dir *datadir.Dir) (found replayed, err error) {
 		case raft.LogConfiguration:
 			found.configuration = raft.DecodeConfiguration(entry.Data)
 		}
-		if machine.stopped != nil {
-			return found, machine.stopped
+		if machine.stopErr != nil {
+			return found, machine.stopErr
 		}
-		found.last = index
+		found.lastIndex = index
 	}
 	return found, nil
 }
 
-// restore begins with the newest snapshot that is whole.
-func (s *replayed) restore(dir *datadir.Dir, machine *stateMachine) error {
+// restoreNewestSnapshot restores the newest snapshot that can be read into the state machine.
+func (s *replayResult) restoreNewestSnapshot(dir *datadir.Dir, machine *stateMachine) error {
 	snapshots, err := dir.Snapshots.List()
 	if err != nil {
 		return err
@@ -178,11 +178,11 @@ func (s *replayed) restore(dir *datadir.Dir, machine *stateMachine) error {
 			continue
 		}
 		err = errors.Join(machine.Restore(content), content.Close())
-		if machine.stopped != nil {
-			return machine.stopped
+		if machine.stopErr != nil {
+			return machine.stopErr
 		}
 		if err == nil {
-			s.configuration, s.last = snapshot.Configuration, snapshot.Index
+			s.configuration, s.lastIndex = snapshot.Configuration, snapshot.Index
 			return nil
 		}
 	}
@@ -192,45 +192,46 @@ func (s *replayed) restore(dir *datadir.Dir, machine *stateMachine) error {
 	return nil
 }
 
-// carryOut does what was planned.
-func carryOut(stopped *datadir.Stopped, recovery *Recovery, options RecoverOptions) (err error) {
+// executeRecovery rewrites the data directory as planRecovery has planned.
+func executeRecovery(stopped *datadir.Stopped, recovery *Recovery, options RecoverOptions) (err error) {
 	dir, err := stopped.Open(false, options.Logger)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, dir.Close()) }()
-	if err := stopped.Accept(recovery.LastIndex); err != nil {
-		return storeFailed(err)
+	if err := stopped.AcceptLogUpTo(recovery.LastIndex); err != nil {
+		return asStoreFailure(err)
 	}
 	if recovery.Cut > 0 {
 		if err := dir.Log.Logs.DeleteRange(recovery.LastIndex+1, recovery.LastIndex+recovery.Cut); err != nil {
-			return storeFailed(err)
+			return asStoreFailure(err)
 		}
 	}
 	config := raft.DefaultConfig()
 	config.LocalID, config.Logger = raft.ServerID(recovery.ReplicaID), options.Logger
 	_, transport := raft.NewInmemTransport(raft.ServerAddress(options.Advertise))
-	machine := &recoveredMachine{
-		stateMachine: stateMachine{store: fsm.New(), fail: func(error) {}, leaderStarted: func() {}},
-		members:      recovery.Members, survivor: recovery.ReplicaID,
+	machine := &recoveryStateMachine{
+		stateMachine:  stateMachine{store: fsm.New(), fail: func(error) {}, onLeaderStarted: func() {}},
+		formerMembers: recovery.Members, survivorID: recovery.ReplicaID,
 	}
 	err = raft.RecoverCluster(config, machine, dir.Log.Logs, dir.Log.Stable, dir.Snapshots, transport, raft.Configuration{
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(options.Advertise)}},
 	})
-	if err := cmp.Or(machine.stopped, err); err != nil {
-		return storeFailed(err)
+	if err := cmp.Or(machine.stopErr, err); err != nil {
+		return asStoreFailure(err)
 	}
-	// The next start takes the keys from the recovered state. After a failure the replica
-	// needs the old ones to rejoin.
-	if err := stopped.ForgetKeys(); err != nil {
-		return storeFailed(err)
+	// Delete the file of membership keys last. The next start takes the keys from the recovered state,
+	// but after a failed recovery the replica needs the old keys to prove its membership.
+	if err := stopped.DeleteKeysFile(); err != nil {
+		return asStoreFailure(err)
 	}
 	recovery.State = machine.info
 	return nil
 }
 
-// storeFailed makes an error ErrStoreFailed, or leaves it what it is already.
-func storeFailed(err error) error {
+// asStoreFailure wraps an error in ErrStoreFailed, unless it already is ErrStoreFailed,
+// ErrUnknownSchema or ErrDataDir.
+func asStoreFailure(err error) error {
 	for _, known := range []error{ErrStoreFailed, ErrUnknownSchema, ErrDataDir} {
 		if errors.Is(err, known) {
 			return err
@@ -239,21 +240,21 @@ func storeFailed(err error) error {
 	return fmt.Errorf("%w: %w", ErrStoreFailed, err)
 }
 
-// recoveredMachine replays the log, and snapshots what comes of it as the state of
-// a new generation.
-type recoveredMachine struct {
+// recoveryStateMachine is the state machine of a recovery. It replays the log, and its snapshot has the
+// resulting state under a new generation.
+type recoveryStateMachine struct {
 	stateMachine
-	members  []Member
-	survivor string
-	info     fsm.SnapshotInfo
+	formerMembers []Member
+	survivorID    string
+	info          fsm.SnapshotInfo
 }
 
 // Snapshot implements raft.FSM.
-func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
-	if m.stopped != nil {
-		return nil, m.stopped
+func (m *recoveryStateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	if m.stopErr != nil {
+		return nil, m.stopErr
 	}
-	m.denyOthers()
+	m.barOtherMembers()
 	var state, rewritten bytes.Buffer
 	if err := m.store.Capture().Write(&state); err != nil {
 		return nil, err
@@ -270,15 +271,15 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	}), nil
 }
 
-// denyOthers removes the other members from the state, and notes the recovery in the
-// history, as the last entry of the old generation:
-// at the index and in the term of the last one.
-func (m *recoveredMachine) denyOthers() {
+// barOtherMembers removes the other members from the state, and records the recovery in the audit
+// history. It applies these commands as the last entry of the old generation, with the index and term
+// of the last replayed entry.
+func (m *recoveryStateMachine) barOtherMembers() {
 	view := m.store.View()
 	entry := &slimcppb.Entry{}
 	var removed []string
-	for _, member := range m.members {
-		if member.ReplicaID == m.survivor {
+	for _, member := range m.formerMembers {
+		if member.ReplicaID == m.survivorID {
 			continue
 		}
 		removed = append(removed, member.ReplicaID)
@@ -291,8 +292,8 @@ func (m *recoveredMachine) denyOthers() {
 		entry.Commands = append(entry.Commands, &slimcppb.Command{
 			Schema: fsm.HistorySchema, Generation: view.Generation(), Term: view.Term(), TimeUnixNanos: time.Now().UnixNano(),
 			Caller: &slimcppb.Caller{
-				Identity: m.survivor, Proof: "replica", Action: "recover cluster",
-				Subject: "replica=" + m.survivor + " removed=" + strings.Join(removed, ","),
+				Identity: m.survivorID, Proof: "replica", Action: "recover cluster",
+				Subject: "replica=" + m.survivorID + " removed=" + strings.Join(removed, ","),
 			},
 			Payload: &slimcppb.Command_Note{Note: &slimcppb.Note{}},
 		})

@@ -15,74 +15,76 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Replica is one Raft replica, alone or one of several. All methods may be called by any
-// goroutine. It holds its parts together, and none of them knows it.
+// Replica is one Raft replica, alone or in a cluster. All methods are safe for concurrent use. It owns
+// its parts, and no part refers back to it.
 type Replica struct {
-	options  Options
-	peers    *Peers // empty for a lone replica
-	bootID   string
-	logger   hclog.Logger
-	repeated hclog.Logger // for what loops say each time: one line of a kind in a minute
+	options       Options
+	peers         *Peers // empty for a lone replica
+	bootID        string
+	logger        hclog.Logger
+	limitedLogger hclog.Logger // for messages that loops repeat: logs each kind once a minute
 
-	// These parts are there before Raft starts.
-	store        *fsm.Store
-	dir          *datadir.Dir
-	life         *lifetime
-	leaders      *leaderWatch
-	changes      *changeLock
-	certificates trust.Certificates
-	dials        dials
-	hashes       stateHashes
-	reports      reports
-	obstacles    atomic.Pointer[joinObstacles]
+	// These parts are created before Raft starts.
+	store         *fsm.Store
+	dir           *datadir.Dir
+	life          *lifetime
+	leaderWatch   *leaderWatch
+	changeLock    *changeLock
+	certificates  trust.Certificates
+	dials         dialMonitor
+	stateHashes   stateHashes
+	statusSources statusSources
+	joinObstacles atomic.Pointer[joinObstacles]
 
 	// These parts need Raft.
-	raft        consensus
-	leader      *leader
-	toLeader    toLeader
-	log         *logKeeper
-	readiness   *readiness
-	reads       *reads
-	survey      *survey
-	quorum      *quorum
-	health      *health
-	checkpoints *checkpoints
+	raft          consensus
+	leader        *leader
+	leaderClient  leaderClient
+	logKeeper     *logKeeper
+	readiness     *readiness
+	reader        *linearizableReader
+	poller        *memberPoller
+	quorumWatch   *quorumWatch
+	health        *healthMonitor
+	stateComparer *stateComparer
 
-	// These differ for a lone replica.
-	network   network
-	proposals proposals
-	members   memberChanges
-	// earlyElections returns how many this replica has begun.
-	earlyElections func() uint64
+	// These parts are interfaces, since a lone replica has its own implementation of them.
+	network       network
+	proposals     proposalSink
+	memberChanges memberChanges
+	// countEarlyElections returns how many elections this replica has begun before Raft's timeouts,
+	// because the leader's process had died.
+	countEarlyElections func() uint64
 
-	restoring sync.Mutex // held while a snapshot is received and installed
-	running   running
+	restoreMu sync.Mutex // held while a snapshot is received and installed
+	shutdown  shutdownState
 }
 
-// running is what Shutdown has to end, in this order.
-type running struct {
-	stopWork  context.CancelFunc
-	work      sync.WaitGroup // leader.lead
-	stopRaft  func() raft.Future
-	raftEnded chan struct{}
-	stopWatch context.CancelFunc
-	watch     sync.WaitGroup // all other goroutines of the parts
+// shutdownState has what Shutdown must stop, in this order, and the progress of the shutdown.
+type shutdownState struct {
+	stopLeaderWork context.CancelFunc
+	leaderWork     sync.WaitGroup // the goroutine of leader.runLeaderships
+	stopRaft       func() raft.Future
+	raftEnded      chan struct{}
+	stopWatchers   context.CancelFunc
+	watchers       sync.WaitGroup // all other goroutines of the parts
 
-	closing sync.Once    // starts shutDown
-	step    atomic.Value // string: what shutDown waits for
-	closed  chan struct{}
-	err     error // set before closed is closed
+	once        sync.Once    // starts runShutdown
+	currentStep atomic.Value // string: the step of the shutdown that is being waited for
+	done        chan struct{}
+	err         error // set before done is closed
 }
 
-// supervise takes a failed replica out of service: its leadership ends, callers
-// are answered, Raft is told to stop. What hangs is not waited for.
-func (r *Replica) supervise(ctx context.Context) {
+// stopOnFailure waits for the replica to fail, and then takes it out of service: it ends the
+// leadership, fails the pending proposals and starts Raft's shutdown. It does not wait for anything
+// that may hang.
+func (r *Replica) stopOnFailure(ctx context.Context) {
 	select {
-	case <-r.life.failed.Done():
-		r.endWork()
-		r.leader.proposer.Abandon(r.life.err())
-		r.running.stopRaft()
-		r.life.end()
+	case <-r.life.failedCtx.Done():
+		r.endLeaderWork()
+		r.leader.proposer.Abandon(r.life.failure())
+		r.shutdown.stopRaft()
+		r.life.cancel()
 	case <-ctx.Done():
 	}
 }
@@ -90,75 +92,75 @@ func (r *Replica) supervise(ctx context.Context) {
 // Done is closed when the replica has failed or shuts down.
 func (r *Replica) Done() <-chan struct{} { return r.life.ctx.Done() }
 
-// Err returns why the replica cannot go on. The error wraps one of ErrUnknownSchema,
-// ErrStoreFailed, ErrWrongCluster, ErrRemoved, ErrDuplicate, ErrTransferStuck,
-// ErrRestoreOpen, ErrWorkStuck and ErrNotApplying. It is nil for a replica that runs or was shut down.
-func (r *Replica) Err() error { return r.life.err() }
+// Err returns why the replica has failed. The error wraps one of ErrUnknownSchema, ErrStoreFailed,
+// ErrWrongCluster, ErrRemoved, ErrDuplicate, ErrTransferStuck, ErrRestoreOpen, ErrWorkStuck and
+// ErrNotApplying. It is nil for a replica that runs or was shut down.
+func (r *Replica) Err() error { return r.life.failure() }
 
-// ReplicaID returns the id that was drawn with the data directory: the name and
-// eight hexadecimal digits.
+// ReplicaID returns the id that was generated when the data directory was created: the name and eight
+// hexadecimal digits.
 func (r *Replica) ReplicaID() string { return r.dir.ReplicaID() }
 
-// BootID returns the id of this run of the process (protocol S1).
+// BootID returns the random id of this run of the process, which distinguishes it from earlier starts
+// of the replica (protocol S1).
 func (r *Replica) BootID() string { return r.bootID }
 
 // ClusterID returns the id of the cluster, empty until it is initialised.
 func (r *Replica) ClusterID() string { return r.dir.ClusterID() }
 
-// Shutdown ends the leader's work, then Raft, then closes the files, and
-// returns when all that is done or with the context's error. It may be called
-// more than once. Callers of other methods get ErrShutdown or
-// ErrUnknownOutcome. When the context has ended something hangs, which the error
-// names, and the process should exit.
+// Shutdown ends the leader's work, then Raft, then closes the files, and returns when all that is done
+// or with the context's error. It may be called more than once. Callers of other methods get
+// ErrShutdown or ErrUnknownOutcome. If the context ends first, the error names the step that hangs, and
+// the process should exit.
 func (r *Replica) Shutdown(ctx context.Context) error {
-	r.running.closing.Do(func() {
-		r.running.step.Store("the leader's work")
-		go r.shutDown()
+	r.shutdown.once.Do(func() {
+		r.shutdown.currentStep.Store("the leader's work")
+		go r.runShutdown()
 	})
 	select {
-	case <-r.running.closed:
-		return r.running.err
+	case <-r.shutdown.done:
+		return r.shutdown.err
 	case <-ctx.Done():
-		return fmt.Errorf("shutdown still waits for %v: %w", r.running.step.Load(), ctx.Err())
+		return fmt.Errorf("shutdown still waits for %v: %w", r.shutdown.currentStep.Load(), ctx.Err())
 	}
 }
 
-// shutDown blocks as long as anything hangs.
-func (r *Replica) shutDown() {
-	defer close(r.running.closed)
-	r.endWork()
-	r.running.work.Wait()
-	r.life.end()
+// runShutdown stops the parts in order. It has no timeout, and blocks for as long as any step hangs.
+func (r *Replica) runShutdown() {
+	defer close(r.shutdown.done)
+	r.endLeaderWork()
+	r.shutdown.leaderWork.Wait()
+	r.life.cancel()
 
-	r.running.step.Store("answers from raft")
+	r.shutdown.currentStep.Store("answers from raft")
 	r.proposals.Stop(ErrShutdown)
-	if r.life.err() == nil {
-		// Futures that are with Raft when it shuts down are never answered. A
-		// failed replica has shut it down already.
+	if r.life.failure() == nil {
+		// Wait for pending Raft futures first, since they never complete once Raft has shut down. A
+		// failed replica has shut Raft down already.
 		r.leader.proposer.Drain()
-		r.life.calls.close()
+		r.life.blockingCalls.close()
 	}
-	r.running.step.Store("raft")
-	_ = r.running.stopRaft().Error()
-	close(r.running.raftEnded)
-	r.running.stopWatch()
+	r.shutdown.currentStep.Store("raft")
+	_ = r.shutdown.stopRaft().Error()
+	close(r.shutdown.raftEnded)
+	r.shutdown.stopWatchers()
 	r.network.StopServing()
-	r.running.watch.Wait()
+	r.shutdown.watchers.Wait()
 
-	r.running.step.Store("the files")
+	r.shutdown.currentStep.Store("the files")
 	if err := r.closeFiles(); err != nil {
-		r.running.err = fmt.Errorf("%w: %w", ErrStoreFailed, err)
+		r.shutdown.err = fmt.Errorf("%w: %w", ErrStoreFailed, err)
 	}
 }
 
-// closeFiles closes the cluster port and the data directory. Raft does not run.
+// closeFiles closes the cluster port and the data directory. Raft must not be running.
 func (r *Replica) closeFiles() error {
 	r.network.StopServing()
 	return errors.Join(r.network.Close(), r.dir.Close())
 }
 
-// endWork ends this replica's leadership and every later one.
-func (r *Replica) endWork() {
+// endLeaderWork ends this replica's leadership and every later one.
+func (r *Replica) endLeaderWork() {
 	r.leader.resign()
-	r.running.stopWork()
+	r.shutdown.stopLeaderWork()
 }

@@ -14,39 +14,37 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// restoreTimeout bounds the hand-over of a verified snapshot to Raft and its way
-// to a quorum.
+// restoreTimeout is the timeout for passing a verified snapshot to Raft and replicating it to a quorum.
 const restoreTimeout = time.Minute
 
 const (
-	// receiveTimeout bounds the way of a snapshot from the operator to the leader's
-	// disk.
+	// receiveTimeout is the timeout for the upload of a snapshot from the operator to the leader's disk.
 	receiveTimeout = 10 * time.Minute
-	// maxRestoreBytes bounds what an operator may put on the disk of the log.
+	// maxRestoreBytes limits the size of an uploaded snapshot, which is staged on the disk that has the log.
 	maxRestoreBytes = 4 << 30
-	// maxRestoreBytesInMemory bounds it where there is no disk. The memory holds it
-	// three times.
+	// maxRestoreBytesInMemory replaces maxRestoreBytes for a replica without a data directory, which
+	// keeps three copies of the snapshot in memory.
 	maxRestoreBytesInMemory = 256 << 20
 )
 
-// SaveSnapshot writes the state to w, with everything that was answered before
-// the call. Any replica can do it.
+// SaveSnapshot writes the state to w, including every command that completed before the call. It may be
+// called on any replica.
 func (r *Replica) SaveSnapshot(ctx context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
-	view, err := r.readSoon(ctx)
+	view, err := r.readWithShortTimeout(ctx)
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
 	return writeSnapshot(view.Snapshot(), w)
 }
 
-// SaveStaleSnapshot writes what this replica has applied, which may be old and needs no
-// leader: one whose quorum is lost for good has nothing better.
+// SaveStaleSnapshot writes the state that this replica has applied, which may be stale. It needs no
+// leader, so it works even when the quorum is lost permanently.
 func (r *Replica) SaveStaleSnapshot(w io.Writer) (fsm.SnapshotInfo, error) {
 	view := r.store.View()
 	if view.ClusterID() == "" {
 		return fsm.SnapshotInfo{}, fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
 	}
-	if r.Fenced() == "" { // An operator decides which of two histories is the right one.
+	if r.Fenced() == "" { // Flag the snapshot of a corrupt state, unless the replica is fenced: then an operator decides which history is right.
 		return writeSnapshot(view.Snapshot().Distrusted(r.Corruption()), w)
 	}
 	return writeSnapshot(view.Snapshot(), w)
@@ -60,9 +58,10 @@ func writeSnapshot(snapshot *fsm.Snapshot, w io.Writer) (fsm.SnapshotInfo, error
 	return snapshot.Info(), nil
 }
 
-// readSoon is Read for a caller who has timeout for what follows, not for a leader,
-// and who is told before its own time is over.
-func (r *Replica) readSoon(ctx context.Context) (*fsm.View, error) {
+// readWithShortTimeout is like Read, but waits for at most propose.LeaderTimeout, and for at most four
+// fifths of the context's remaining time. The context's deadline is meant for the longer work after the
+// read, and a failed read should be reported before it passes.
+func (r *Replica) readWithShortTimeout(ctx context.Context) (*fsm.View, error) {
 	limit := propose.LeaderTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)*4/5)
@@ -72,46 +71,45 @@ func (r *Replica) readSoon(ctx context.Context) (*fsm.View, error) {
 	return r.Read(ctx)
 }
 
-// RestoreSnapshot makes a saved snapshot the state of the cluster (protocol X3).
-// It is the leader's. The file is read to its end and checked first: a bad one
-// changes nothing. Proposals under way have an unknown outcome. Sessions are
-// registered again by the replicas that hold their streams. With force the
-// snapshot may be another cluster's. One restore is received at a time.
+// RestoreSnapshot makes a saved snapshot the state of the cluster (protocol X3). It must be called on
+// the leader. The whole file is read and verified first, so a bad file changes nothing. Proposals in
+// flight have an unknown outcome. Each replica then registers its connected nodes again. With force,
+// the snapshot may come from another cluster. Only one restore is received at a time.
 func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, error) {
-	term, err := r.leader.working()
+	term, err := r.leader.activeTerm()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	if !r.restoring.TryLock() {
+	if !r.restoreMu.TryLock() {
 		return fsm.SnapshotInfo{}, fmt.Errorf("%w: another restore is under way", ErrMembership)
 	}
-	defer r.restoring.Unlock()
-	// An operator's network may be slow: it holds up nothing else.
-	received, err := r.receive(ctx, file)
+	defer r.restoreMu.Unlock()
+	// Receive the file before taking the change lock, so that an operator's slow network blocks nothing else.
+	received, err := r.receiveSnapshot(ctx, file)
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer datadir.Discard(received)
-	rewritten, err := r.dir.Stage()
+	defer datadir.DiscardStaged(received)
+	rewritten, err := r.dir.NewStagedFile()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer datadir.Discard(rewritten)
-	if err := r.changes.lock(ctx); err != nil {
+	defer datadir.DiscardStaged(rewritten)
+	if err := r.changeLock.lock(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer r.changes.unlock()
-	// From here on nothing of this leadership is proposed: what is read for the
-	// present must be the last word of its generation.
+	defer r.changeLock.unlock()
+	// Suspend the leadership, so that nothing more is proposed: the state that RewriteSnapshot reads
+	// below must be the final one of this generation.
 	if !r.leader.suspend(term) {
 		return fsm.SnapshotInfo{}, ErrNoLeader
 	}
 	defer func() {
-		if r.life.err() == nil { // the library never answers a leader that begins while it shuts down
+		if r.life.failure() == nil { // do not resume on a failed replica: Raft never answers a leadership that starts during its shutdown
 			r.leader.resume()
 		}
 	}()
-	r.leader.proposer.Settle()
+	r.leader.proposer.WaitSubmitted()
 	if err := r.leader.barrier(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
@@ -119,18 +117,18 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	return info, r.install(rewritten, info)
+	return info, r.installSnapshot(rewritten, info)
 }
 
-// receive is stage for a reader that may block for ever.
-func (r *Replica) receive(ctx context.Context, from io.Reader) (datadir.Staged, error) {
+// receiveSnapshot runs stageSnapshot in a goroutine with a timeout, since the reader may block for ever.
+func (r *Replica) receiveSnapshot(ctx context.Context, from io.Reader) (datadir.StagedFile, error) {
 	ctx, cancel := context.WithTimeout(ctx, receiveTimeout)
 	defer cancel()
-	var file datadir.Staged
-	err := r.life.calls.await(ctx, func() (err error) {
-		file, err = r.stage(ctx, from)
-		if err == nil && ctx.Err() != nil { // nobody waits for it any more
-			datadir.Discard(file)
+	var file datadir.StagedFile
+	err := r.life.blockingCalls.await(ctx, func() (err error) {
+		file, err = r.stageSnapshot(ctx, from)
+		if err == nil && ctx.Err() != nil { // the caller has stopped waiting
+			datadir.DiscardStaged(file)
 			err = ctx.Err()
 		}
 		return err
@@ -141,10 +139,10 @@ func (r *Replica) receive(ctx context.Context, from io.Reader) (datadir.Staged, 
 	return file, nil
 }
 
-// stage copies what an operator sends to a file, since Raft's main loop reads it
-// (hashicorp/raft holds writes up meanwhile), and verifies it.
-func (r *Replica) stage(ctx context.Context, from io.Reader) (datadir.Staged, error) {
-	staged, err := r.dir.Stage()
+// stageSnapshot copies an operator's upload to a temporary file, and verifies it. Raft must not read
+// from the network: its main loop reads the snapshot, and blocks all writes meanwhile.
+func (r *Replica) stageSnapshot(ctx context.Context, from io.Reader) (datadir.StagedFile, error) {
+	staged, err := r.dir.NewStagedFile()
 	if err != nil {
 		return nil, err
 	}
@@ -166,16 +164,16 @@ func (r *Replica) stage(ctx context.Context, from io.Reader) (datadir.Staged, er
 		_, err = staged.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		datadir.Discard(staged)
+		datadir.DiscardStaged(staged)
 		return nil, err
 	}
 	return staged, nil
 }
 
-// install hands a rewritten snapshot to Raft. It goes on when its caller is gone:
-// work must not begin again before it is known whether the restore is the state. It
-// ends when the library has it on a majority or leads no more.
-func (r *Replica) install(file datadir.Staged, info fsm.SnapshotInfo) error {
+// installSnapshot passes a snapshot that was rewritten for the next generation to Raft, and returns
+// when a majority has it or the leadership is lost. It ignores the caller's context, since leader work
+// must not resume before the outcome of the restore is known.
+func (r *Replica) installSnapshot(file datadir.StagedFile, info fsm.SnapshotInfo) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
@@ -184,17 +182,18 @@ func (r *Replica) install(file datadir.Staged, info fsm.SnapshotInfo) error {
 		return err
 	}
 	r.logger.Info("restoring a snapshot", "generation", info.Generation, "index", info.Index, "bytes", size)
-	return r.life.calls.await(context.Background(), func() error {
-		return r.installMarked(&raft.SnapshotMeta{
+	return r.life.blockingCalls.await(context.Background(), func() error {
+		return r.restoreInRaft(&raft.SnapshotMeta{
 			Version: raft.SnapshotVersionMax, Index: info.Index, Term: info.Term, Size: size,
 		}, file, info.Generation)
 	})
 }
 
-// installMarked returns when a quorum has the restored state. When this replica has
-// it and whether the others get it is open, it stops: at its next start the restore
-// is dropped, unless the others have it (see package datadir).
-func (r *Replica) installMarked(meta *raft.SnapshotMeta, file io.Reader, generation uint64) error {
+// restoreInRaft records on the disk that a restore is pending, has Raft install the snapshot, and
+// returns when a quorum has the restored state. If this replica has the state but it is not known
+// whether the others get it, the replica stops. Its next start drops the restore, unless the others
+// have it (see package datadir).
+func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generation uint64) error {
 	if err := r.dir.BeginRestore(r.raft.CurrentTerm(), r.raft.LastIndex()); err != nil {
 		return err
 	}

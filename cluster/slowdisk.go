@@ -9,44 +9,48 @@ import (
 )
 
 const (
-	// slowWrite is hundreds of times what a sync takes on a sound disk.
-	slowWrite = time.Second
-	// The note needs slowWrites among the last keptWrites, so that one hiccup makes none.
-	slowWrites, keptWrites = 2, 4
-	// slowFor ends the note of a cluster that has had nothing more to write.
-	slowFor = 15 * time.Minute
+	// slowWriteThreshold is the duration from which a write counts as slow: hundreds of times what a
+	// sync takes on a healthy disk.
+	slowWriteThreshold = time.Second
+	// A disk counts as slow if minSlowWrites of the last keptWrites writes were slow, so that a single
+	// slow write causes no warning.
+	minSlowWrites, keptWrites = 2, 4
+	// slowNoteExpiry is how long after the last write the slow-disk warning ends, so that it does not
+	// stay on an idle cluster.
+	slowNoteExpiry = 15 * time.Minute
 )
 
-// writeTimes notices a disk that is slow, but not slow enough for the watchdog. A leader with such a disk
-// keeps its leadership, and every change waits for it.
-type writeTimes struct {
-	mu     sync.Mutex
-	latest [keptWrites]time.Duration
-	next   int
-	at     time.Time
+// logWriteTimes keeps the durations of the latest log writes, to detect a disk that is slow, but not so
+// slow that a write times out and fails the replica. A leader with such a disk keeps its leadership,
+// and every change waits for the disk.
+type logWriteTimes struct {
+	mu          sync.Mutex
+	durations   [keptWrites]time.Duration
+	nextIndex   int
+	lastWriteAt time.Time
 }
 
-func (w *writeTimes) add(began time.Time) {
+func (w *logWriteTimes) add(began time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.at = time.Now()
-	w.latest[w.next], w.next = w.at.Sub(began), (w.next+1)%keptWrites
+	w.lastWriteAt = time.Now()
+	w.durations[w.nextIndex], w.nextIndex = w.lastWriteAt.Sub(began), (w.nextIndex+1)%keptWrites
 }
 
-// DiskNote says that this replica's disk takes seconds to sync, or returns "".
-func (r *Replica) DiskNote() string { return r.reports.writes.note() }
+// DiskNote returns a warning if this replica's disk takes seconds to sync, and "" otherwise.
+func (r *Replica) DiskNote() string { return r.statusSources.writeTimes.slowDiskNote() }
 
-// note returns "" for a disk that keeps up.
-func (w *writeTimes) note() string {
+// slowDiskNote returns a warning for a slow disk, and "" otherwise.
+func (w *logWriteTimes) slowDiskNote() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	slow, longest := 0, time.Duration(0)
-	for _, took := range w.latest {
-		if took >= slowWrite {
+	for _, took := range w.durations {
+		if took >= slowWriteThreshold {
 			slow, longest = slow+1, max(longest, took)
 		}
 	}
-	if slow < slowWrites || time.Since(w.at) > slowFor {
+	if slow < minSlowWrites || time.Since(w.lastWriteAt) > slowNoteExpiry {
 		return ""
 	}
 	return fmt.Sprintf("its disk is slow: a write to the log takes up to %.0f s. While it leads, each change and each failover of a hub "+
@@ -56,7 +60,7 @@ func (w *writeTimes) note() string {
 // timedLogs is a log store whose writes are timed.
 type timedLogs struct {
 	raft.LogStore
-	times *writeTimes
+	times *logWriteTimes
 }
 
 func (s timedLogs) StoreLogs(logs []*raft.Log) error {

@@ -18,21 +18,20 @@ type stateMachine struct {
 	store *fsm.Store
 	// fail stops the replica. It must not block.
 	fail func(error)
-	// leaderStarted is called when a LeaderStarted was applied. It must not block.
-	leaderStarted func()
-	// snapshotMoved is called when a part of a snapshot was read, if it is not nil. It
-	// must not block.
-	snapshotMoved func()
-	// applied is called with the last entry of each batch that was applied, if it is not
-	// nil. It must not block.
-	applied func(index, term uint64)
-	// changed is called after each batch and each snapshot, if it is not nil.
-	changed func()
+	// onLeaderStarted is called when a new leader's first command, LeaderStarted, was applied. It must not block.
+	onLeaderStarted func()
+	// onSnapshotProgress, if not nil, is called for each read from a snapshot that is being restored.
+	// It must not block.
+	onSnapshotProgress func()
+	// onApplied, if not nil, is called with the last entry of each batch that was applied. It must not block.
+	onApplied func(index, term uint64)
+	// onChanged, if not nil, is called after each applied batch and each restored snapshot.
+	onChanged func()
 
 	leaderTerm uint64
-	// stopped is set once an entry could not be applied. Nothing is applied and
+	// stopErr is set once an entry could not be applied. Nothing is applied and
 	// no snapshot is taken after it: the state would diverge from the log.
-	stopped error
+	stopErr error
 }
 
 var _ raft.BatchingFSM = (*stateMachine)(nil)
@@ -44,7 +43,7 @@ func (m *stateMachine) Apply(log *raft.Log) any { return m.ApplyBatch([]*raft.Lo
 // applied.
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	responses := make([]any, len(logs))
-	if m.stopped != nil {
+	if m.stopErr != nil {
 		return responses
 	}
 	batch := make([]fsm.Batch, 0, len(logs))
@@ -72,32 +71,32 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	} else if undecodable != nil {
 		m.stop(undecodable)
 	}
-	if last := logs[len(logs)-1]; m.stopped == nil && m.applied != nil {
-		m.applied(last.Index, last.Term)
+	if last := logs[len(logs)-1]; m.stopErr == nil && m.onApplied != nil {
+		m.onApplied(last.Index, last.Term)
 	}
-	m.notify()
+	m.runChangeCallbacks()
 	return responses
 }
 
 func (m *stateMachine) stop(err error) {
-	m.stopped = err
+	m.stopErr = err
 	m.fail(err)
 }
 
-func (m *stateMachine) notify() {
-	if m.changed != nil {
-		m.changed()
+func (m *stateMachine) runChangeCallbacks() {
+	if m.onChanged != nil {
+		m.onChanged()
 	}
 	if term := m.store.View().LeaderTerm(); term != m.leaderTerm {
 		m.leaderTerm = term
-		m.leaderStarted()
+		m.onLeaderStarted()
 	}
 }
 
-// Snapshot captures the state in O(1); writing it happens beside Apply.
+// Snapshot captures the state in O(1). The snapshot is written concurrently with Apply.
 func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
-	if m.stopped != nil {
-		return nil, m.stopped
+	if m.stopErr != nil {
+		return nil, m.stopErr
 	}
 	return stateSnapshot(m.store.Capture().Write), nil
 }
@@ -105,21 +104,21 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 // Restore replaces the state by a snapshot, which the store verifies first.
 func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 	var from io.Reader = snapshot
-	if m.snapshotMoved != nil {
-		from = watchedReader{snapshot, func() error { m.snapshotMoved(); return nil }}
+	if m.onSnapshotProgress != nil {
+		from = watchedReader{snapshot, func() error { m.onSnapshotProgress(); return nil }}
 	}
 	if err := m.store.Restore(from); err != nil {
 		if errors.Is(err, fsm.ErrSchema) {
-			// The library would fall back to an older snapshot.
+			// Stop the replica, since the library would otherwise fall back to an older snapshot.
 			m.stop(fmt.Errorf("%w: %w", ErrUnknownSchema, err))
 		}
 		return err
 	}
-	m.notify()
+	m.runChangeCallbacks()
 	return nil
 }
 
-// stateSnapshot is a state on its way to a snapshot store.
+// stateSnapshot implements raft.FSMSnapshot with a function that writes a captured state.
 type stateSnapshot func(io.Writer) error
 
 func (write stateSnapshot) Persist(sink raft.SnapshotSink) error {
@@ -131,14 +130,14 @@ func (write stateSnapshot) Persist(sink raft.SnapshotSink) error {
 
 func (stateSnapshot) Release() {}
 
-// watchedReader calls a function before each read, which may end the reading.
+// watchedReader calls beforeRead before each read, and fails the read if that returns an error.
 type watchedReader struct {
 	io.Reader
-	before func() error
+	beforeRead func() error
 }
 
 func (r watchedReader) Read(p []byte) (int, error) {
-	if err := r.before(); err != nil {
+	if err := r.beforeRead(); err != nil {
 		return 0, err
 	}
 	return r.Reader.Read(p)

@@ -32,9 +32,9 @@ func TestUnreadableEntryStopsTheState(t *testing.T) {
 	var failed error
 	started := 0
 	machine := &stateMachine{
-		store:         fsm.New(),
-		fail:          func(err error) { failed = err },
-		leaderStarted: func() { started++ },
+		store:           fsm.New(),
+		fail:            func(err error) { failed = err },
+		onLeaderStarted: func() { started++ },
 	}
 	init := &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}}
 	responses := machine.ApplyBatch([]*raft.Log{

@@ -8,92 +8,93 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// MemberStatus says how a member is doing, as it says itself and as the leader
-// sees it.
+// MemberStatus is the status of one member: what the member reports, and how the polling replica evaluates that.
 type MemberStatus struct {
 	Member
 	BootID  string
 	Version string
 	Schema  uint32
 	Leader  bool
-	// Healthy: it answers, follows the same leader and has applied nearly all.
-	// Otherwise Problem says what is wrong.
+	// Healthy is true if the member answers, is in contact with a leader, has applied nearly all
+	// entries and has no other problem. Otherwise Problem describes what is wrong.
 	Healthy bool
 	Problem string
-	// Ready: it has caught up with its leader and serves nodes.
+	// Ready is true if the member has caught up with its leader and serves nodes.
 	Ready bool
-	// LastIndex, LastTerm, Applied and Generation are of its log and of its state.
+	// LastIndex and LastTerm identify the member's last log entry. Applied and Generation are the index
+	// and the generation of its state.
 	LastIndex, LastTerm, Applied, Generation uint64
-	// Lag is how many entries its state is behind the newest state of a member.
+	// Lag is how many entries the member's state is behind the newest state of any member.
 	Lag uint64
-	// LastContact is the time since it heard from the leader; negative: never, or
-	// it leads.
+	// LastContact is the time since the member last heard from the leader. It is negative if the member
+	// never did, or is the leader.
 	LastContact time.Duration
-	// LastWrite is the time since its log grew; negative: not known.
+	// LastWrite is the time since the member last appended to its log; negative if not known.
 	LastWrite time.Duration
-	// DiskProblem says why its last write to the log failed, "" if it did not.
+	// DiskProblem is why the member's last write to its log failed, or "" if it succeeded.
 	DiskProblem string
 	Sessions    uint64
 	Draining    bool
-	// Ports counts the connections of its listeners; nil: it does not say.
+	// Ports counts the connections of the member's listeners; nil if it reports none.
 	Ports *slimcppb.PortCounters
-	// Demoted: an operator keeps it from voting.
+	// Demoted is true if an operator has demoted the member, so that autopilot does not promote it.
 	Demoted bool
-	// CertificateUnnamed: its certificate does not bear its name.
+	// CertificateUnnamed is true if the member's certificate does not contain its name.
 	CertificateUnnamed bool
-	// Hashes of its state at the last checkpoints.
+	// Hashes are the hashes of the member's state at the latest checkpoints, the log entries at which
+	// all replicas compare their states.
 	Hashes []*slimcppb.StateHash
-	// Corruption says why its state is not to be used.
+	// Corruption is why the member's state must not be served, or "".
 	Corruption string
-	// Notes are what it wants an operator to know; they leave it healthy.
+	// Notes are the member's warnings for operators. They do not make it unhealthy.
 	Notes []string
-	// Roles are digests of the roles that it grants to operators. An older version reports none.
+	// Roles are digests of the roles that the member grants to operators. An older version reports none.
 	Roles []string
-	// EncryptionKeys are the ids of the keys with which it has started; nil: they are not known.
+	// EncryptionKeys are the ids of the keys with which the member has started; nil if not known.
 	EncryptionKeys *slimcppb.EncryptionKeyIDs
-	// Snapshots describes its scheduled snapshots; nil: it has no schedule, or does not say.
+	// Snapshots describes the member's scheduled snapshots; nil if it has no schedule, or reports none.
 	Snapshots *slimcppb.SnapshotSchedule
-	// FirstCertificate is the one of its certificates that expires first; nil: it has none, or does not say.
+	// FirstCertificate is the member's first certificate to expire; nil if it has none, or reports none.
 	FirstCertificate *slimcppb.CertificateExpiry
 
-	time         time.Time // by its machine's clock
-	memoryLimit  int64     // in bytes; 0: none is known
-	dialFailures []*slimcppb.DialFailure
-	reported     string // why it is not healthy, by itself
-	term         uint64 // its current one
-	follows      string // the leader that it knows
-	missesLeader bool   // it hears that one, and cannot call it
+	wallClock        time.Time // the time on the member's machine when it answered
+	memoryLimit      int64     // in bytes; 0: none is known
+	dialFailures     []*slimcppb.DialFailure
+	reportedProblem  string // why the member considers itself unhealthy
+	term             uint64 // the member's current Raft term
+	leaderID         string // the leader that the member knows
+	cannotCallLeader bool   // the member receives its leader's heartbeats, but cannot call that leader
 }
 
 // Status is the state of the cluster as one replica sees it.
 type Status struct {
 	ClusterID string
-	ReplicaID string // who answers
+	ReplicaID string // the replica that made this status
 	LeaderID  string // empty: nobody leads
-	// LeaderWorks: the leader has begun its work, and this replica has applied that.
+	// LeaderWorks is the result of Replica.Ready: true if the leader has started its work, and this
+	// replica has caught up with it and may serve its state.
 	LeaderWorks bool
 	Term        uint64
 	Generation  uint64
 	Index       uint64
-	Schema      uint32 // active
+	Schema      uint32 // the active schema
 	Members     []MemberStatus
-	// FailureTolerance is how many more voters may fail before writes stop; 0 also
-	// if they have stopped already. Only those count that are healthy and ready.
+	// FailureTolerance is how many more voters may fail before writes stop; it is also 0 if writes have
+	// stopped already. Only healthy and ready voters count.
 	FailureTolerance int
-	// QuorumLost: nobody leads for this replica, and it reaches fewer voters than a
-	// leader needs.
+	// QuorumLost is true if this replica knows no leader, and reaches too few voters to elect one.
 	QuorumLost bool
-	// Alarm says which replicas' states differ, as this replica found when it led
-	// last (protocol X4); "" if none do.
+	// Alarm lists the replicas' state hashes if this replica found them to differ when it last led
+	// (protocol X4); otherwise it is "".
 	Alarm string
 	// StabilizationTime is how long a new member must be healthy before it votes, by this
 	// replica's options.
 	StabilizationTime time.Duration
-	// Waiting says what a replica that is not a member waits for; "" if it waits for an operator.
+	// Waiting describes what this replica waits for if it is not a member; "" if it waits for an operator.
 	Waiting string
 }
 
-// Status asks every member how it is doing.
+// Status polls every member, and returns the status of the cluster as this replica sees it.
 func (r *Replica) Status(ctx context.Context) Status {
 	view := r.store.View()
 	s := Status{
@@ -102,42 +103,43 @@ func (r *Replica) Status(ctx context.Context) Status {
 	}
 	s.LeaderWorks = r.Ready()
 	s.StabilizationTime = r.peers.Autopilot.StabilizationTime
-	s.Members = r.survey.all(ctx)
+	s.Members = r.poller.pollAll(ctx)
 	if len(s.Members) == 0 {
-		s.Waiting = waiting(r.peers, r.obstacles.Load())
+		s.Waiting = describeJoinWait(r.peers, r.joinObstacles.Load())
 	}
 	for i, member := range s.Members {
-		s.Members[i].CertificateUnnamed = r.certificates.Unnamed(member.ReplicaID)
-		if member.ReplicaID == s.ReplicaID { // The state may have no record of a lone replica.
+		s.Members[i].CertificateUnnamed = r.certificates.HasNameMismatch(member.ReplicaID)
+		if member.ReplicaID == s.ReplicaID { // Use the own options, since a lone replica may not have stored its keys in the state.
 			s.Members[i].EncryptionKeys = &slimcppb.EncryptionKeyIDs{Ids: r.options.EncryptionKeys}
 		}
 	}
 	switch {
-	case r.Fenced() != "": // It takes no part in Raft, so only the others know who leads.
-		s.LeaderID = leaderOfOthers(s.Members)
+	case r.Fenced() != "": // A fenced replica takes no part in Raft, so only the others know who leads.
+		s.LeaderID = leaderReportedByMembers(s.Members)
 	case r.raft.leaderID() == "":
-		s.LeaderID = "" // it was lost while the members were asked
+		s.LeaderID = "" // the leader was lost while the members were polled
 	}
-	s.Alarm, _ = r.checkpoints.alarm.Load().(string)
-	blameDials(s.Members)
-	s.FailureTolerance, s.QuorumLost = tolerance(s.Members, s.LeaderID)
+	s.Alarm, _ = r.stateComparer.divergenceAlarm.Load().(string)
+	flagUndialableVoters(s.Members)
+	s.FailureTolerance, s.QuorumLost = failureTolerance(s.Members, s.LeaderID)
 	return s
 }
 
-// leaderOfOthers returns the leader of the newest term that a member in service knows; "" if none knows one.
-func leaderOfOthers(members []MemberStatus) (id string) {
+// leaderReportedByMembers returns the leader that the member with the newest term reports, ignoring
+// members that are out of service. It returns "" if none reports a leader.
+func leaderReportedByMembers(members []MemberStatus) (id string) {
 	var term uint64
 	for _, member := range members {
-		if member.Corruption == "" && member.follows != "" && member.term > term {
-			id, term = member.follows, member.term
+		if member.Corruption == "" && member.leaderID != "" && member.term > term {
+			id, term = member.leaderID, member.term
 		}
 	}
 	return id
 }
 
-// tolerance says how many more voters may fail, and whether too many have already: as
-// a replica sees it that knows this leader.
-func tolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
+// failureTolerance returns how many more voters may fail, and whether the quorum is already lost.
+// leaderID is the leader that this replica knows, or "".
+func failureTolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
 	voters, answering := countVoters(members, func(m MemberStatus) bool { return m.BootID != "" })
 	_, good := countVoters(members, func(m MemberStatus) bool { return m.Healthy && m.Ready })
 	needed := voters/2 + 1
@@ -147,6 +149,6 @@ func tolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
 	return more, voters > 0 && leaderID == "" && answering < needed
 }
 
-// Alarm says what this replica was sent within the hour that no replica of its cluster
-// can send; empty: nothing.
+// Alarm describes the last alarm within the hour: a Raft message that no replica of the cluster could
+// have sent, or a replica that has lost log entries. It is "" if there was none.
 func (r *Replica) Alarm() string { return r.network.Alarm() }

@@ -11,15 +11,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A replica that comes back with an empty disk has a new id, and joins as the successor of the member
-// that it was. That member must go before the successor votes. Otherwise three replicas would be four
-// voters, one of them dead, and the next lost disk would cost the quorum.
+// A replica that comes back with an empty disk has a new id, and joins as the successor of its former
+// member. That predecessor must be removed before the successor is promoted. Otherwise three replicas
+// would count as four voters, one of them dead, and the next lost disk would cost the quorum.
 //
-// Both steps are ordinary changes of Raft's configuration, and follow from that alone. So they are as
-// safe as an operator's, and a new leader goes on with them.
+// The removal and the promotion are ordinary changes of Raft's configuration, and are derived from that
+// configuration alone. So they are as safe as an operator's changes, and a new leader continues them.
 
-// rival returns another member with the name and the address of a replica, if the leader may replace members.
-func (m *membership) rival(id, address string) (Member, bool) {
+// findPredecessor returns another member with the same name and address as the given replica. The
+// result is false if there is none, or DeadServerCleanup is off.
+func (m *membership) findPredecessor(id, address string) (Member, bool) {
 	for _, member := range m.raft.members() {
 		if member.ReplicaID != id && member.Address == address && fsm.ReplicaName(member.ReplicaID) == fsm.ReplicaName(id) {
 			return member, m.options.Peers.Autopilot.DeadServerCleanup
@@ -28,50 +29,55 @@ func (m *membership) rival(id, address string) (Member, bool) {
 	return Member{}, false
 }
 
-// replaceMembers takes the next step of a replacement, if one is due.
-func (p *pilot) replaceMembers(statuses []MemberStatus) {
+// advanceReplacements looks for replicas that came back with an empty disk and a new id. For each it
+// takes the next step: it removes the former member, or else allows the name that the removal has
+// blocked.
+func (p *autopilotDelegate) advanceReplacements(statuses []MemberStatus) {
 	for _, status := range statuses {
 		if status.BootID == "" || !p.options.Peers.Autopilot.DeadServerCleanup {
 			continue
 		}
-		if old, ok := p.rival(status.ReplicaID, status.Address); ok && unreached(old, statuses) {
-			p.removeAside(old.ReplicaID, "a replica with an empty disk has its name and address", func() error { return p.removeFor(status.Member, old) })
-		} else if !ok && p.deniedByReplacement(status.Member) {
+		if old, ok := p.findPredecessor(status.ReplicaID, status.Address); ok && unreachableByAllVoters(old, statuses) {
+			p.removeInBackground(old.ReplicaID, "a replica with an empty disk has its name and address", func() error { return p.removePredecessor(status.Member, old) })
+		} else if !ok && p.nameBlockedByReplacement(status.Member) {
 			ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 			allow := &slimcppb.AllowReplica{Name: fsm.ReplicaName(status.ReplicaID)}
-			_ = p.leader.decide(ctx, &slimcppb.Command{Schema: fsm.SecuritySchema, Payload: &slimcppb.Command_AllowReplica{AllowReplica: allow}}) // or at the next look
+			_ = p.leader.proposeInCurrentTerm(ctx, &slimcppb.Command{Schema: fsm.SecuritySchema, Payload: &slimcppb.Command_AllowReplica{AllowReplica: allow}}) // on an error, the next poll tries again
 			cancel()
 		}
 	}
 }
 
-// unreached reports whether no voter that answers can reach a member. Only the leader talks to one without a vote.
-func unreached(member Member, statuses []MemberStatus) bool {
+// unreachableByAllVoters reports whether a member does not answer, and all voters that answer fail to
+// dial it. For a non-voter the missing answer is enough, since only the leader connects to it.
+func unreachableByAllVoters(member Member, statuses []MemberStatus) bool {
 	return !slices.ContainsFunc(statuses, func(status MemberStatus) bool {
 		failed := slices.ContainsFunc(status.dialFailures, func(f *slimcppb.DialFailure) bool { return f.GetReplicaId() == member.ReplicaID })
 		return status.BootID != "" && (status.ReplicaID == member.ReplicaID || member.Voter && status.Voter && !failed)
 	})
 }
 
-// removeFor removes a member at whose address its successor answers. MinQuorum does not count, since the
-// successor takes its place.
-func (p *pilot) removeFor(successor, old Member) error {
-	return p.changeNow(raft.ServerID(old.ReplicaID), func(old Member) error {
+// removePredecessor removes a member after checking that its successor answers at its address.
+// MinQuorum does not apply, since the successor replaces it.
+func (p *autopilotDelegate) removePredecessor(successor, old Member) error {
+	return p.changeCurrentMember(raft.ServerID(old.ReplicaID), func(old Member) error {
 		ctx, cancel := context.WithTimeout(p.ctx, reachTimeout)
 		defer cancel()
 		if _, stays := p.raft.member(successor.ReplicaID); !stays || p.trust.Port.Ask(ctx, old.Address).GetReplicaId() != successor.ReplicaID {
 			return fmt.Errorf("%w: %s does not answer at %s", ErrMembership, successor.ReplicaID, old.Address)
 		}
-		return p.takeOut(p.ctx, old)
+		return p.removeMember(p.ctx, old)
 	})
 }
 
-// deniedByReplacement reports whether a member's name is blocked since its predecessor was removed. The
-// member itself may have been removed since it was asked, and then its name must stay blocked.
-func (p *pilot) deniedByReplacement(member Member) bool {
+// nameBlockedByReplacement reports whether a member's name is blocked because the former member that it
+// replaces was removed. It is false if the member itself was removed since the last poll, since its
+// name must then stay blocked.
+func (p *autopilotDelegate) nameBlockedByReplacement(member Member) bool {
 	view, name := p.store.View(), fsm.ReplicaName(member.ReplicaID)
 	for record := range view.Replicas() {
-		// One that was replaced before it could record itself has no address.
+		// A removed replica's record has no address if the replica was replaced before it could store
+		// one in the state.
 		if record.Removed && !record.NameAllowed && fsm.ReplicaName(record.ID) == name && (record.Address == member.Address || record.Address == "") {
 			return view.NameDenied(name) && !view.ReplicaRemoved(member.ReplicaID)
 		}

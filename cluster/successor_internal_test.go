@@ -20,7 +20,7 @@ func TestOnlyDialsBetweenVotersHoldAReplacementBack(t *testing.T) {
 		"it has no vote, so nobody dials it": {false, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, true},
 		"it has no vote, and answers":        {false, MemberStatus{Member: Member{ReplicaID: "old"}, BootID: "1"}, false},
 	} {
-		if got := unreached(Member{ReplicaID: "old", Voter: c.voter}, []MemberStatus{c.other}); got != c.want {
+		if got := unreachableByAllVoters(Member{ReplicaID: "old", Voter: c.voter}, []MemberStatus{c.other}); got != c.want {
 			t.Errorf("%s: the member counts as unreached: %t", name, got)
 		}
 	}

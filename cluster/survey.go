@@ -21,45 +21,46 @@ import (
 )
 
 const (
-	// describeTimeout bounds the question how a replica is doing.
+	// describeTimeout is the timeout for fetching a replica's description.
 	describeTimeout = time.Second
 	// maxHealthyLag is how many entries a healthy replica may be behind.
 	maxHealthyLag = 1000
-	// maxHealthyContact is how long ago a healthy replica heard from its leader.
+	// maxHealthyContact is the longest time since a healthy replica last heard from its leader.
 	maxHealthyContact = 2 * time.Second
-	// maxStandstill is how long a healthy replica may lack an entry and write none,
-	// and be of another generation.
-	maxStandstill = 2 * time.Second
+	// maxStall is how long a healthy replica may be missing a log entry without writing any entry. It
+	// is also how long its state may be of another generation than the leader's, as after a restore.
+	maxStall = 2 * time.Second
 )
 
-// survey asks the members how they are, and judges their health.
-type survey struct {
-	raft    consensus
-	store   *fsm.Store
-	log     *raftlog.Store
-	network connector
-	dials   *dials
-	own     func() *slimcppb.ReplicaDescription
+// memberPoller fetches each member's report of its own status (a ReplicaDescription), and evaluates the
+// member's health from it.
+type memberPoller struct {
+	raft         consensus
+	store        *fsm.Store
+	log          *raftlog.Store
+	network      connector
+	dials        *dialMonitor
+	describeSelf func() *slimcppb.ReplicaDescription
 }
 
-// all asks all members at once.
-func (s *survey) all(ctx context.Context) []MemberStatus {
-	return s.these(ctx, s.raft.members())
+// pollAll polls all members concurrently, and returns their statuses.
+func (s *memberPoller) pollAll(ctx context.Context) []MemberStatus {
+	return s.poll(ctx, s.raft.members())
 }
 
-// these asks members. How far each is behind is judged by the newest state
-// among theirs and this replica's, which may be behind itself.
-func (s *survey) these(ctx context.Context, members []Member) []MemberStatus {
+// poll polls the given members concurrently. Their lag is measured against the newest state among them
+// and this replica, which may itself be behind.
+func (s *memberPoller) poll(ctx context.Context, members []Member) []MemberStatus {
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
 	statuses := make([]MemberStatus, len(members))
 	var asking sync.WaitGroup
 	for i, member := range members {
 		asking.Go(func() {
-			description, err := s.ask(ctx, member)
+			description, err := s.fetchDescription(ctx, member)
 			if err == nil {
 				statuses[i] = memberStatus(member, description)
-			} else { // what another replica says at its address is not its own
+			} else { // ignore any description: it may be from another replica at that address
 				statuses[i] = memberStatus(member, nil)
 				statuses[i].Problem = "cannot be reached: " + status.Convert(err).Message()
 			}
@@ -72,38 +73,39 @@ func (s *survey) these(ctx context.Context, members []Member) []MemberStatus {
 		newest = max(newest, status.Applied)
 	}
 	for i := range statuses {
-		s.judge(&statuses[i], view, newest)
+		s.evaluateHealth(&statuses[i], view, newest)
 	}
 	return statuses
 }
 
-// judge says whether a member that was asked is healthy.
-func (s *survey) judge(status *MemberStatus, view *fsm.View, newest uint64) {
+// evaluateHealth completes a polled member's status with what the replicated state stores about the
+// member, and sets its lag and health.
+func (s *memberPoller) evaluateHealth(status *MemberStatus, view *fsm.View, newest uint64) {
 	if record, ok := view.Replica(status.ReplicaID); ok {
 		status.Demoted = record.Demoted
-		status.Version = cmp.Or(status.Version, record.Version) // what it said when it started
+		status.Version = cmp.Or(status.Version, record.Version) // fall back to the version that the member stored in the state at its start
 		if record.BootID != "" {
 			status.EncryptionKeys = &slimcppb.EncryptionKeyIDs{Ids: record.EncryptionKeys}
 		}
 	}
-	if status.Problem != "" { // it cannot be reached
+	if status.Problem != "" { // the member cannot be reached
 		return
 	}
 	status.Lag = newest - status.Applied
-	status.Problem = s.problem(status)
+	status.Problem = s.findProblem(status)
 	status.Healthy = status.Problem == ""
 }
 
-func (s *survey) ask(ctx context.Context, member Member) (*slimcppb.ReplicaDescription, error) {
+func (s *memberPoller) fetchDescription(ctx context.Context, member Member) (*slimcppb.ReplicaDescription, error) {
 	if member.ReplicaID == s.raft.ownID {
-		return s.own(), nil
+		return s.describeSelf(), nil
 	}
 	conn, err := s.network.ConnTo(member.ReplicaID, false)
 	if err != nil {
 		return nil, err
 	}
 	if err := WaitConnected(ctx, conn); err != nil {
-		reason := strings.TrimPrefix(s.dials.reason(member.ReplicaID), ": dial tcp "+member.Address+": connect")
+		reason := strings.TrimPrefix(s.dials.lastErrorSuffix(member.ReplicaID), ": dial tcp "+member.Address+": connect")
 		return nil, fmt.Errorf("no connection to %s%s", member.Address, peer.Shorten(reason))
 	}
 	description, err := slimcppb.NewReplicaServiceClient(conn).Describe(ctx, &slimcppb.DescribeRequest{})
@@ -127,12 +129,13 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 		LastIndex: d.GetLastIndex(), LastTerm: d.GetLastTerm(), Applied: d.GetAppliedIndex(),
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
 		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Notes: d.GetNotes(), dialFailures: d.GetDialFailures(),
-		time: time.Unix(0, d.GetTimeUnixNanos()), memoryLimit: d.GetMemoryLimitBytes(), Roles: d.GetRoles(), term: d.GetTerm(),
+		wallClock: time.Unix(0, d.GetTimeUnixNanos()), memoryLimit: d.GetMemoryLimitBytes(), Roles: d.GetRoles(), term: d.GetTerm(),
 		Snapshots: d.GetSnapshots(), FirstCertificate: d.GetFirstCertificate(),
 	}
-	// An older version does not say whether it is ready. One that is stopping takes no nodes.
+	// An older version does not report readiness, and counts as ready. A replica that is stopping
+	// accepts no nodes.
 	status.Ready = d != nil && !d.GetDraining() && (d.Ready == nil || d.GetReady())
-	status.reported, status.follows, status.missesLeader = d.GetProblem(), d.GetLeaderId(), d.GetMissesLeader()
+	status.reportedProblem, status.leaderID, status.cannotCallLeader = d.GetProblem(), d.GetLeaderId(), d.GetMissesLeader()
 	if d != nil && d.LastContactMs != nil {
 		status.LastContact = time.Duration(d.GetLastContactMs()) * time.Millisecond
 	}
@@ -142,8 +145,8 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 	return status
 }
 
-// problem says why a member that answers is not healthy, "" if it is.
-func (s *survey) problem(m *MemberStatus) string {
+// findProblem returns why a member that answers is unhealthy, or "" if it is healthy.
+func (s *memberPoller) findProblem(m *MemberStatus) string {
 	switch {
 	case m.Corruption != "":
 		return m.Corruption
@@ -151,8 +154,8 @@ func (s *survey) problem(m *MemberStatus) string {
 		return "it is shutting down"
 	case m.DiskProblem != "":
 		return m.DiskProblem
-	case m.reported != "":
-		return m.reported
+	case m.reportedProblem != "":
+		return m.reportedProblem
 	case m.Leader:
 		return ""
 	case m.LastContact < 0:
@@ -163,35 +166,35 @@ func (s *survey) problem(m *MemberStatus) string {
 		return fmt.Sprintf("it is %d entries behind", m.Lag)
 	case m.LastTerm != 0 && s.raft.State() == raft.Leader && m.LastTerm > s.raft.CurrentTerm():
 		return fmt.Sprintf("its log ends in term %d, a newer one", m.LastTerm)
-	case s.ofOtherGeneration(m):
+	case s.hasOtherGeneration(m):
 		return fmt.Sprintf("its state is of generation %d, the leader's of generation %d", m.Generation, s.store.View().Generation())
-	case s.standsStill(m):
+	case s.logIsStalled(m):
 		return fmt.Sprintf("it is %d entries behind, and has written none for %s",
 			s.raft.LastIndex()-m.LastIndex, m.LastWrite.Round(100*time.Millisecond))
-	case m.missesLeader:
-		return problemMissesLeader
+	case m.cannotCallLeader:
+		return problemLeaderUnreachable
 	}
 	return ""
 }
 
-// ofOtherGeneration reports whether a member has not the leader's generation, and it
-// is not the moment that a restore takes to reach all.
-func (s *survey) ofOtherGeneration(m *MemberStatus) bool {
+// hasOtherGeneration reports whether a member's generation differs from the leader's, except during the
+// short time that a restore needs to reach all members.
+func (s *memberPoller) hasOtherGeneration(m *MemberStatus) bool {
 	return s.raft.State() == raft.Leader && m.Generation != s.store.View().Generation() &&
-		s.log.Disk.SinceSnapshot() > maxStandstill
+		s.log.Disk.SinceSnapshot() > maxStall
 }
 
-// standsStill reports whether a member writes nothing though there is something to
-// write: it may be in touch, and no write reach its disk. It needs no memory of
-// earlier looks.
-func (s *survey) standsStill(m *MemberStatus) bool {
+// logIsStalled reports whether a member has written nothing for maxStall although it lacks an entry
+// that is older than that. A member may be in contact while no write reaches its disk. The check needs
+// no earlier polls.
+func (s *memberPoller) logIsStalled(m *MemberStatus) bool {
 	return s.raft.State() == raft.Leader && m.LastIndex < s.raft.LastIndex() &&
-		m.LastWrite > maxStandstill && s.entryAge(m.LastIndex+1) > maxStandstill
+		m.LastWrite > maxStall && s.entryAge(m.LastIndex+1) > maxStall
 }
 
-// entryAge is how long ago an entry was appended, by the clock of the leader that did
-// it: very long if it is not in the log any more.
-func (s *survey) entryAge(index uint64) time.Duration {
+// entryAge returns how long ago an entry was appended, by the clock of the leader that appended it. For
+// an entry that is not in the log any more, it returns the maximum duration.
+func (s *memberPoller) entryAge(index uint64) time.Duration {
 	var entry raft.Log
 	err := s.log.Logs.GetLog(index, &entry)
 	switch {
@@ -203,13 +206,13 @@ func (s *survey) entryAge(index uint64) time.Duration {
 	return time.Since(entry.AppendedAt)
 }
 
-// keepsQuorum refuses to remove or demote a voter if those that remain and answer
-// are fewer than a quorum of them (hashicorp/consul#5922).
-func (s *survey) keepsQuorum(ctx context.Context, leaving Member) error {
+// checkQuorumWithout returns an error if a voter must not be removed or demoted, because fewer than a
+// quorum of the remaining voters are healthy (hashicorp/consul#5922).
+func (s *memberPoller) checkQuorumWithout(ctx context.Context, leaving Member) error {
 	if !leaving.Voter {
 		return nil
 	}
-	others := slices.DeleteFunc(s.all(ctx), func(m MemberStatus) bool { return m.ReplicaID == leaving.ReplicaID })
+	others := slices.DeleteFunc(s.pollAll(ctx), func(m MemberStatus) bool { return m.ReplicaID == leaving.ReplicaID })
 	voters, healthy := countVoters(others, func(m MemberStatus) bool { return m.Healthy })
 	switch {
 	case voters == 0:

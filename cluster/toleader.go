@@ -10,38 +10,37 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// connector gives connections for calls to other replicas.
+// connector provides gRPC connections to other replicas.
 type connector interface {
 	ConnTo(id string, bulk bool) (*grpc.ClientConn, error)
 }
 
-// toLeader is the way to whichever replica leads. It implements propose.Leader.
-type toLeader struct {
-	raft    consensus
-	leaders *leaderWatch
-	network connector
+// leaderClient calls whichever replica currently leads. It implements propose.Leader.
+type leaderClient struct {
+	raft        consensus
+	leaderWatch *leaderWatch
+	network     connector
 }
 
-func (t toLeader) Elsewhere() bool {
+func (t leaderClient) LeadsElsewhere() bool {
 	leader := t.raft.leaderID()
 	return leader != "" && leader != t.raft.ownID
 }
 
-func (t toLeader) Until(ctx context.Context, done func() bool) bool {
-	return t.leaders.until(ctx, done)
+func (t leaderClient) RetryUntil(ctx context.Context, done func() bool) bool {
+	return t.leaderWatch.retryUntil(ctx, done)
 }
 
-func (t toLeader) Missing() error {
-	if t.raft.isOutside() {
-		return errOutside
+func (t leaderClient) NoStateError() error {
+	if t.raft.hasNoCluster() {
+		return errNotMember
 	}
 	return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
 }
 
-// Call calls with a connection to the leader that stands. The call's context
-// ends when another replica leads: the old leader may be one that is stopped and
-// never answers.
-func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+// Call runs call with a ready connection to the leader. The call's context is cancelled when another
+// replica becomes the leader, since the old leader may be paused and never answer.
+func (t leaderClient) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
 	conn, leader, err := t.conn(false)
 	if err != nil {
 		return err
@@ -50,7 +49,7 @@ func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.Cli
 	defer cancel()
 	go func() {
 		for {
-			changed := t.leaders.watch()
+			changed := t.leaderWatch.changedCh()
 			if now := t.raft.leaderID(); now != leader && now != "" {
 				cancel()
 				return
@@ -68,9 +67,9 @@ func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.Cli
 	return call(ctx, conn)
 }
 
-// conn returns a connection to the leader, and whose it is. It returns ErrNoLeader if
-// nobody leads or this replica does.
-func (t toLeader) conn(bulk bool) (conn *grpc.ClientConn, leader string, err error) {
+// conn returns a connection to the leader, and the leader's id. It returns ErrNoLeader if nobody leads
+// or this replica does.
+func (t leaderClient) conn(bulk bool) (conn *grpc.ClientConn, leader string, err error) {
 	switch leader = t.raft.leaderID(); leader {
 	case "":
 		err = ErrNoLeader
@@ -82,19 +81,20 @@ func (t toLeader) conn(bulk bool) (conn *grpc.ClientConn, leader string, err err
 	return conn, leader, err
 }
 
-// LeaderConn returns the connection to the leader's cluster port, for services
-// that were registered with RegisterPeerService, and its id. It returns
-// ErrNoLeader if nobody leads or this replica does.
+// LeaderConn returns the leader's id and the connection to its cluster port, for services that were
+// registered with RegisterPeerService. bulk selects the separate connection for large transfers. It
+// returns ErrNoLeader if nobody leads or this replica does.
 func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error) {
-	return r.toLeader.conn(bulk)
+	return r.leaderClient.conn(bulk)
 }
 
-// MemberConn returns the bulk connection to a member's cluster port, or nil for this
-// replica. The error wraps ErrUnknownReplica if there is no such member, and ErrMembership if two have the name.
+// MemberConn returns the connection for large transfers to a member's cluster port, or nil for this
+// replica. The error wraps ErrUnknownReplica if there is no such member, and ErrMembership if two have
+// the name.
 func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
 	member, err := r.raft.findMember(nameOrID)
 	own := nameOrID == r.ReplicaID() || nameOrID == fsm.ReplicaName(r.ReplicaID())
-	if member.ReplicaID == r.ReplicaID() || own && errors.Is(err, ErrUnknownReplica) { // It may not have joined yet.
+	if member.ReplicaID == r.ReplicaID() || own && errors.Is(err, ErrUnknownReplica) { // The name or id is this replica's own, even if it has not joined yet.
 		return nil, nil
 	}
 	if err != nil {

@@ -14,16 +14,16 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// access says who may do what on a northbound listener. The login is nil without auth.
-func access(settings config.Listener, users *login.Login) northbound.Access {
+// accessRules returns the authorization rules of a northbound listener. users is nil if the listener has no auth.
+func accessRules(settings config.Listener, users *login.Login) northbound.Access {
 	a := northbound.Access{
-		Loopback: onlyLocal(settings), AnonymousAdmin: settings.AllowAnonymousAdmin,
+		Loopback: hasOnlyLocalCallers(settings), AnonymousAdmin: settings.AllowAnonymousAdmin,
 		Workloads: settings.TLS.ClientCA.Type == config.SourceSPIRE,
 	}
 	a.Grants = grantsOf(settings.Roles)
 	if users != nil {
 		identify := users.Anybody
-		if slices.ContainsFunc(a.Grants, givesByName) {
+		if slices.ContainsFunc(a.Grants, grantsToNamedCallers) {
 			identify = users.Caller
 		}
 		a.Login = func(ctx context.Context) (caller.Caller, error) {
@@ -43,17 +43,17 @@ func grantsOf(roles map[string]config.Role) (grants caller.Grants) {
 	return grants
 }
 
-func givesByName(grant caller.Grant) bool {
+func grantsToNamedCallers(grant caller.Grant) bool {
 	return slices.ContainsFunc(grant.Names, func(name string) bool { return name != caller.Everybody })
 }
 
-// onlyLocal reports whether all callers of a listener are on this host. Those of a proxy are not.
-func onlyLocal(settings config.Listener) bool {
+// hasOnlyLocalCallers reports whether all callers of a listener are on this host. Callers behind a proxy are not.
+func hasOnlyLocalCallers(settings config.Listener) bool {
 	return settings.Endpoint.OnLoopback() && len(settings.Proxies) == 0
 }
 
-// admins says who has the role admin on a northbound listener.
-func admins(settings config.Listener) string {
+// describeAdmins describes, for the log, who has the role admin on a northbound listener.
+func describeAdmins(settings config.Listener) string {
 	switch {
 	case len(settings.Roles) > 0:
 		return "callers that roles.admin names"
@@ -65,7 +65,7 @@ func admins(settings config.Listener) string {
 		return "everybody"
 	case settings.Endpoint.Network == "unix":
 		return "everybody who may open the socket"
-	case onlyLocal(settings):
+	case hasOnlyLocalCallers(settings):
 		return "everybody on this host"
 	case settings.TLS.Insecure || settings.TLS.ClientCA.Type == config.SourceNone:
 		return "nobody: add a listener on a Unix socket"
@@ -75,16 +75,18 @@ func admins(settings config.Listener) string {
 	return "callers with a client certificate"
 }
 
-// trustsReplicas reports whether only members of the cluster can pass the calls of others
-// on, or everybody who could may do all of it anyway.
-func (s *Server) trustsReplicas() bool {
+// trustsForwardedCalls reports whether operators' calls that arrive through another replica can be
+// trusted. They can if only members can reach or use the cluster port, or if anonymous callers are
+// admins anyway.
+func (s *Server) trustsForwardedCalls() bool {
 	section := s.settings.Cluster
 	return section == nil || !section.Insecure || section.Endpoint.OnLoopback() ||
 		slices.ContainsFunc(s.settings.Northbound, func(l config.Listener) bool { return l.AllowAnonymousAdmin })
 }
 
-// nodesLogin is what a southbound listener with auth asks of nodes, nil without.
-func nodesLogin(users *login.Login) southbound.Login {
+// nodeLoginFunc returns the function that authenticates nodes on a southbound listener, or nil if the
+// listener has no auth.
+func nodeLoginFunc(users *login.Login) southbound.Login {
 	if users == nil {
 		return nil
 	}
@@ -100,9 +102,10 @@ func nodesLogin(users *login.Login) southbound.Login {
 	}
 }
 
-// cannotRedeem says why none of some southbound listeners can serve an invited site, "" if one can.
-// Such a site has no credentials yet, sends a secret, and must be able to check the certificate.
-func cannotRedeem(listeners ...config.Listener) string {
+// whyCannotRedeemInvitations returns why none of the given southbound listeners can serve a site that redeems an
+// invitation, or "" if one can. Such a site has no credentials yet, sends a secret, and must be able to
+// verify the certificate.
+func whyCannotRedeemInvitations(listeners ...config.Listener) string {
 	var reasons []string
 	for _, l := range listeners {
 		switch {

@@ -87,7 +87,7 @@ southbound: {endpoint: "unix://%s%s}`, filepath.Join(folder, "n"), tail, filepat
 		}
 		_ = stream.CloseSend()
 	}
-	if refused := s.nodes.Stats().Refusals; refused != 2 {
+	if refused := s.nodeService.Stats().Refusals; refused != 2 {
 		t.Errorf("%d nodes were refused", refused)
 	}
 	for _, conn := range []*grpc.ClientConn{north, south} {
@@ -116,7 +116,7 @@ func TestTrustInWhatReplicasSayOfCallers(t *testing.T) {
 		{"every caller is admin", &config.Cluster{Endpoint: tcp("0.0.0.0:1"), Insecure: true}, true, true},
 	} {
 		s := New(Options{Config: &config.Config{Cluster: c.cluster, Northbound: []config.Listener{{}, {AllowAnonymousAdmin: c.open}}}})
-		if s.trustsReplicas() != c.trusted {
+		if s.trustsForwardedCalls() != c.trusted {
 			t.Errorf("%s: trusted: %v", c.name, !c.trusted)
 		}
 	}
@@ -147,7 +147,7 @@ func TestNodesThatWaitForTheirLoginAreNotLost(t *testing.T) {
 	}}); err != nil {
 		t.Fatal(err)
 	}
-	for s.nodes.Stats().Streams == 0 {
+	for s.nodeService.Stats().Streams == 0 {
 		select {
 		case <-time.After(5 * time.Millisecond):
 		case <-ctx.Done():
@@ -217,7 +217,7 @@ func TestTokensOfNodes(t *testing.T) {
 	if err != nil {
 		t.Fatalf("with an audience: %v", err)
 	}
-	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || s.nodes.Stats().Refusals != 0 {
+	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || s.nodeService.Stats().Refusals != 0 {
 		t.Errorf("after its token has expired: %v", err)
 	}
 	if _, known := s.store.View().Node("foreign"); known {

@@ -10,9 +10,9 @@ import (
 	"github.com/slim-cp/slim-cp/console"
 )
 
-// listenAdmin serves the admin listener, before there is anything to watch: who starts
-// replicas must see that this one lives while it reads its state. One that nobody asked
-// for is left out if its address is in use.
+// listenAdmin starts the admin listener before the replica is opened, since a supervisor must see that
+// the process is alive while it reads its state. If the default endpoint cannot be used, it only warns;
+// a configured endpoint must work.
 func (s *Server) listenAdmin() error {
 	settings := s.settings.Admin
 	if !settings.Enabled {
@@ -28,18 +28,18 @@ func (s *Server) listenAdmin() error {
 		return nil
 	}
 	s.admin = admin.Serve(listener, admin.Options{
-		Live: s.liveness, Ready: s.probedReadiness, Metrics: s.metrics, Logger: s.logger.Named("admin"), Limit: s.plan.Admin,
+		Live: s.livenessResults, Ready: s.readinessWithVote, Metrics: s.metrics, Logger: s.logger.Named("admin"), Limit: s.budgetPlan.Admin,
 		Authorize: s.authorizeAdmin, TLS: s.adminTLS, Console: console.Files(),
-		ConsoleAPI:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.ServeHTTP(w, r) }), // set before anybody is authorized
+		ConsoleAPI:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.ServeHTTP(w, r) }), // s.console is set before any request is authorized
 		ConsoleAudit: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.Audit().ServeHTTP(w, r) }),
 	})
 	s.metrics.MustRegister(s.admin.Connections().Collectors("admin")...)
 	s.logger.Info("admin listener", "endpoint", listener.Addr(), "console", "/console/",
-		"access_as", s.settings.Northbound[adminFollows(s.settings)].Key)
+		"access_as", s.settings.Northbound[northboundIndexForAdmin(s.settings)].Key)
 	return nil
 }
 
-// closeAdmin ends the admin listener, the last thing that a replica does.
+// closeAdmin closes the admin listener, which stays open until the replica has shut down.
 func (s *Server) closeAdmin() error {
 	if s.admin == nil {
 		return nil

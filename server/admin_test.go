@@ -122,14 +122,14 @@ func TestProbesFollowTheLifeOfAReplica(t *testing.T) {
 // Before the state is read a replica lives, and no check asks what is not there yet.
 func TestProbesBeforeTheStateIsRead(t *testing.T) {
 	s := &Server{}
-	for _, check := range s.liveness() {
+	for _, check := range s.livenessResults() {
 		if check.Problem != "" {
 			t.Errorf("%s: %s", check.Name, check.Problem)
 		}
 	}
-	list := s.readiness()
-	if len(list) != len(checks)+3 {
-		t.Errorf("%d checks, want %d", len(list), len(checks)+3)
+	list := s.readinessResults()
+	if len(list) != len(readinessChecks)+3 {
+		t.Errorf("%d checks, want %d", len(list), len(readinessChecks)+3)
 	}
 	for _, check := range list {
 		if (check.Problem == "") != (check.Name == "ping") {
@@ -140,14 +140,14 @@ func TestProbesBeforeTheStateIsRead(t *testing.T) {
 
 // A process in which something is stuck is restarted by who probes it.
 func TestLivenessOfAStuckProcess(t *testing.T) {
-	g := &gate{listeners: &door{}, logger: hclog.NewNullLogger(), setReady: func(bool) {}, notReadyReason: func() string { return "" }, problem: func() string { return "" }}
+	g := &gate{listeners: &door{}, logger: hclog.NewNullLogger(), setReady: func(bool) {}, notReadyReason: func() string { return "" }, healthProblem: func() string { return "" }}
 	if err := g.update(); err != nil {
 		t.Fatal(err)
 	}
 	s := &Server{}
 	s.gate.Store(g)
 	loop := func() string {
-		for _, check := range s.liveness() {
+		for _, check := range s.livenessResults() {
 			if check.Name == "loop" {
 				return check.Problem
 			}
@@ -157,7 +157,7 @@ func TestLivenessOfAStuckProcess(t *testing.T) {
 	if problem := loop(); problem != "" {
 		t.Error(problem)
 	}
-	g.updated.Store(new(time.Now().Add(-time.Minute)))
+	g.updatedAt.Store(new(time.Now().Add(-time.Minute)))
 	if problem := loop(); problem == "" {
 		t.Error("it lives")
 	}
@@ -231,7 +231,7 @@ func TestAdminAddressInUse(t *testing.T) {
 func TestCheckNames(t *testing.T) {
 	s := &Server{}
 	seen := map[string]bool{}
-	for _, check := range append([]admin.Check{}, s.readiness()...) {
+	for _, check := range append([]admin.Check{}, s.readinessResults()...) {
 		if seen[check.Name] || strings.Trim(check.Name, "abcdefghijklmnopqrstuvwxyz-") != "" {
 			t.Errorf("name %q", check.Name)
 		}

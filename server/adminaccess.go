@@ -22,77 +22,78 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// reach orders listeners by who can connect to them.
-type reach int
+// listenerExposure is who can connect to a listener, ordered from the fewest callers to the most.
+type listenerExposure int
 
 const (
-	socketUsers reach = iota
+	socketUsers listenerExposure = iota
 	thisHost
 	anyHost
 )
 
-func reachOf(listener config.Listener) reach {
+func exposureOf(listener config.Listener) listenerExposure {
 	switch {
 	case listener.Endpoint.Network == "unix":
 		return socketUsers
-	case onlyLocal(listener):
+	case hasOnlyLocalCallers(listener):
 		return thisHost
 	}
 	return anyHost
 }
 
-func adminReach(settings *config.Config) reach {
-	return reachOf(config.Listener{Endpoint: settings.Admin.Endpoint})
+func adminExposure(settings *config.Config) listenerExposure {
+	return exposureOf(config.Listener{Endpoint: settings.Admin.Endpoint})
 }
 
-// isWider reports whether callers can reach the admin listener who cannot reach another one.
-func isWider(settings *config.Config, other config.Listener) bool {
-	if own := adminReach(settings); own != anyHost || reachOf(other) != anyHost {
-		return own > reachOf(other)
+// adminIsMoreExposed reports whether some callers can reach the admin listener but not the other listener.
+func adminIsMoreExposed(settings *config.Config, other config.Listener) bool {
+	if own := adminExposure(settings); own != anyHost || exposureOf(other) != anyHost {
+		return own > exposureOf(other)
 	}
-	own, _, _ := net.SplitHostPort(settings.Admin.Endpoint.Address) // both were checked
+	own, _, _ := net.SplitHostPort(settings.Admin.Endpoint.Address) // both addresses were validated with the configuration
 	host, _, _ := net.SplitHostPort(other.Endpoint.Address)
 	return host != own && host != "" && !net.ParseIP(host).IsUnspecified()
 }
 
-// adminFollows returns the position of the northbound listener whose TLS, auth and roles
-// the admin listener uses: the first that the same callers can reach, or else the widest.
-func adminFollows(settings *config.Config) int {
-	for _, r := range []reach{adminReach(settings), anyHost, thisHost} {
-		if at := slices.IndexFunc(settings.Northbound, func(l config.Listener) bool { return reachOf(l) == r }); at >= 0 {
+// northboundIndexForAdmin returns the index of the northbound listener whose TLS, auth and roles the
+// admin listener uses: the first one with the same exposure, or else the most exposed one.
+func northboundIndexForAdmin(settings *config.Config) int {
+	for _, r := range []listenerExposure{adminExposure(settings), anyHost, thisHost} {
+		if at := slices.IndexFunc(settings.Northbound, func(l config.Listener) bool { return exposureOf(l) == r }); at >= 0 {
 			return at
 		}
 	}
 	return 0
 }
 
-// adminTLS implements admin.Options.TLS.
+// adminTLS returns the admin listener's TLS settings, which are those of a northbound listener. It
+// implements admin.Options.TLS.
 func (s *Server) adminTLS(hello *tls.ClientHelloInfo) (*tls.Config, error) {
-	if s.opened.Load() {
-		if security := s.grpcServers.north[adminFollows(s.settings)].security; security != nil {
+	if s.componentsCreated.Load() {
+		if security := s.grpcServers.north[northboundIndexForAdmin(s.settings)].security; security != nil {
 			return security.Server().GetConfigForClient(hello)
 		}
 	}
 	return nil, errors.New("the admin listener has no certificate")
 }
 
-// authorizeAdmin implements admin.Options.Authorize. Nobody gets more than the northbound
-// listener would give, except for the metrics of a replica that asks nobody for credentials.
+// authorizeAdmin implements admin.Options.Authorize. A caller gets no more access than the northbound
+// listener would give, except that the metrics are open if that listener requires no credentials.
 func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.Resource) *admin.Refusal {
-	at := adminFollows(s.settings)
-	north, exposed := s.settings.Northbound[at], adminReach(s.settings)
-	asks := north.Auth.Type != config.AuthNone || !north.TLS.Insecure && north.TLS.ClientCA.Type != config.SourceNone
+	at := northboundIndexForAdmin(s.settings)
+	north, exposed := s.settings.Northbound[at], adminExposure(s.settings)
+	needsCredentials := north.Auth.Type != config.AuthNone || !north.TLS.Insecure && north.TLS.ClientCA.Type != config.SourceNone
 	forbidden := func(text string) *admin.Refusal { return &admin.Refusal{Status: http.StatusForbidden, Text: text} }
 	switch {
-	case !asks && resource == admin.Metrics:
+	case !needsCredentials && resource == admin.Metrics:
 		return nil
-	case (!asks || north.TLS.Insecure) && isWider(s.settings, north):
+	case (!needsCredentials || north.TLS.Insecure) && adminIsMoreExposed(s.settings, north):
 		return forbidden("more callers can reach admin.endpoint than " + north.Key + ".endpoint: bind both to the same address, or use TLS and auth")
-	case !asks && r.TLS == nil && exposed == anyHost && mayBeRebound(r):
+	case !needsCredentials && r.TLS == nil && exposed == anyHost && mayBeDNSRebinding(r):
 		return forbidden("without auth and TLS, the URL must hold an IP address or a host name without dots")
-	case asks && r.TLS == nil && !north.TLS.Insecure:
+	case needsCredentials && r.TLS == nil && !north.TLS.Insecure:
 		return forbidden("use https, with the credentials of " + north.Key)
-	case !s.opened.Load():
+	case !s.componentsCreated.Load():
 		return &admin.Refusal{Status: http.StatusServiceUnavailable, Text: "this replica is starting"}
 	}
 	client := &peer.Peer{Addr: from}
@@ -109,14 +110,15 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 	case admin.Profiles:
 		role = caller.Admin
 	}
-	return refusalOf(s.operators.Authorize(ctx, rules, "admin/"+string(resource), role), north.Auth.Type)
+	return adminRefusalOf(s.operatorService.Authorize(ctx, rules, "admin/"+string(resource), role), north.Auth.Type)
 }
 
-// mayBeRebound reports whether the Host of a request may be a stranger's domain. His page
-// could have it resolve to this replica, and read through a browser what only the network
-// protects. Browsers send Sec-Fetch-Site only to HTTPS and localhost, and no script can set it:
-// such a request has come through a proxy, like that of kubectl.
-func mayBeRebound(r *http.Request) bool {
+// mayBeDNSRebinding reports whether the Host of a request may be an attacker's domain. A web page could
+// make its domain resolve to this replica, and so read, through a visitor's browser, data that only the
+// network protects. A request with Sec-Fetch-Site is exempt. Browsers send that header only to HTTPS
+// and localhost, and no script can set it, so such a request has come through a proxy such as
+// kubectl's.
+func mayBeDNSRebinding(r *http.Request) bool {
 	if r.Header.Get("Sec-Fetch-Site") != "" {
 		return false
 	}
@@ -128,7 +130,7 @@ func mayBeRebound(r *http.Request) bool {
 	return err != nil && strings.Contains(host, ".")
 }
 
-func refusalOf(err error, kind config.AuthType) *admin.Refusal {
+func adminRefusalOf(err error, kind config.AuthType) *admin.Refusal {
 	refusal := &admin.Refusal{Status: http.StatusServiceUnavailable, Text: status.Convert(err).Message()}
 	switch status.Code(err) {
 	case codes.OK:

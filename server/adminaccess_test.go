@@ -128,7 +128,7 @@ func TestAdminListenerOnTheSameAddressIsNotWider(t *testing.T) {
 	var settings config.Config
 	settings.Admin.Endpoint = config.Endpoint{Network: "tcp", Address: "192.0.2.1:1"}
 	for north, want := range map[string]bool{"192.0.2.1:2": false, "0.0.0.0:2": false, "192.0.2.2:2": true} {
-		if got := isWider(&settings, config.Listener{Endpoint: config.Endpoint{Network: "tcp", Address: north}}); got != want {
+		if got := adminIsMoreExposed(&settings, config.Listener{Endpoint: config.Endpoint{Network: "tcp", Address: north}}); got != want {
 			t.Errorf("wider than %s: %v", north, got)
 		}
 	}

@@ -16,23 +16,24 @@ import (
 )
 
 const (
-	// denialsFile is in the data directory, unless the configuration names another.
+	// denialsFile is the default file for denied calls, in the data directory.
 	denialsFile = "denials.log"
-	// auditFlushTimeout bounds the wait for the last lines of the audit files.
+	// auditFlushTimeout is how long a shutdown waits for the last lines to reach the audit files.
 	auditFlushTimeout = time.Second
 )
 
-// auditFiles are where changes and denials are recorded. A nil logger has no file.
+// auditFiles has the loggers for the two audit files, which record operators' changes and denied calls.
+// A logger is nil if it has no file.
 type auditFiles struct {
 	changes, denials hclog.Logger
 	writers          []*logging.Writer
 }
 
-// openAudit fails if a file that the configuration names cannot be written.
+// openAudit opens the audit files. It fails if a file that the configuration names cannot be written.
 func (s *Server) openAudit() error {
 	settings, dataDir := s.settings.Audit, s.settings.Database.Path
 	for key, path := range map[string]string{"changes_file": settings.ChangesFile, "denials_file": settings.DenialsFile} {
-		if path == "" || s.streamAt(path) != nil {
+		if path == "" || s.stdStreamFor(path) != nil {
 			continue
 		}
 		if _, err := (logging.File{Path: path, MaxSize: settings.MaxSize}).Write(nil); err != nil {
@@ -47,12 +48,13 @@ func (s *Server) openAudit() error {
 	}
 	s.audit.changes = s.openAuditFile(settings.ChangesFile)
 	s.audit.denials = s.openAuditFile(settings.DenialsFile)
-	s.metrics.MustRegister(droppedLines("audit", s.audit.dropped))
+	s.metrics.MustRegister(droppedLinesCounter("audit", s.audit.droppedLineCount))
 	return nil
 }
 
-// streamAt returns the output of the process that a path stands for, nil if it is a file.
-func (s *Server) streamAt(path string) io.Writer {
+// stdStreamFor returns the writer for a path that stands for stdout, stderr or the null device. It
+// returns nil for any other path.
+func (s *Server) stdStreamFor(path string) io.Writer {
 	switch filepath.Clean(path) {
 	case "-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1":
 		return s.options.Stdout
@@ -68,24 +70,24 @@ func (s *Server) openAuditFile(path string) hclog.Logger {
 	if path == "" {
 		return nil
 	}
-	out := s.streamAt(path)
+	out := s.stdStreamFor(path)
 	if out == nil {
-		out = &reportedFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
+		out = &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
 	}
 	writer := logging.NewWriter(out)
 	s.audit.writers = append(s.audit.writers, writer)
 	return logging.Format(writer, s.settings.Tracing.Format == config.LogJSON)
 }
 
-// reportedFile says in the log when writes begin to fail, and when they succeed again. One
-// goroutine writes to it.
-type reportedFile struct {
+// errorLoggingFile is an audit file that logs when its writes begin to fail, and when they succeed
+// again. Only one goroutine writes to it.
+type errorLoggingFile struct {
 	logging.File
 	logger  hclog.Logger
 	failing bool
 }
 
-func (f *reportedFile) Write(line []byte) (int, error) {
+func (f *errorLoggingFile) Write(line []byte) (int, error) {
 	n, err := f.File.Write(line)
 	switch {
 	case err != nil && !f.failing:
@@ -97,7 +99,7 @@ func (f *reportedFile) Write(line []byte) (int, error) {
 	return n, err
 }
 
-func (a *auditFiles) dropped() (lines uint64) {
+func (a *auditFiles) droppedLineCount() (lines uint64) {
 	for _, writer := range a.writers {
 		lines += writer.Dropped()
 	}
@@ -108,6 +110,6 @@ func (a *auditFiles) close(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, auditFlushTimeout)
 	defer cancel()
 	for _, writer := range a.writers {
-		_ = writer.Close(ctx) // a disk that hangs must not keep the process
+		_ = writer.Close(ctx) // a hanging disk must not keep the process from exiting
 	}
 }

@@ -22,7 +22,7 @@ func TestUnwritableAuditFileIsReportedOnce(t *testing.T) {
 	for range 3 {
 		s.audit.denials.Info("denied")
 	}
-	until(t, "the lines are dropped", func() bool { return s.audit.dropped() == 3 })
+	until(t, "the lines are dropped", func() bool { return s.audit.droppedLineCount() == 3 })
 	if said := log.String(); strings.Count(said, "[ERROR]") != 1 || !strings.Contains(said, path) || !strings.Contains(said, "no such file") {
 		t.Errorf("log:\n%s", said)
 	}

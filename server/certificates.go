@@ -23,98 +23,99 @@ import (
 )
 
 const (
-	// certificateInterval is how often the files of the certificates are read. SPIRE agents
-	// say themselves when there is something new.
+	// certificateInterval is how often the certificate files are read again. SPIRE agents push their
+	// updates instead.
 	certificateInterval = 10 * time.Second
-	// expiryRepeat is how long after a warning about a certificate that expires soon it
-	// is repeated.
-	expiryRepeat = 24 * time.Hour
+	// expiryWarningInterval is how often the warning about a certificate that expires soon is repeated.
+	expiryWarningInterval = 24 * time.Hour
 )
 
-// certificates are those of all listeners. A listener without a valid one is closed
-// until there is one.
-type certificates struct {
+// certWatcher reloads the certificates of all listeners. It keeps a listener closed while it has no
+// valid certificate.
+type certWatcher struct {
 	logger hclog.Logger
 
-	mu   sync.Mutex
-	list []*certificate
+	mu        sync.Mutex
+	listeners []*listenerCert
 }
 
-// certificate is what is known of one listener's.
-type certificate struct {
-	listener string
-	security *auth.Security
-	open     func(valid bool) error // opens or closes the listener
-	clients  *clients
+// listenerCert is the state of one listener's certificate.
+type listenerCert struct {
+	listenerKey string
+	security    *auth.Security
+	setOpen     func(valid bool) error // opens or closes the listener
+	clients     *clientCertTracker
 
-	settled  bool   // the listener is as it has to be
-	closed   string // why there is no valid one
-	unused   string // why the newest files are not used
-	doubt    string // why the other side would not accept the one in use
-	stranded string // which clients could not connect again
-	// expiring says which certificates of its own chain and of its clients' CAs end soon.
-	expiring []string
-	warned   time.Time
+	setOpenSucceeded bool   // true if the last call of setOpen succeeded
+	closedReason     string // why the listener is closed: why it has no valid certificate
+	reloadProblem    string // why the newest certificate files are not used
+	certWarning      string // why a peer would not accept the certificate in use
+	reconnectWarning string // which connected clients would be refused if they reconnected
+	// expiryWarnings describe the certificates that expire soon, in the listener's own chain and among
+	// its clients' CAs.
+	expiryWarnings []string
+	expiryWarnedAt time.Time
 }
 
-// add has a listener watched, and returns where it notes its clients. Plaintext needs no
-// certificate.
-func (c *certificates) add(listener string, security *auth.Security, open func(valid bool) error) *clients {
+// add starts watching a listener's certificate, and returns the tracker for its clients. For a
+// plaintext listener it does nothing and returns nil.
+func (c *certWatcher) add(listener string, security *auth.Security, open func(valid bool) error) *clientCertTracker {
 	if security == nil {
 		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	each := &certificate{listener: listener, security: security, open: open, clients: &clients{}}
-	c.list = append(c.list, each)
+	each := &listenerCert{listenerKey: listener, security: security, setOpen: open, clients: &clientCertTracker{}}
+	c.listeners = append(c.listeners, each)
 	return each.clients
 }
 
-// update reads the files, and opens or closes listeners. One goroutine at a time calls it.
-func (c *certificates) update(now time.Time) {
+// reloadAll reloads the certificates, logs new problems, and opens or closes listeners. It must not be
+// called concurrently.
+func (c *certWatcher) reloadAll(now time.Time) {
 	for _, each := range c.all() {
 		unused, err := each.security.Refresh(now)
-		stranded := each.clients.stranded(each.security, now)
+		stranded := each.clients.reconnectWarning(each.security, now)
 		c.mu.Lock()
 		was := *each
-		each.closed, each.unused, each.doubt, each.stranded = text(err), text(unused), text(each.security.Doubt()), stranded
-		each.expiring = expiring(each.security, now)
+		each.closedReason, each.reloadProblem, each.certWarning, each.reconnectWarning = errorText(err), errorText(unused), errorText(each.security.Doubt()), stranded
+		each.expiryWarnings = describeExpiring(each.security, now)
 		c.mu.Unlock()
 		switch {
-		case err != nil && each.closed != was.closed:
-			c.logger.Error("listener closed: install a valid certificate", "listener", each.listener, "error", err)
-		case err == nil && was.closed != "":
-			c.logger.Info("listener has a valid certificate again", "listener", each.listener)
-		case unused != nil && each.unused != was.unused:
-			c.logger.Warn("cannot use the certificate files: the previous certificate stays in use", "listener", each.listener, "error", unused)
+		case err != nil && each.closedReason != was.closedReason:
+			c.logger.Error("listener closed: install a valid certificate", "listener", each.listenerKey, "error", err)
+		case err == nil && was.closedReason != "":
+			c.logger.Info("listener has a valid certificate again", "listener", each.listenerKey)
+		case unused != nil && each.reloadProblem != was.reloadProblem:
+			c.logger.Warn("cannot use the certificate files: the previous certificate stays in use", "listener", each.listenerKey, "error", unused)
 		}
-		if each.doubt != "" && each.doubt != was.doubt {
-			c.logger.Warn("new connections may fail: correct the certificate files", "listener", each.listener, "error", each.doubt)
+		if each.certWarning != "" && each.certWarning != was.certWarning {
+			c.logger.Warn("new connections may fail: correct the certificate files", "listener", each.listenerKey, "error", each.certWarning)
 		}
-		if each.stranded != "" && was.stranded == "" {
-			c.logger.Warn("connected clients need new certificates before a replica restarts", "listener", each.listener, "reason", each.stranded)
+		if each.reconnectWarning != "" && was.reconnectWarning == "" {
+			c.logger.Warn("connected clients need new certificates before a replica restarts", "listener", each.listenerKey, "reason", each.reconnectWarning)
 		}
-		if !each.settled || (err == nil) != (was.closed == "") {
-			err := each.open(err == nil)
-			if each.settled = err == nil; err != nil {
-				c.logger.Error("cannot open or close a listener: check its endpoint", "listener", each.listener, "error", err)
+		if !each.setOpenSucceeded || (err == nil) != (was.closedReason == "") {
+			err := each.setOpen(err == nil)
+			if each.setOpenSucceeded = err == nil; err != nil {
+				c.logger.Error("cannot open or close a listener: check its endpoint", "listener", each.listenerKey, "error", err)
 			}
 		}
-		c.warn(each, now)
+		c.warnIfExpiring(each, now)
 	}
 }
 
-// warn says that a certificate expires soon.
-func (c *certificates) warn(each *certificate, now time.Time) {
-	if now.Sub(each.warned) < expiryRepeat || !each.security.ExpiresSoon(now) {
+// warnIfExpiring logs a warning if a listener's certificate expires soon, at most once per expiryWarningInterval.
+func (c *certWatcher) warnIfExpiring(each *listenerCert, now time.Time) {
+	if now.Sub(each.expiryWarnedAt) < expiryWarningInterval || !each.security.ExpiresSoon(now) {
 		return
 	}
-	each.warned = now
-	c.logger.Warn("certificate expires soon", "listener", each.listener, "expires", each.security.Expires().Format(time.RFC3339))
+	each.expiryWarnedAt = now
+	c.logger.Warn("certificate expires soon", "listener", each.listenerKey, "expires", each.security.Expires().Format(time.RFC3339))
 }
 
-// expiring describes the certificates of a listener that somebody should renew.
-func expiring(security *auth.Security, now time.Time) (texts []string) {
+// describeExpiring describes the certificates of a listener that expire soon and should be renewed.
+func describeExpiring(security *auth.Security, now time.Time) (texts []string) {
 	own, authority := security.Expiring(now)
 	if own != nil {
 		texts = append(texts, "the certificate "+expiry.Text(own, now))
@@ -125,21 +126,21 @@ func expiring(security *auth.Security, now time.Time) (texts []string) {
 	return texts
 }
 
-// notes say what is wrong with the certificates of listeners.
-func (c *certificates) notes() []string {
+// statusNotes returns the problems with the listeners' certificates, for the status.
+func (c *certWatcher) statusNotes() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var notes []string
-	users := map[string][]string{} // Listeners often share a certificate, which gets one note.
-	for _, each := range c.list {
-		for _, text := range each.expiring {
-			users[text] = append(users[text], each.listener)
+	users := map[string][]string{} // the listeners by warning: they often share a certificate, which gets one note
+	for _, each := range c.listeners {
+		for _, text := range each.expiryWarnings {
+			users[text] = append(users[text], each.listenerKey)
 		}
 		for _, note := range [][2]string{
-			{" is closed: ", each.closed}, {" keeps its previous certificate: ", each.unused}, {": ", each.doubt}, {": ", each.stranded},
+			{" is closed: ", each.closedReason}, {" keeps its previous certificate: ", each.reloadProblem}, {": ", each.certWarning}, {": ", each.reconnectWarning},
 		} {
 			if note[1] != "" {
-				notes = append(notes, "listener "+each.listener+note[0]+note[1])
+				notes = append(notes, "listener "+each.listenerKey+note[0]+note[1])
 			}
 		}
 	}
@@ -149,11 +150,11 @@ func (c *certificates) notes() []string {
 	return notes
 }
 
-// firstToExpire describes the certificate that expires first, and is nil without TLS. A listener
-// that has no valid certificate comes before all others.
-func (c *certificates) firstToExpire() (first *slimcppb.CertificateExpiry) {
+// firstToExpire describes the certificate that expires first, or returns nil without TLS. A listener
+// without a valid certificate comes before all others.
+func (c *certWatcher) firstToExpire() (first *slimcppb.CertificateExpiry) {
 	for _, each := range c.all() {
-		own := &slimcppb.CertificateExpiry{Listener: each.listener, NeedsRenewal: true}
+		own := &slimcppb.CertificateExpiry{Listener: each.listenerKey, NeedsRenewal: true}
 		if certificate := each.security.FirstToExpire(); certificate != nil {
 			own.Subject, own.NotAfterUnixSeconds = expiry.Name(certificate), certificate.NotAfter.Unix()
 			own.NeedsRenewal = each.security.ExpiresSoon(time.Now())
@@ -165,36 +166,36 @@ func (c *certificates) firstToExpire() (first *slimcppb.CertificateExpiry) {
 	return first
 }
 
-func (c *certificates) collector() prometheus.Collector {
+func (c *certWatcher) expiryCollector() prometheus.Collector {
 	gauges := &metrics.Gauges{}
 	expiry := gauges.Add("tls", "certificate_expiry_timestamp_seconds",
 		"When the certificate of a listener, or the last CA of its clients, expires; 0 without a valid one.", "listener")
 	gauges.Find = func(show metrics.Show) {
 		for _, each := range c.all() {
-			show(expiry, float64(max(0, each.security.Expires().Unix())), each.listener)
+			show(expiry, float64(max(0, each.security.Expires().Unix())), each.listenerKey)
 		}
 	}
 	return gauges
 }
 
-func (c *certificates) all() []*certificate {
+func (c *certWatcher) all() []*listenerCert {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.list
+	return c.listeners
 }
 
-// loggedHandshakes says why a client's TLS handshake failed, which gRPC keeps to itself, and
-// notes the clients that have a certificate.
-type loggedHandshakes struct {
+// loggingCredentials wraps TLS credentials to log why a client's handshake failed, which gRPC does not
+// report. It also tracks the clients that present a certificate.
+type loggingCredentials struct {
 	credentials.TransportCredentials
 	logger  hclog.Logger
-	clients *clients
+	clients *clientCertTracker
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
-func (l loggedHandshakes) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (l loggingCredentials) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	secured, info, err := l.TransportCredentials.ServerHandshake(conn)
-	// The checks of load balancers connect and hang up.
+	// Do not log a client that just hangs up, as the health checks of load balancers do.
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, net.ErrClosed) {
 		l.logger.Warn("TLS handshake failed", "address", peer.HostOf(conn.RemoteAddr().String()), "reason", peer.Shorten(err.Error()))
 	}
@@ -204,7 +205,7 @@ func (l loggedHandshakes) ServerHandshake(conn net.Conn) (net.Conn, credentials.
 	return secured, info, err
 }
 
-func text(err error) string {
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}

@@ -28,7 +28,7 @@ type certified struct {
 	*testing.T
 	authority    *authority.Authority
 	log          bytes.Buffer
-	certificates *certificates
+	certificates *certWatcher
 	servers      grpcServers
 	security     *auth.Security
 	now          time.Time
@@ -37,7 +37,7 @@ type certified struct {
 func newCertified(t *testing.T) *certified {
 	t.Helper()
 	c := &certified{T: t, authority: authority.New(t), now: time.Now()}
-	c.certificates = &certificates{logger: hclog.New(&hclog.LoggerOptions{Output: &c.log})}
+	c.certificates = &certWatcher{logger: hclog.New(&hclog.LoggerOptions{Output: &c.log})}
 	for range 2 {
 		port, err := listener.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -53,14 +53,14 @@ func newCertified(t *testing.T) *certified {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c.certificates.add("southbound[0]", c.security, func(valid bool) error { return c.servers.certify(c.servers.south[0], valid) })
+	c.certificates.add("southbound[0]", c.security, func(valid bool) error { return c.servers.setCertificateValid(c.servers.south[0], valid) })
 	return c
 }
 
 // update lets time pass and has the files read.
 func (c *certified) update(later time.Duration) {
 	c.now = c.now.Add(later)
-	c.certificates.update(c.now)
+	c.certificates.reloadAll(c.now)
 }
 
 // want checks whether the listeners take connections.
@@ -90,7 +90,7 @@ func (c *certified) lines(level string) []string {
 // A listener is closed while it has no valid certificate, and the others are not.
 func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	c := newCertified(t)
-	if err := c.servers.resume(); err != nil {
+	if err := c.servers.resumeSouthbound(); err != nil {
 		t.Fatal(err)
 	}
 	c.update(0)
@@ -99,7 +99,7 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	if lines := c.lines("[ERROR]"); len(lines) != 1 || !strings.Contains(lines[0], "listener=southbound[0]") || !strings.Contains(lines[0], "south.pem") {
 		t.Errorf("errors: %q", lines)
 	}
-	if notes := c.certificates.notes(); len(notes) != 1 || !strings.Contains(notes[0], "southbound[0]") || !c.servers.south[0].uncertified || c.servers.uncertified() {
+	if notes := c.certificates.statusNotes(); len(notes) != 1 || !strings.Contains(notes[0], "southbound[0]") || !c.servers.south[0].lacksCertificate || c.servers.southLacksCertificates() {
 		t.Errorf("notes: %q", notes)
 	}
 
@@ -114,23 +114,23 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 		t.Errorf("errors: %q", lines)
 	}
 
-	if err := c.servers.pause(); err != nil {
+	if err := c.servers.pauseSouthbound(); err != nil {
 		t.Fatal(err)
 	}
 	c.authority.IssueUntil(t, c.now.Add(24*time.Hour), "south")
 	c.update(0)
 	c.want("when nodes must not come", false, false)
-	if err := c.servers.resume(); err != nil {
+	if err := c.servers.resumeSouthbound(); err != nil {
 		t.Fatal(err)
 	}
 	c.want("when they may", true, true)
-	if notes := c.certificates.notes(); len(notes) != 0 {
+	if notes := c.certificates.statusNotes(); len(notes) != 0 {
 		t.Errorf("notes: %q", notes)
 	}
 }
 
 func TestStatusNamesTheCertificateThatExpiresFirst(t *testing.T) {
-	if first := new(certificates).firstToExpire(); first != nil {
+	if first := new(certWatcher).firstToExpire(); first != nil {
 		t.Errorf("without TLS it is %v", first)
 	}
 	c := newCertified(t)
@@ -190,7 +190,7 @@ func (c *certified) shake() {
 // This guards against the fault in grpc/grpc#15735.
 func TestCertificateStaysUntilItsFilesAreGood(t *testing.T) {
 	c := newCertified(t)
-	if err := c.servers.resume(); err != nil {
+	if err := c.servers.resumeSouthbound(); err != nil {
 		t.Fatal(err)
 	}
 	c.authority.IssueUntil(t, c.now.Add(100*24*time.Hour), "south")
@@ -218,7 +218,7 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	c := newCertified(t)
 	c.authority.IssueWith(t, "south", func(leaf *x509.Certificate) { leaf.NotBefore, leaf.NotAfter = c.now.Add(-334*day), c.now.Add(31*day) })
 	c.update(0)
-	if len(c.lines("[WARN]")) != 0 || len(c.certificates.notes()) != 0 {
+	if len(c.lines("[WARN]")) != 0 || len(c.certificates.statusNotes()) != 0 {
 		t.Errorf("31 days before:\n%s", &c.log)
 	}
 	c.update(day + time.Hour)
@@ -226,7 +226,7 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	if lines := c.lines("[WARN]"); len(lines) != 1 || !strings.Contains(lines[0], "listener=southbound[0]") {
 		t.Errorf("less than 30 days before: %q", lines)
 	}
-	if notes := c.certificates.notes(); len(notes) != 1 || !strings.Contains(notes[0], `"CN=south" expires on `) {
+	if notes := c.certificates.statusNotes(); len(notes) != 1 || !strings.Contains(notes[0], `"CN=south" expires on `) {
 		t.Errorf("less than 30 days before, the notes are %q", notes)
 	}
 	c.update(day)
@@ -235,7 +235,7 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	}
 	c.authority.IssueUntil(t, c.now.Add(90*day), "south")
 	c.update(day)
-	if lines := c.lines("[WARN]"); len(lines) != 2 || len(c.certificates.notes()) != 0 {
+	if lines := c.lines("[WARN]"); len(lines) != 2 || len(c.certificates.statusNotes()) != 0 {
 		t.Errorf("when it was renewed: %q", lines)
 	}
 }
@@ -251,12 +251,12 @@ func TestClientsThatCouldNotConnectAgainAreNamed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	all := &certificates{logger: hclog.NewNullLogger()}
+	all := &certWatcher{logger: hclog.NewNullLogger()}
 	clients := all.add("southbound", security, func(bool) error { return nil })
 	want := func(later time.Duration, text string) {
 		t.Helper()
-		all.update(time.Now().Add(later))
-		if notes := strings.Join(all.notes(), "\n"); !strings.Contains(notes, text) || text == "" && notes != "" {
+		all.reloadAll(time.Now().Add(later))
+		if notes := strings.Join(all.statusNotes(), "\n"); !strings.Contains(notes, text) || text == "" && notes != "" {
 			t.Errorf("notes %q, want %q", notes, text)
 		}
 	}
@@ -265,7 +265,7 @@ func TestClientsThatCouldNotConnectAgainAreNamed(t *testing.T) {
 	settings := ca.Client(t, "node")
 	settings.ServerName = "127.0.0.1"
 	go func() { _, _ = io.Copy(io.Discard, tls.Client(there, settings)) }()
-	conn, _, err := loggedHandshakes{credentials.NewTLS(security.Server()), hclog.NewNullLogger(), clients}.ServerHandshake(here)
+	conn, _, err := loggingCredentials{credentials.NewTLS(security.Server()), hclog.NewNullLogger(), clients}.ServerHandshake(here)
 	if err != nil {
 		t.Fatal(err)
 	}

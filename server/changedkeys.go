@@ -9,19 +9,21 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// changedNotes name the settings of a file that SIGHUP does not activate. Readers see them, so they show no value.
-func (s *Server) changedNotes(file *config.Config) []string {
-	keys := changedKeys(s.settings, file)
+// changedSettingsNotes returns a status note that names the settings that have changed in the
+// configuration file, but take effect only at a restart, not on SIGHUP. The note shows no values, since
+// callers with the reader role can see it.
+func (s *Server) changedSettingsNotes(file *config.Config) []string {
+	keys := changedStartOnlyKeys(s.settings, file)
 	if len(keys) == 0 {
 		return nil
 	}
 	return []string{"the configuration file has changes that take effect only at a restart: " + strings.Join(keys, ", ")}
 }
 
-// changedKeys returns the keys that a replica reads only at its start, and in which two files differ. A
-// section that only one of them has stands for its keys.
-func changedKeys(running, file *config.Config) (keys []string) {
-	before, after := valuesAtStart(running), valuesAtStart(file)
+// changedStartOnlyKeys returns the keys that a replica reads only at its start, and whose values differ between
+// two configurations. A section that only one of them has is listed instead of its keys.
+func changedStartOnlyKeys(running, file *config.Config) (keys []string) {
+	before, after := startOnlySettings(running), startOnlySettings(file)
 	for section, values := range before {
 		if after[section] == nil {
 			keys = append(keys, section)
@@ -42,8 +44,8 @@ func changedKeys(running, file *config.Config) (keys []string) {
 	return keys
 }
 
-// valuesAtStart returns the settings that a replica reads only at its start, by section and key.
-func valuesAtStart(c *config.Config) map[string]map[string]any {
+// startOnlySettings returns the settings that a replica reads only at its start, by section and key.
+func startOnlySettings(c *config.Config) map[string]map[string]any {
 	sections := map[string]map[string]any{
 		"admin":      {"enabled": c.Admin.Enabled, "endpoint": c.Admin.Endpoint},
 		"audit":      {"changes_file": c.Audit.ChangesFile, "denials_file": c.Audit.DenialsFile, "max_size": c.Audit.MaxSize},
@@ -73,15 +75,15 @@ func valuesAtStart(c *config.Config) map[string]map[string]any {
 		},
 	}
 	if c.Cluster != nil {
-		sections["cluster"] = clusterValues(c.Cluster)
+		sections["cluster"] = startOnlyClusterSettings(c.Cluster)
 	}
 	for api, listeners := range map[string][]config.Listener{"northbound": c.Northbound, "southbound": c.Southbound} {
 		for i, listener := range listeners {
-			section := api // One listener and a list of one are the same.
+			section := api // The first listener is named without an index, whether or not the file has a list.
 			if i > 0 {
 				section = input.ItemPath(api, i)
 			}
-			sections[section] = listenerValues(listener)
+			sections[section] = startOnlyListenerSettings(listener)
 			if api == "northbound" {
 				sections[section]["allow_anonymous_admin"] = listener.AllowAnonymousAdmin
 			}
@@ -90,9 +92,10 @@ func valuesAtStart(c *config.Config) map[string]map[string]any {
 	return sections
 }
 
-// clusterValues leaves out the name and the keys by which a replica finds its cluster, since a restart of a
-// member makes no use of them either.
-func clusterValues(c *config.Cluster) map[string]any {
+// startOnlyClusterSettings returns the settings of the cluster section that are read only at the start.
+// It omits the replica's name and the settings by which a new replica finds its cluster, since a member
+// ignores them even after a restart.
+func startOnlyClusterSettings(c *config.Cluster) map[string]any {
 	return map[string]any{
 		"data_dir":                      c.DataDir,
 		"endpoint":                      c.Endpoint,
@@ -117,7 +120,7 @@ func clusterValues(c *config.Cluster) map[string]any {
 	}
 }
 
-func listenerValues(l config.Listener) map[string]any {
+func startOnlyListenerSettings(l config.Listener) map[string]any {
 	return map[string]any{
 		"endpoint":               l.Endpoint,
 		"tls.insecure":           l.TLS.Insecure,

@@ -49,7 +49,7 @@ func TestChangedKeys(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := strings.Join(changedKeys(before, after), ", "); got != c[2] {
+		if got := strings.Join(changedStartOnlyKeys(before, after), ", "); got != c[2] {
 			t.Errorf("from %s to %s: got %q, want %q", c[0], c[1], got, c[2])
 		}
 	}
@@ -60,7 +60,7 @@ func TestEveryKeyIsComparedOrNeedsNoRestart(t *testing.T) {
 	settings.Cluster = &config.Cluster{}
 	known := append(fleetdoc.Keys(), "tracing.log_level", "northbound.roles", "cluster.site_address",
 		"cluster.name", "cluster.join", "cluster.bootstrap_expect", "cluster.strict_init", "cluster.tls.insecure")
-	for section, values := range valuesAtStart(settings) {
+	for section, values := range startOnlySettings(settings) {
 		for key := range values {
 			known = append(known, section+"."+key)
 			if _, err := config.Explain(section + "." + key); err != nil {

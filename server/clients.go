@@ -11,46 +11,47 @@ import (
 	"github.com/slim-cp/slim-cp/auth"
 )
 
-// clients are the open connections of a listener that came with a certificate. A connection
-// outlives its certificate and the trust in its authority, so that a mistake would show only
-// when a replica restarts and all its nodes come again.
-type clients struct {
-	mu   sync.Mutex
-	open map[*clientConn][]*x509.Certificate
+// clientCertTracker tracks a listener's open connections whose client presented a certificate. A
+// connection stays open when its certificate expires or its CA is no longer trusted. So without
+// tracking, that would show only when a replica restarts and all its nodes reconnect.
+type clientCertTracker struct {
+	mu           sync.Mutex
+	chainsByConn map[*clientConn][]*x509.Certificate
 }
 
-// clientConn is a connection that its clients know until it is closed.
+// clientConn is a connection that stays in a clientCertTracker until it is closed.
 type clientConn struct {
 	net.Conn
-	clients *clients
+	tracker *clientCertTracker
 }
 
-func (c *clients) track(conn net.Conn, chain []*x509.Certificate) net.Conn {
+func (c *clientCertTracker) track(conn net.Conn, chain []*x509.Certificate) net.Conn {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.open == nil {
-		c.open = map[*clientConn][]*x509.Certificate{}
+	if c.chainsByConn == nil {
+		c.chainsByConn = map[*clientConn][]*x509.Certificate{}
 	}
 	tracked := &clientConn{conn, c}
-	c.open[tracked] = chain
+	c.chainsByConn[tracked] = chain
 	return tracked
 }
 
 // Close implements net.Conn.
 func (c *clientConn) Close() error {
-	c.clients.mu.Lock()
-	delete(c.clients.open, c)
-	c.clients.mu.Unlock()
+	c.tracker.mu.Lock()
+	delete(c.tracker.chainsByConn, c)
+	c.tracker.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// stranded says how many clients could not connect again and names one, "" if all could.
-func (c *clients) stranded(security *auth.Security, now time.Time) string {
+// reconnectWarning returns a text that counts the clients whose certificates would be refused on a new
+// connection, and names one. It returns "" if there are none.
+func (c *clientCertTracker) reconnectWarning(security *auth.Security, now time.Time) string {
 	c.mu.Lock()
-	open := maps.Clone(c.open)
+	open := maps.Clone(c.chainsByConn)
 	c.mu.Unlock()
 	count, example := 0, ""
-	vouched := map[[2]string]bool{} // by issuer, so that a fleet costs a few signatures
+	vouched := map[[2]string]bool{} // whether an issuer is trusted; cached, so that a whole fleet costs few signature checks
 	for conn, chain := range open {
 		leaf, why := chain[0], "has expired"
 		if !now.After(leaf.NotAfter) {

@@ -17,8 +17,8 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
-// clusterOptions are those of the replica: alone by the database section, or one
-// of several by the cluster section, whose port is bound then.
+// clusterOptions returns the replica's options: from the database section for a lone replica, or else
+// from the cluster section. In that case it also binds the cluster port.
 func (s *Server) clusterOptions() (cluster.Options, error) {
 	settings, section := s.settings, s.settings.Cluster
 	if section == nil {
@@ -48,7 +48,7 @@ func (s *Server) clusterOptions() (cluster.Options, error) {
 			},
 		},
 	}
-	return options, s.listenPeers(options.Peers, section)
+	return options, s.listenClusterPort(options.Peers, section)
 }
 
 // operatorPort returns the port of the first TCP listener for operators, "" if there is none.
@@ -61,10 +61,10 @@ func operatorPort(settings *config.Config) string {
 	return ""
 }
 
-// listenPeers binds the cluster port. With TLS it is paused until there is a valid
+// listenClusterPort binds the cluster port. With TLS it is paused until there is a valid
 // certificate.
-func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) error {
-	security, err := auth.NewPeerSecurity(section, s.agents)
+func (s *Server) listenClusterPort(peers *cluster.Peers, section *config.Cluster) error {
+	security, err := auth.NewPeerSecurity(section, s.spireAgents)
 	if err != nil {
 		return err
 	}
@@ -74,7 +74,7 @@ func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) erro
 		var port *listener.Listener
 		if port, err = listener.Listen(section.Endpoint.Network, section.Endpoint.Address); err == nil {
 			peers.Listener, peers.ServerTLS, peers.ClientTLS = port, security.Server(), security.Client
-			s.peerSecurity = security
+			s.clusterPortTLS = security
 			s.certificates.add("cluster", security, func(valid bool) error {
 				if valid {
 					return port.Resume()
@@ -86,18 +86,17 @@ func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) erro
 	if err != nil {
 		return fmt.Errorf("cluster.endpoint: %w", err)
 	}
-	s.certificates.update(time.Now())
+	s.certificates.reloadAll(time.Now())
 	return nil
 }
 
-// peerIdentity says what the certificates of the cluster port have to hold.
+// peerIdentity converts the configuration of the names that certificates on the cluster port must contain.
 func peerIdentity(settings config.PeerIdentity) cluster.PeerIdentity {
 	modes := map[config.IdentityMode]cluster.IdentityMode{config.IdentityRequire: cluster.IdentityRequire, config.IdentityWarn: cluster.IdentityWarn}
 	return cluster.PeerIdentity{Mode: modes[settings.Mode], Names: settings.Names}
 }
 
-// openReplica opens the replica; a cluster port that was opened for one that does
-// not start is closed.
+// openReplica opens the replica. If that fails, it closes the cluster port again.
 func (s *Server) openReplica(ctx context.Context) error {
 	options, err := s.clusterOptions()
 	if err != nil {
@@ -109,43 +108,43 @@ func (s *Server) openReplica(ctx context.Context) error {
 		s.logger.Info("loaded the encryption keys", "ids", options.EncryptionKeys)
 	}
 	if options.Peers != nil {
-		options.Peers.MaxHandshakes, options.Peers.Memory = s.plan.NonMembers, s.callsMemory
+		options.Peers.MaxHandshakes, options.Peers.Memory = s.budgetPlan.NonMembers, s.callsMemory
 	}
 	if s.replica, err = cluster.Open(ctx, options, s.store, s.logger.Named("cluster")); err != nil && options.Peers != nil {
 		if closeErr := options.Peers.Listener.Close(); !errors.Is(closeErr, net.ErrClosed) {
 			err = errors.Join(err, closeErr)
 		}
 	}
-	if err == nil && s.peerSecurity != nil {
-		s.peerSecurity.RequireName(s.replica.CheckCertificate)
+	if err == nil && s.clusterPortTLS != nil {
+		s.clusterPortTLS.RequireName(s.replica.CheckCertificate)
 	}
 	return err
 }
 
-// membershipInterval is how often a replica looks whether it has become a member.
-const membershipInterval = 100 * time.Millisecond
+// membershipPollInterval is how often a waiting replica checks whether it has become a member.
+const membershipPollInterval = 100 * time.Millisecond
 
 // isMember reports whether the replica is part of a cluster.
 func (s *Server) isMember() bool { return len(s.replica.Members()) > 0 }
 
-// waitingLine begins what is printed instead of startedLine by a replica that does not
-// serve yet.
-const waitingLine = "waiting: "
+// waitingPrefix begins the line that a replica prints to stdout while it cannot serve nodes yet. The
+// rest of the line is the reason.
+const waitingPrefix = "waiting: "
 
-// waitMember returns when the replica is a member of a cluster, or the context has
-// ended. It says how to make it one.
-func (s *Server) waitMember(ctx context.Context) {
+// waitUntilMember returns when the replica is a member of a cluster, or the context has ended. If it
+// has to wait, it prints how to make the replica a member.
+func (s *Server) waitUntilMember(ctx context.Context) {
 	if s.isMember() {
 		return
 	}
-	fmt.Fprintln(s.options.Stdout, waitingLine+s.howToGoOn())
+	fmt.Fprintln(s.options.Stdout, waitingPrefix+s.joinInstructions())
 	for !s.isMember() && ctx.Err() == nil {
-		sleep.For(ctx, membershipInterval)
+		sleep.For(ctx, membershipPollInterval)
 	}
 }
 
-// howToGoOn says what an operator does with a replica that is not a member.
-func (s *Server) howToGoOn() string {
+// joinInstructions returns the text for operators about how this replica becomes a member.
+func (s *Server) joinInstructions() string {
 	section := s.settings.Cluster
 	switch {
 	case section.BootstrapExpect > 0:

@@ -12,10 +12,10 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// countersInterval is how often the log gets the counters.
+// countersInterval is how often the connection counters are logged.
 const countersInterval = time.Hour
 
-// portCounters is what the cluster's status shows of the listeners.
+// portCounters returns the connection counters of the listeners, for the cluster's status.
 func (s *Server) portCounters() *slimcppb.PortCounters {
 	return &slimcppb.PortCounters{Nodes: connectionCounters(s.nodeConns), Operators: connectionCounters(s.operatorConns)}
 }
@@ -28,10 +28,10 @@ func connectionCounters(conns *budget.Connections) *slimcppb.ConnectionCounters 
 	}
 }
 
-// logCounters leaves the counters in the log while they change, and at the end.
+// logCounters logs the counters every countersInterval and when the context ends, if they have changed.
 func (s *Server) logCounters(ctx context.Context) {
 	counters := func() [3]string {
-		return [3]string{fmt.Sprintf("%+v", s.nodeConns.Counters()), fmt.Sprintf("%+v", s.operatorConns.Counters()), fmt.Sprintf("%+v", s.nodes.Stats())}
+		return [3]string{fmt.Sprintf("%+v", s.nodeConns.Counters()), fmt.Sprintf("%+v", s.operatorConns.Counters()), fmt.Sprintf("%+v", s.nodeService.Stats())}
 	}
 	last := counters()
 	logChange := func() {
@@ -44,9 +44,9 @@ func (s *Server) logCounters(ctx context.Context) {
 	logChange()
 }
 
-// watchOperators says when operators use up their connections: those beyond the limit
-// wait, and nobody would know why.
-func watchOperators(ctx context.Context, conns *budget.Connections, limit int, logger hclog.Logger) {
+// watchOperatorConns logs a warning when operators use nearly all their connections. Connections beyond
+// the limit wait, and nothing else would show why.
+func watchOperatorConns(ctx context.Context, conns *budget.Connections, limit int, logger hclog.Logger) {
 	for {
 		select {
 		case <-ctx.Done():

@@ -47,7 +47,7 @@ func TestOperatorsOverTheirLimitAreLogged(t *testing.T) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer cancel()
-	running.Go(func() { watchOperators(ctx, conns, limit, hclog.New(&hclog.LoggerOptions{Output: log})) })
+	running.Go(func() { watchOperatorConns(ctx, conns, limit, hclog.New(&hclog.LoggerOptions{Output: log})) })
 	for range limit {
 		client, err := net.Dial("tcp", inner.Addr().String())
 		if err != nil {

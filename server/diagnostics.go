@@ -20,7 +20,8 @@ func (s *Server) diagnostics() map[string][]byte {
 		"checks.txt":  s.writeChecks,
 		"metrics.txt": s.writeMetrics,
 		"log.txt":     s.writeLog,
-		// Equal stacks are counted. A full dump would stop the process, and show arguments.
+		// The goroutine profile groups equal stacks. A full dump would pause the process, and show
+		// function arguments.
 		"goroutines.txt": func(w io.Writer) error { return pprof.Lookup("goroutine").WriteTo(w, 1) },
 		"heap.pprof":     pprof.WriteHeapProfile,
 	} {
@@ -40,7 +41,7 @@ func (s *Server) writeConfig(w io.Writer) error {
 }
 
 func (s *Server) writeChecks(w io.Writer) error {
-	for _, check := range s.readiness() {
+	for _, check := range s.readinessResults() {
 		fmt.Fprintf(w, "%s: %s\n", check.Name, cmp.Or(check.Problem, "ok"))
 	}
 	return nil

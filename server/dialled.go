@@ -19,78 +19,83 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// dialledNames remembers by which name each registered node has reached this replica. A connection
-// outlives the certificate that had the name. The entry outlives the connection, so that the status
-// still says why the node does not come back.
+// dialledNames remembers the host name by which each registered node has reached this replica. The node
+// stays connected if a new certificate lacks that name, but could not reconnect, and the status warns
+// of that. An entry is kept after its connection ends, so that the status can still explain why the
+// node does not come back.
 type dialledNames struct {
 	mu     sync.Mutex
 	byNode map[string]dialledName
 }
 
-// dialledName is how a node has reached this replica last.
+// dialledName is the listener and the host name by which a node last reached this replica.
 type dialledName struct {
-	listener, name string
-	session        fsm.SessionName
+	listenerKey, hostName string
+	session               fsm.SessionName
 }
 
-// listenerOfStream is in the context of a stream on a listener with TLS.
-type listenerOfStream struct {
+// streamListener identifies the TLS listener on which a stream arrived. It is stored in the stream's context.
+type streamListener struct {
 	key      string
 	security *auth.Security
 }
 
-type listenerKey struct{}
+type streamListenerKey struct{}
 
-// markStreams has the streams of a southbound listener tell which one it is.
-func markStreams(key string, security *auth.Security) grpc.ServerOption {
+// tagStreamsWithListener returns a server option that adds a streamListener to the context of each
+// stream of a southbound listener with TLS.
+func tagStreamsWithListener(key string, security *auth.Security) grpc.ServerOption {
 	if security == nil {
 		return grpc.EmptyServerOption{}
 	}
 	return grpc.ChainStreamInterceptor(func(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-		return handle(service, markedStream{stream, context.WithValue(stream.Context(), listenerKey{}, listenerOfStream{key, security})})
+		return handle(service, taggedStream{stream, context.WithValue(stream.Context(), streamListenerKey{}, streamListener{key, security})})
 	})
 }
 
-type markedStream struct {
+type taggedStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
 // Context implements grpc.ServerStream.
-func (m markedStream) Context() context.Context { return m.ctx }
+func (m taggedStream) Context() context.Context { return m.ctx }
 
-// follow notes the names of a service's sessions from now on.
-func (d *dialledNames) follow(nodes *southbound.Service) {
+// observeRegistrations records, for each node that the service registers from now on, the host name
+// that the node dialled.
+func (d *dialledNames) observeRegistrations(nodes *southbound.Service) {
 	d.byNode = map[string]dialledName{}
 	nodes.Observe(&southbound.Hooks{Ready: func(nodeID string, session fsm.SessionName) {
 		if ctx, open := nodes.StreamContext(session); open {
-			d.note(ctx, nodeID, session)
+			d.record(ctx, nodeID, session)
 		}
 	}})
 }
 
-// note counts only a name that the certificate holds, or held when the node came before. Whoever got in
-// by another name does not check it, as some proxies do not.
-func (d *dialledNames) note(ctx context.Context, nodeID string, session fsm.SessionName) {
+// record stores the host name that a node has dialled, but only if the certificate contains it, or did
+// when the node connected before. A client that connected by another name evidently does not verify
+// names, like some proxies.
+func (d *dialledNames) record(ctx context.Context, nodeID string, session fsm.SessionName) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	before := d.byNode[nodeID]
 	delete(d.byNode, nodeID)
-	listener, secured := ctx.Value(listenerKey{}).(listenerOfStream)
+	listener, secured := ctx.Value(streamListenerKey{}).(streamListener)
 	if !secured {
 		return
 	}
-	for _, name := range namesInStream(ctx) {
-		if listener.security.Holds(name) || before.listener == listener.key && before.name == name {
+	for _, name := range possibleDialledHosts(ctx) {
+		if listener.security.Holds(name) || before.listenerKey == listener.key && before.hostName == name {
 			d.byNode[nodeID] = dialledName{listener.key, name, session}
 			return
 		}
 	}
 }
 
-// namesInStream returns what a client may have dialled, the most likely first. TLS names a host, but no
-// IP address. That is the authority of the call, or else the address at which the connection has arrived.
-func namesInStream(ctx context.Context) (names []string) {
+// possibleDialledHosts returns the hosts that a client may have dialled, the most likely first. TLS carries a
+// host name but no IP address, so without a name it returns the IP addresses in the call's authority
+// and the connection's local address.
+func possibleDialledHosts(ctx context.Context) (names []string) {
 	client, ok := peer.FromContext(ctx)
 	if !ok {
 		return nil
@@ -106,8 +111,8 @@ func namesInStream(ctx context.Context) (names []string) {
 	return names
 }
 
-// forgetGone drops the nodes that are no longer registered, and those that have moved to another replica.
-func (d *dialledNames) forgetGone(nodes *southbound.Service, store *fsm.Store) {
+// forgetGoneNodes drops the nodes that are no longer registered, and those that have moved to another replica.
+func (d *dialledNames) forgetGoneNodes(nodes *southbound.Service, store *fsm.Store) {
 	d.mu.Lock()
 	entries := maps.Clone(d.byNode)
 	d.mu.Unlock()
@@ -121,26 +126,26 @@ func (d *dialledNames) forgetGone(nodes *southbound.Service, store *fsm.Store) {
 			continue
 		}
 		d.mu.Lock()
-		if d.byNode[nodeID] == entry { // The node may have come back meanwhile.
+		if d.byNode[nodeID] == entry { // Delete only an unchanged entry: the node may have come back meanwhile.
 			delete(d.byNode, nodeID)
 		}
 		d.mu.Unlock()
 	}
 }
 
-// dialledHost is a name with the ids of the nodes that dial it.
+// dialledHost is a host name with the ids of the nodes that dial it.
 type dialledHost struct {
-	name  string
-	nodes []string
+	name    string
+	nodeIDs []string
 }
 
-// hosts returns what the nodes of a listener dial, ordered by name.
-func (d *dialledNames) hosts(listener string) (hosts []dialledHost) {
+// hostsOfListener returns the host names that the nodes of a listener dial, sorted by name.
+func (d *dialledNames) hostsOfListener(listener string) (hosts []dialledHost) {
 	byName := map[string][]string{}
 	d.mu.Lock()
 	for nodeID, entry := range d.byNode {
-		if entry.listener == listener {
-			byName[entry.name] = append(byName[entry.name], nodeID)
+		if entry.listenerKey == listener {
+			byName[entry.hostName] = append(byName[entry.hostName], nodeID)
 		}
 	}
 	d.mu.Unlock()
@@ -150,10 +155,10 @@ func (d *dialledNames) hosts(listener string) (hosts []dialledHost) {
 	return hosts
 }
 
-// diallers names one of the nodes, and counts the others.
-func (h dialledHost) diallers() string {
-	if others := len(h.nodes) - 1; others > 0 {
-		return fmt.Sprintf("node %s and %d more", slices.Min(h.nodes), others)
+// describeNodes returns a text that names one of the nodes, and counts the others.
+func (h dialledHost) describeNodes() string {
+	if others := len(h.nodeIDs) - 1; others > 0 {
+		return fmt.Sprintf("node %s and %d more", slices.Min(h.nodeIDs), others)
 	}
-	return "node " + h.nodes[0]
+	return "node " + h.nodeIDs[0]
 }

@@ -1,39 +1,36 @@
-// Package server runs a replica: it makes the parts out of a configuration, listens for
-// nodes, operators, the other replicas and who watches, and decides when nodes are let
-// in. Only this package knows the order of start and stop; commands and tests use it.
+// Package server runs a replica: it builds the parts from a configuration, listens for nodes,
+// operators, the other replicas and monitoring, and decides when nodes are let in. Only this package
+// knows the order of start and stop; commands and tests use it.
 //
-// Start goes from the inside out, so that nobody is answered by a part that is not there:
+// Start goes from the inside out, so that no request reaches a part that does not exist yet:
 //
-//  1. the admin listener: who starts replicas must see that this one lives while it reads
-//     its state;
+//  1. the admin listener: a supervisor must see that the replica is alive while it reads its state;
 //  2. the replica, with its state and its cluster port;
-//  3. what serves nodes and operators; all listeners are bound, those for nodes paused;
+//  3. the services for nodes and operators; all listeners are bound, those for nodes paused;
 //  4. the cluster port answers, the relay runs, operators are served: they can make the
 //     replica a member.
 //
 // Start returns here. Then, as soon as each is possible:
 //
 //  5. the replica is a member and has caught up with the leader;
-//  6. its file is presented to the cluster, since nodes may register only as the active
+//  6. its configuration file is submitted to the cluster, since nodes may register only as the active
 //     configuration says (protocol T2);
 //  7. it may lead: what a leader sends to nodes needs that configuration;
-//  8. the gate opens the southbound listeners, and closes them whenever a check says that
-//     nodes could not be registered (protocol A2).
+//  8. a periodic check (the gate) opens the southbound listeners, and closes them whenever a check
+//     finds that nodes could not be registered (protocol A2).
 //
-// Stop goes back, and takes care of the nodes first, since only they lose something
-// (protocol A3):
+// Stop goes in reverse, and takes care of the nodes first, since only they lose something (protocol A3):
 //
-//  1. what runs in the background ends, so that nobody opens a listener again;
-//  2. health says that the replica stops, and the southbound listeners pause; load
+//  1. the background goroutines end, so that nothing opens a listener again;
+//  2. the health checks report that the replica stops, and the southbound listeners pause; load
 //     balancers get shutdown_delay to see it;
-//  3. the leadership is handed over, and the leader is told that this replica goes;
+//  3. the leadership is handed over, and the leader is notified that this replica stops;
 //  4. the streams of the nodes end, then the relay;
 //  5. operators' calls end;
 //  6. the replica closes its files;
 //  7. the admin listener closes: a replica can be watched until its end.
 //
-// Each step has a time limit of its own, so that the replica always gets the time that
-// its files need.
+// Each step has its own timeout, so that the replica always gets the time that its files need.
 //
 // Read these files first:
 //

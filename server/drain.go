@@ -11,38 +11,39 @@ import (
 )
 
 const (
-	// stopTimeout bounds a shutdown: supervisors kill after 30 s. Of it the replica
-	// itself has what drainTimeout, callsTimeout and cutTimeout leave, 4 s or more.
+	// stopTimeout is the timeout of a whole shutdown, since supervisors kill after 30 s. After
+	// drainTimeout, operatorCallsTimeout and forceStopTimeout, 4 s or more remain for stopping Raft and closing
+	// the files.
 	stopTimeout = 25 * time.Second
-	// drainTimeout bounds the way of the nodes to other replicas: the longest delay,
-	// a hand-over, and the second over which streams are ended.
+	// drainTimeout is the timeout for moving the nodes to other replicas. It covers the longest
+	// shutdown delay, a leadership transfer, and the second over which streams are ended.
 	drainTimeout = maxShutdownDelay + handOverTimeout + 2*time.Second
-	// maxShutdownDelay bounds shutdown_delay: a supervisor does not wait for ever.
+	// maxShutdownDelay caps shutdown_delay, since a supervisor does not wait for ever.
 	maxShutdownDelay = 10 * time.Second
-	// handOverTimeout bounds what a stopping replica waits for the others.
+	// handOverTimeout is how long a stopping replica may take to transfer the leadership and notify the leader.
 	handOverTimeout = 5 * time.Second
-	// leaderlessLimit is how long it waits for another leader to tell.
-	leaderlessLimit = 500 * time.Millisecond
+	// noLeaderTimeout is how long a stopping replica that knows no leader waits for one, in order to
+	// notify it of the stop.
+	noLeaderTimeout = 500 * time.Millisecond
 )
 
-// drain is how far this replica is with sending its nodes elsewhere.
-type drain struct {
-	begun atomic.Bool
-	turn  chan struct{} // holds a token while somebody does it
-	done  bool          // used by who holds the token
+// drainState is the progress of moving this replica's nodes to other replicas.
+type drainState struct {
+	begun     atomic.Bool
+	semaphore chan struct{} // full while Drain runs
+	done      bool          // guarded by semaphore
 }
 
-// Drain sends the nodes elsewhere in the order that costs them least (protocol
-// A3): no newcomers, then the leadership, then the streams, then the relay, at whose
-// end the leader gives up what is left of their sessions. It is done once, and
-// cannot be undone; a second caller waits for the first. It blocks for some seconds,
-// at most drainTimeout.
+// Drain moves the nodes to other replicas in the order that costs them least (protocol A3). It stops
+// accepting nodes, transfers the leadership, ends the streams, and stops the relay, upon which the
+// leader ends the remaining sessions. It runs once and cannot be undone; a second caller waits for the
+// first. It blocks for some seconds, at most drainTimeout.
 func (s *Server) Drain(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
 	select {
-	case s.drain.turn <- struct{}{}:
-		defer func() { <-s.drain.turn }()
+	case s.drain.semaphore <- struct{}{}:
+		defer func() { <-s.drain.semaphore }()
 	case <-ctx.Done():
 		return fmt.Errorf("the nodes are still on their way elsewhere: %w", ctx.Err())
 	}
@@ -50,19 +51,20 @@ func (s *Server) Drain(ctx context.Context) error {
 		return nil
 	}
 	s.drain.begun.Store(true)
-	s.replica.SetDraining() // others that stop at the same time see it
-	err := s.grpcServers.pause()
+	s.replica.SetDraining() // so that other replicas that stop at the same time do not count on this one
+	err := s.grpcServers.pauseSouthbound()
 	sleep.For(ctx, min(s.settings.Sessions.ShutdownDelay, maxShutdownDelay))
-	s.handOver(ctx)
-	err = errors.Join(err, s.nodes.Drain(ctx))
+	s.handOverLeadership(ctx)
+	err = errors.Join(err, s.nodeService.Drain(ctx))
 	s.relay.stop()
 	s.drain.done = err == nil
 	return err
 }
 
-// handOver has another replica lead, and tells whoever leads that this one is
-// going. What fails costs the others an election, or nodes a grace.
-func (s *Server) handOver(ctx context.Context) {
+// handOverLeadership transfers the leadership if this replica leads, and notifies the leader that this
+// replica stops. A failed transfer costs the other replicas an election, and a failed notice costs the
+// nodes a grace period.
+func (s *Server) handOverLeadership(ctx context.Context) {
 	if s.settings.Cluster == nil || s.replica.Err() != nil {
 		return
 	}
@@ -75,7 +77,7 @@ func (s *Server) handOver(ctx context.Context) {
 	if err := s.replica.HandOver(ctx); err != nil {
 		s.logger.Warn("could not transfer the leadership", "error", err)
 	}
-	if s.isMember() && s.nodes.SessionCount() > 0 {
+	if s.isMember() && s.nodeService.SessionCount() > 0 {
 		ctx, cancel := whileLeaderKnown(ctx, s.replica.LeaderKnown)
 		defer cancel()
 		if err := s.relay.Drain(ctx); err != nil {
@@ -84,12 +86,12 @@ func (s *Server) handOver(ctx context.Context) {
 	}
 }
 
-// whileLeaderKnown returns a context that ends when no leader has been known for
-// leaderlessLimit: the others may be stopping, too, and then there will be none.
+// whileLeaderKnown returns a context that is cancelled when no leader has been known for
+// noLeaderTimeout. The other replicas may be stopping too, and then no leader will come.
 func whileLeaderKnown(ctx context.Context, known func() (bool, time.Time)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	go sleep.Every(ctx, leaderlessLimit/10, func() {
-		if now, since := known(); !now && time.Since(since) > leaderlessLimit {
+	go sleep.Every(ctx, noLeaderTimeout/10, func() {
+		if now, since := known(); !now && time.Since(since) > noLeaderTimeout {
 			cancel()
 		}
 	})

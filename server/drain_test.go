@@ -26,7 +26,7 @@ func TestStoppingReplicaWaitsForALeaderOnlyWhileThereMayBeOne(t *testing.T) {
 		leaderless.Store(&now)
 		select {
 		case <-ctx.Done():
-			if took := time.Since(now); took < leaderlessLimit {
+			if took := time.Since(now); took < noLeaderTimeout {
 				t.Errorf("it ended after %s", took)
 			}
 		case <-time.After(time.Second):

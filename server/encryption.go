@@ -10,7 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/keyring"
 )
 
-// rotationInterval is how often the leader looks for secrets that need another key.
+// rotationInterval is how often the leader checks for secrets that must be encrypted with another key.
 const rotationInterval = time.Second
 
 func (s *Server) newKeyring(settings *config.Config) keyring.Keyring {

@@ -7,21 +7,22 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// restartCheckRest is how many times as long as it took a check of the restart is not repeated. A
-// configuration file may have 16 MiB.
-const restartCheckRest = 20
+// restartCheckBackoffFactor limits the cost of checking whether a restart would work, since a
+// configuration file may have 16 MiB. The next check begins no sooner than this many times the duration
+// of the last one.
+const restartCheckBackoffFactor = 20
 
-// followFiles keeps the certificates and the roles up to date until the context ends, and checks whether
-// the files would do for a restart. It takes SIGHUP first: a replica may need a new certificate before it
-// can reach a leader.
-func (s *Server) followFiles(ctx context.Context) {
+// watchFiles keeps the certificates and the roles up to date until the context ends, and checks whether
+// a restart would work with the files on the disk. It handles SIGHUP before the fleet configuration is
+// reloaded, since a replica may need a new certificate before it can reach a leader.
+func (s *Server) watchFiles(ctx context.Context) {
 	var checkDue time.Time
 	for ticks := time.Tick(certificateInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-ticks:
-		case <-s.agents.Renewed():
+		case <-s.spireAgents.Renewed():
 		case <-s.options.Hangups:
 			if file, err := s.options.Reload(); err == nil {
 				s.reloadRoles(file)
@@ -29,21 +30,21 @@ func (s *Server) followFiles(ctx context.Context) {
 			} else {
 				s.logger.Warn("the roles stay as they are: the configuration file cannot be loaded")
 			}
-			sleep.Wake(s.reload)
+			sleep.Wake(s.reloadRequested)
 			checkDue = time.Time{}
 		}
-		s.certificates.update(time.Now())
+		s.certificates.reloadAll(time.Now())
 		if begun := time.Now(); !begun.Before(checkDue) {
 			s.checkRestart(begun)
-			checkDue = begun.Add(restartCheckRest * time.Since(begun))
+			checkDue = begun.Add(restartCheckBackoffFactor * time.Since(begun))
 		}
 	}
 }
 
-// fileNotes say what is wrong with this replica's certificates, files and disk. The other members show
-// them too.
-func (s *Server) fileNotes() []string {
-	notes := s.certificates.notes()
+// certAndFileNotes returns the problems with this replica's certificates, files and disk. The status on the
+// other members shows them too.
+func (s *Server) certAndFileNotes() []string {
+	notes := s.certificates.statusNotes()
 	if slow := s.replica.DiskNote(); slow != "" {
 		notes = append(notes, slow)
 	}

@@ -11,97 +11,95 @@ import (
 )
 
 const (
-	// gateInterval is how often the gate looks whether nodes may be let in.
+	// gateInterval is how often a replica checks whether it may accept nodes.
 	gateInterval = 250 * time.Millisecond
-	// leaderTimeout is how long nodes are let in after the last leader was seen
-	// (protocol A2).
+	// leaderTimeout is how long a replica keeps accepting nodes after it has lost its leader (protocol A2).
 	leaderTimeout = 10 * time.Second
 )
 
-// shuttingDown is why a replica that stops or leaves lets no nodes in.
-const shuttingDown = "this replica is shutting down"
+// reasonShuttingDown is the reason why a replica that stops or leaves accepts no nodes.
+const reasonShuttingDown = "this replica is shutting down"
 
-// listeners are the southbound listeners.
-type listeners interface {
-	pause() error
-	resume() error
+// pausableListeners pauses and resumes the southbound listeners, on which nodes connect.
+type pausableListeners interface {
+	pauseSouthbound() error
+	resumeSouthbound() error
 }
 
-// gate pauses the southbound listeners while nodes could not be registered. They
-// are paused when it is made. One goroutine uses it.
+// gate decides whether nodes may connect: it pauses the southbound listeners whenever a node could not
+// be registered. The listeners are paused when the gate is created. Only one goroutine updates it.
 type gate struct {
-	listeners listeners
+	listeners pausableListeners
 	logger    hclog.Logger
 	setReady  func(bool)
-	// notReadyReason says why nodes must not be let in, "" if they may.
+	// notReadyReason returns why nodes must not be accepted, or "" if they may be.
 	notReadyReason func() string
-	// problem says why the replica is not healthy, "" if it is. Nodes stay with it: it
-	// may be alone, or have a leader that is no better.
-	problem func() string
-	// changed gets a value when the notReadyReason may have changed.
-	changed <-chan struct{}
+	// healthProblem returns why the replica is unhealthy, or "". Such a problem does not pause the
+	// listeners: the replica may be alone, or have a leader that is no healthier.
+	healthProblem func() string
+	// reasonChanged receives a value when the result of notReadyReason may have changed.
+	reasonChanged <-chan struct{}
 
-	open    bool
-	serving atomic.Bool
-	updated atomic.Pointer[time.Time] // when update ended last
-	ready   bool                      // that was told last
-	why     string                    // that was logged last
+	listenersOpen      bool
+	serving            atomic.Bool
+	updatedAt          atomic.Pointer[time.Time] // when update last returned
+	reportedReady      bool                      // the last value passed to setReady
+	lastNotReadyReason string                    // the last result of notReadyReason
 }
 
-// serves reports whether nodes are let in. Any goroutine may ask.
-func (g *gate) serves() bool { return g.serving.Load() }
+// isServing reports whether nodes are accepted. It is safe for concurrent use.
+func (g *gate) isServing() bool { return g.serving.Load() }
 
-// serve notes whether nodes are let in, and tells whether the replica is ready when
-// that changes.
-func (g *gate) serve(serving bool) {
+// setServing records whether nodes are accepted, and calls setReady if the replica's readiness has changed.
+func (g *gate) setServing(serving bool) {
 	g.serving.Store(serving)
-	problem := g.problem()
+	problem := g.healthProblem()
 	ready := serving && problem == ""
-	if ready == g.ready {
+	if ready == g.reportedReady {
 		return
 	}
-	if g.ready = ready; problem != "" {
+	if g.reportedReady = ready; problem != "" {
 		g.logger.Warn("this replica is not healthy", "problem", problem)
 	}
 	g.setReady(ready)
 }
 
-// sinceCheck is how long ago update ended last. Any goroutine may ask.
-func (g *gate) sinceCheck() time.Duration { return time.Since(*g.updated.Load()) }
+// sinceLastUpdate returns how long ago update last returned. It is safe for concurrent use.
+func (g *gate) sinceLastUpdate() time.Duration { return time.Since(*g.updatedAt.Load()) }
 
-// update opens or closes the gate if that is due.
+// update pauses or resumes the listeners according to notReadyReason.
 func (g *gate) update() error {
-	defer func() { g.updated.Store(new(time.Now())) }()
+	defer func() { g.updatedAt.Store(new(time.Now())) }()
 	why := g.notReadyReason()
-	if why != g.why && why != "" {
+	if why != g.lastNotReadyReason && why != "" {
 		level := hclog.Warn
-		if why == shuttingDown { // somebody asked for it
+		if why == reasonShuttingDown { // a shutdown is deliberate, so it is not a warning
 			level = hclog.Info
 		}
 		g.logger.Log(level, "southbound listeners are paused", "reason", why)
 	}
-	g.why = why
+	g.lastNotReadyReason = why
 	switch {
-	case why != "" && g.open:
-		g.serve(false)
-		if err := g.listeners.pause(); err != nil {
+	case why != "" && g.listenersOpen:
+		g.setServing(false)
+		if err := g.listeners.pauseSouthbound(); err != nil {
 			return err
 		}
-		g.open = false
-	case why == "" && !g.open:
-		if err := g.listeners.resume(); err != nil {
+		g.listenersOpen = false
+	case why == "" && !g.listenersOpen:
+		if err := g.listeners.resumeSouthbound(); err != nil {
 			return err
 		}
 		g.logger.Info("southbound listeners accept nodes")
-		g.open = true
+		g.listenersOpen = true
 	}
-	g.serve(g.open)
+	g.setServing(g.listenersOpen)
 	return nil
 }
 
-// run looks until the context ends.
+// run calls update every gateInterval, and whenever reasonChanged is signalled, until the context ends.
 func (g *gate) run(ctx context.Context) {
-	sleep.EveryAnd(ctx, gateInterval, g.changed, func() {
+	sleep.EveryAnd(ctx, gateInterval, g.reasonChanged, func() {
 		if err := g.update(); err != nil {
 			g.logger.Error("cannot pause or resume the southbound listeners: check their endpoints", "error", err)
 		}

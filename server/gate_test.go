@@ -13,8 +13,8 @@ type door struct {
 	stuck error
 }
 
-func (d *door) pause() error  { return d.move(false) }
-func (d *door) resume() error { return d.move(true) }
+func (d *door) pauseSouthbound() error  { return d.move(false) }
+func (d *door) resumeSouthbound() error { return d.move(true) }
 func (d *door) move(open bool) error {
 	if d.stuck == nil {
 		d.open = open
@@ -27,7 +27,7 @@ func TestGate(t *testing.T) {
 	g := &gate{
 		listeners: door, logger: hclog.NewNullLogger(),
 		setReady: func(now bool) { ready, told = now, told+1 }, notReadyReason: func() string { return why },
-		problem: func() string { return problem },
+		healthProblem: func() string { return problem },
 	}
 	stuck := errors.New("stuck")
 	for i, step := range []struct {
@@ -56,12 +56,12 @@ func TestGate(t *testing.T) {
 	}
 	// A replica that is not healthy keeps its nodes, and says that it is not.
 	for _, problem = range []string{"it applies nothing", ""} {
-		if err := g.update(); err != nil || !door.open || !g.serves() || ready != (problem == "") {
+		if err := g.update(); err != nil || !door.open || !g.isServing() || ready != (problem == "") {
 			t.Errorf("%q: %v, open %v, ready %v", problem, err, door.open, ready)
 		}
 	}
 	why, door.stuck = "no leader is known", stuck
-	if err := g.update(); !errors.Is(err, stuck) || ready || g.serves() {
+	if err := g.update(); !errors.Is(err, stuck) || ready || g.isServing() {
 		t.Errorf("a door that cannot be closed: %v, ready %v", err, ready)
 	}
 	door.stuck = nil

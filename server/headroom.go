@@ -11,33 +11,35 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// Between two collections the heap grows by gcPercent, and by some headroom. Without headroom,
-// the few megabytes of a small fleet's state would be collected tens of times a second under
-// load. With a fixed one, an idle replica would fill it with garbage. So the headroom is what
-// the process has allocated recently.
+// Between two garbage collections the heap grows by gcPercent, and by some extra bytes, the headroom.
+// Without headroom, the few megabytes of a small fleet's state would be collected tens of times a
+// second under load. A fixed headroom would fill with garbage in an idle replica. So the headroom is as
+// much as the process has allocated recently.
 const (
 	// gcPercent is half of the runtime's default, which saves a large fleet a tenth of its memory.
 	gcPercent = 50
 	// allocationWindow is the time constant of the moving sum of allocated bytes. At a steady
 	// rate, the sum is what the process allocates in this time.
 	allocationWindow = 15 * time.Second
-	// A process whose sum is below idleAllocation is idle, and its heap grows by idlePercent
-	// only. So little garbage is cheap to collect at any size of the heap.
+	// A process that has recently allocated less than idleAllocation is idle, and its heap grows by
+	// only idlePercent. So little garbage is cheap to collect at any size of the heap.
 	idleAllocation = 10 << 20 // bytes
 	idlePercent    = 20
 	maxHeadroom    = 64 << 20 // bytes
-	// headroomsPerLimit bounds the headroom under a small memory limit.
-	headroomsPerLimit = 32
-	// minHeap is the runtime's least goal at 100 percent. The runtime scales it with the
-	// percentage, so a smaller heap must count as this much, or it would get too much headroom.
+	// The headroom is at most 1/headroomLimitDivisor of the memory limit, which matters when the limit is small.
+	headroomLimitDivisor = 32
+	// minHeap is the runtime's minimum heap goal at GOGC=100. The runtime scales that minimum with the
+	// GC percentage too. So a smaller heap must count as this size when the percentage is computed, or
+	// the heap would grow by more than intended.
 	minHeap = 4 << 20 // bytes
 
-	// headroomInterval is how often the goal is set if no collection ends.
+	// headroomInterval is how often the GC percentage is updated if no collection ends.
 	headroomInterval = time.Second
-	// collectionPollInterval is how often the number of collections is read while the headroom
-	// exceeds the heap. The runtime applies the percentage to what the next collection finds
-	// alive, which may be many times as much. It runs cleanups only after it has swept the
-	// whole heap, and a busy process may have filled that larger goal by then.
+	// collectionPollInterval is how often the number of garbage collections is polled while the
+	// headroom exceeds the heap, so that the GC percentage is high. The runtime applies that percentage
+	// to what the next collection finds alive, which may be many times the present heap, so it must be
+	// corrected quickly. The usual signal, a cleanup, comes only after the whole heap is swept, and a
+	// busy process may have filled the larger goal by then.
 	collectionPollInterval = 50 * time.Millisecond
 )
 
@@ -48,12 +50,12 @@ const (
 
 // heapSample is the state of the heap at one time. Sizes are in bytes.
 type heapSample struct {
-	at        time.Time
-	allocated float64 // since the process started
-	live      float64 // at the last collection
-	roots     float64 // stacks and globals, which the runtime's percentage also applies to
-	overhead  float64 // what counts towards the limit, and is neither an object nor free
-	limit     float64
+	at              time.Time
+	totalAllocated  float64 // bytes allocated since the process started
+	live            float64 // bytes that were alive at the last collection
+	gcRoots         float64 // stacks and globals, to which the GC percentage also applies
+	runtimeOverhead float64 // memory that counts towards the limit, but is neither a heap object nor free
+	memoryLimit     float64
 }
 
 func sampleHeap() heapSample {
@@ -71,20 +73,21 @@ func sampleHeap() heapSample {
 	metrics.Read(samples)
 	size := func(i int) float64 { return float64(samples[i].Value.Uint64()) }
 	return heapSample{
-		at: time.Now(), allocated: size(0), live: size(1), roots: size(2) + size(3), limit: size(4),
-		overhead: size(5) - size(6) - size(7) - size(8),
+		at: time.Now(), totalAllocated: size(0), live: size(1), gcRoots: size(2) + size(3), memoryLimit: size(4),
+		runtimeOverhead: size(5) - size(6) - size(7) - size(8),
 	}
 }
 
-// percentAfter returns the collector's percentage after so many recently allocated bytes. They
-// become headroom as far as the bounds allow, which never takes the last eighth of the memory limit.
-func (h heapSample) percentAfter(recent float64) int {
+// gcPercentFor returns the GC percentage for the given number of recently allocated bytes. The heap may
+// grow by that many extra bytes, within fixed caps. The extra bytes never use the last eighth of the
+// memory limit.
+func (h heapSample) gcPercentFor(recent float64) int {
 	if recent < idleAllocation {
 		return idlePercent
 	}
-	scanned := max(h.live+h.roots, minHeap)
-	spare := h.limit*7/8 - h.overhead - h.live - scanned*gcPercent/100
-	headroom := max(0, min(recent, maxHeadroom, h.limit/headroomsPerLimit, spare))
+	scanned := max(h.live+h.gcRoots, minHeap)
+	spare := h.memoryLimit*7/8 - h.runtimeOverhead - h.live - scanned*gcPercent/100
+	headroom := max(0, min(recent, maxHeadroom, h.memoryLimit/headroomLimitDivisor, spare))
 	return gcPercent + int(100*headroom/scanned)
 }
 
@@ -94,34 +97,36 @@ type recentAllocation struct {
 	bytes float64
 }
 
-// add takes the next sample, and returns the sum. It assumes a steady rate since the last one.
+// add updates the moving sum with the next sample, and returns it. It assumes a steady rate of
+// allocation since the last sample.
 func (r *recentAllocation) add(sample heapSample) float64 {
 	if windows := sample.at.Sub(r.last.at).Seconds() / allocationWindow.Seconds(); windows > 0 {
-		steady := (sample.allocated - r.last.allocated) / windows
+		steady := (sample.totalAllocated - r.last.totalAllocated) / windows
 		r.bytes = steady + (r.bytes-steady)*math.Exp(-windows)
 		r.last = sample
 	}
 	return r.bytes
 }
 
-// followAllocation sets the collector's goal after each collection and each headroomInterval,
-// until the context ends.
-func followAllocation(ctx context.Context) {
+// adjustGCPercent updates the GC percentage after each collection and each headroomInterval, until the
+// context ends.
+func adjustGCPercent(ctx context.Context) {
 	defer debug.SetGCPercent(gcPercent)
 	collected := make(chan struct{}, 1)
 	wakeAfterCollections(ctx, collected)
 	recent := recentAllocation{last: sampleHeap()}
 	for percent := gcPercent; ctx.Err() == nil; {
 		collections, sample := readMetric(collectionsMetric), sampleHeap()
-		if next := sample.percentAfter(recent.add(sample)); next != percent {
+		if next := sample.gcPercentFor(recent.add(sample)); next != percent {
 			percent = next
-			debug.SetGCPercent(percent) // It stops the world.
+			debug.SetGCPercent(percent) // Call it only on a change, since it stops the world.
 		}
 		awaitCollection(ctx, collected, collections, percent > gcPercent+100)
 	}
 }
 
-// awaitCollection returns once more than so many collections have ended, or after headroomInterval.
+// awaitCollection returns when the number of completed collections has changed from collections, or
+// after headroomInterval.
 func awaitCollection(ctx context.Context, collected <-chan struct{}, collections uint64, poll bool) {
 	var polls <-chan time.Time
 	if poll {
@@ -139,10 +144,11 @@ func awaitCollection(ctx context.Context, collected <-chan struct{}, collections
 	}
 }
 
-// wakeAfterCollections leaves a token in the channel after each collection, until the context
-// ends. The runtime has no such notice, so it waits for the cleanup of an unreachable object.
+// wakeAfterCollections signals the channel after each garbage collection, until the context ends. The
+// runtime has no such notification, so it uses the cleanup of an unreachable object.
 func wakeAfterCollections(ctx context.Context, collected chan<- struct{}) {
-	// An object without pointers may share its allocation with a live one, and never be freed.
+	// Allocate a pointer: a small object without pointers may share its allocation with a live one, and
+	// never be freed.
 	runtime.AddCleanup(new(*byte), func(struct{}) {
 		if ctx.Err() == nil {
 			wakeAfterCollections(ctx, collected)

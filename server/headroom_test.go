@@ -31,8 +31,8 @@ func TestHeadroomAsAPercentage(t *testing.T) {
 		{"the heap exceeds the limit", 600, 10, 60, 512, 900, 50},
 		{"a limit of 0", 7, 1, 5, 0, 900, 50},
 	} {
-		heap := heapSample{live: c.live * mebibyte, roots: c.roots * mebibyte, overhead: c.overhead * mebibyte, limit: c.limit * mebibyte}
-		if got := heap.percentAfter(c.recent * mebibyte); got != c.want {
+		heap := heapSample{live: c.live * mebibyte, gcRoots: c.roots * mebibyte, runtimeOverhead: c.overhead * mebibyte, memoryLimit: c.limit * mebibyte}
+		if got := heap.gcPercentFor(c.recent * mebibyte); got != c.want {
 			t.Errorf("%s: %d percent, want %d", c.name, got, c.want)
 		}
 	}
@@ -63,7 +63,7 @@ func TestRecentAllocationFollowsTheRate(t *testing.T) {
 			for _, p := range c.periods {
 				for range samples {
 					sample.at = sample.at.Add(p.length / time.Duration(samples))
-					sample.allocated += p.mib * mebibyte / float64(samples)
+					sample.totalAllocated += p.mib * mebibyte / float64(samples)
 					got = recent.add(sample) / mebibyte
 				}
 			}

@@ -17,19 +17,20 @@ const (
 	// memoryLimitInterval is how often the limit of the control group is read: a container
 	// can be resized while it runs.
 	memoryLimitInterval = 10 * time.Second
-	// releaseInterval is how often it is judged whether work has ended. The runtime alone keeps
-	// the garbage of a burst for two minutes, and returns it slowly.
+	// releaseInterval is how often the process checks whether a burst of work has ended, so that it can
+	// return memory. The runtime alone keeps the garbage of a burst for two minutes, and returns it
+	// slowly.
 	releaseInterval = 15 * time.Second
-	// Work has ended when an interval allocates less than a quietShare-th of the busiest one,
-	// and that one allocated busyBytes at least.
-	quietShare = 4
-	busyBytes  = 32 << 20
+	// A burst has ended when an interval allocates less than 1/quietDivisor of the busiest interval,
+	// and that interval allocated at least busyBytes.
+	quietDivisor = 4
+	busyBytes    = 32 << 20
 )
 
-// tuneHeap has the collector's goal follow the rate of allocation unless GOGC is set, has the
-// runtime follow the memory limit of the control group unless GOMEMLIMIT is set, and returns
-// memory after a burst of work, until the returned function is called. The runtime follows the
-// CPU limit by itself.
+// tuneHeap tunes the garbage collector until the returned function is called. Unless GOGC is set, the
+// heap goal follows the rate of allocation. Unless GOMEMLIMIT is set, the memory limit follows the
+// control group's. Memory is returned to the system after a burst of work. The runtime follows the CPU
+// limit by itself.
 func tuneHeap() (release func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -39,12 +40,12 @@ func tuneHeap() (release func()) {
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
-		running.Go(func() { followAllocation(ctx) })
+		running.Go(func() { adjustGCPercent(ctx) })
 	}
-	var load allocation
+	var load allocationBurstDetector
 	running.Go(func() {
 		sleep.Every(ctx, releaseInterval, func() {
-			if load.subsided(readMetric(allocatedMetric)) {
+			if load.burstEnded(readMetric(allocatedMetric)) {
 				debug.FreeOSMemory()
 			}
 		})
@@ -55,22 +56,23 @@ func tuneHeap() (release func()) {
 	}
 }
 
-// setMemoryLimit leaves a tenth of the control group's memory for what the runtime does
-// not count.
+// setMemoryLimit sets the runtime's memory limit to 90% of the control group's. The rest is for memory
+// that the runtime does not count.
 func setMemoryLimit() {
 	debug.SetMemoryLimit(cmp.Or(budget.ProcessLimits().Memory/10*9, math.MaxInt64))
 }
 
-// allocation follows how many bytes the process allocates in each interval.
-type allocation struct{ total, busiest uint64 }
+// allocationBurstDetector detects the end of a burst of work from the bytes that the process allocates in each interval.
+type allocationBurstDetector struct{ totalBytes, peakIntervalBytes uint64 }
 
-// subsided takes the total at the end of an interval. It is true once after each burst.
-func (a *allocation) subsided(total uint64) bool {
-	last := total - a.total
-	a.total, a.busiest = total, max(a.busiest, last)
-	if a.busiest < busyBytes || last >= a.busiest/quietShare {
+// burstEnded is called with the total of allocated bytes at the end of each interval. It returns true
+// once after each burst.
+func (a *allocationBurstDetector) burstEnded(total uint64) bool {
+	last := total - a.totalBytes
+	a.totalBytes, a.peakIntervalBytes = total, max(a.peakIntervalBytes, last)
+	if a.peakIntervalBytes < busyBytes || last >= a.peakIntervalBytes/quietDivisor {
 		return false
 	}
-	a.busiest = 0
+	a.peakIntervalBytes = 0
 	return true
 }

@@ -9,11 +9,11 @@ import (
 )
 
 func TestMemoryIsReturnedOnceAfterEachBurst(t *testing.T) {
-	var load allocation
+	var load allocationBurstDetector
 	var total uint64
 	var returned []int
 	for interval, mib := range []uint64{20, 1, 900, 400, 50, 50, 40, 50, 1, 1} {
-		if total += mib << 20; load.subsided(total) {
+		if total += mib << 20; load.burstEnded(total) {
 			returned = append(returned, interval)
 		}
 	}
@@ -58,7 +58,7 @@ func allocate(mebibytes int) uint64 {
 // headroomNow returns by how many MiB the runtime's goal exceeds that of gcPercent alone.
 func headroomNow() float64 {
 	heap := sampleHeap()
-	return (float64(readMetric("/gc/heap/goal:bytes")) - heap.live - (heap.live+heap.roots)*gcPercent/100) / mebibyte
+	return (float64(readMetric("/gc/heap/goal:bytes")) - heap.live - (heap.live+heap.gcRoots)*gcPercent/100) / mebibyte
 }
 
 // allocateUntil makes garbage until the headroom is between two numbers of MiB.

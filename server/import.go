@@ -11,16 +11,17 @@ import (
 	"github.com/slim-cp/slim-cp/server/migrate"
 )
 
-// importNoticeDelay is how long a replica waits for another's import before it says so.
+// importNoticeDelay is how long a replica waits for another replica to import upstream's database
+// before it prints why it waits.
 const importNoticeDelay = 2 * time.Second
 
-// submitFiles gives the cluster what this replica's files say: upstream's database first,
-// then the configuration. So a replica that has submitted its configuration has nothing
-// left to import. It returns nil when the context has ended.
-func (s *Server) submitFiles(ctx context.Context) error {
+// submitDatabaseAndConfig submits this replica's files to the cluster: upstream's database first, then the
+// configuration. So a replica that has submitted its configuration has nothing left to import. It
+// returns nil if the context ends.
+func (s *Server) submitDatabaseAndConfig(ctx context.Context) error {
 	database := s.settings.Database
 	if database.SQLitePath == "" {
-		return s.publisher.Present(ctx)
+		return s.configPublisher.Present(ctx)
 	}
 	importer := migrate.Importer{
 		Path: database.SQLitePath, DataDir: database.Path, Fleet: fleetconfig.FromSettings(s.settings),
@@ -32,31 +33,32 @@ func (s *Server) submitFiles(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	if err := s.publisher.Present(ctx); err != nil {
+	if err := s.configPublisher.Present(ctx); err != nil {
 		return err
 	}
-	s.waitImport(ctx)
+	s.waitForOtherImports(ctx)
 	return nil
 }
 
-// waitImport returns when no other member may have a database to import. Until then this
-// replica would refuse nodes whose secrets are in that database.
-func (s *Server) waitImport(ctx context.Context) {
+// waitForOtherImports returns when no other member may still have a database of upstream's control
+// plane to import. Until then this replica would refuse nodes whose secrets are in that database.
+func (s *Server) waitForOtherImports(ctx context.Context) {
 	notice := time.After(importNoticeDelay)
-	for reason := s.pendingImport(); reason != ""; reason = s.pendingImport() {
+	for reason := s.pendingImportReason(); reason != ""; reason = s.pendingImportReason() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(membershipInterval):
+		case <-time.After(membershipPollInterval):
 		case <-notice:
-			fmt.Fprintln(s.options.Stdout, waitingLine+reason)
+			fmt.Fprintln(s.options.Stdout, waitingPrefix+reason)
 		}
 	}
 }
 
-// pendingImport says which replica of a new cluster has not finished its first start, "" if
-// all have. A cluster that has nodes waits for nobody.
-func (s *Server) pendingImport() string {
+// pendingImportReason returns why this replica must wait for a possible import: another replica of a
+// new cluster has not finished its first start. It returns "" if all have. A cluster that has nodes
+// waits for no replica.
+func (s *Server) pendingImportReason() string {
 	view := s.store.View()
 	if view.ImportedDatabase() != "" || view.NodeCount() > 0 || view.ConfigManaged() || view.ActiveSchema() < fsm.ImportSchema {
 		return ""
@@ -66,7 +68,8 @@ func (s *Server) pendingImport() string {
 			return member.ReplicaID + " may have a database to import; see its log, or remove it from the cluster"
 		}
 	}
-	// An automatic bootstrap begins with one member. Removed replicas count as having joined.
+	// Also wait for replicas that have not joined yet, since an automatic bootstrap begins with one
+	// member. Removed replicas count as having joined.
 	if section := s.settings.Cluster; section != nil && len(slices.Collect(view.Replicas())) < section.BootstrapExpect {
 		return "a replica that has not joined may have a database to import; start it, or lower cluster.bootstrap_expect"
 	}

@@ -8,22 +8,21 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 )
 
-// releaseTimeout bounds the wait for the leader to let this replica go.
-const releaseTimeout = 10 * time.Second
+// removalTimeout is how long a leaving replica waits for the leader to remove it.
+const removalTimeout = 10 * time.Second
 
-// memberWithNodes is the replica as operators' calls see it: its nodes go before it
-// does.
-type memberWithNodes struct {
+// drainingReplica wraps the replica for the operators' API, so that Leave first moves this replica's
+// nodes to other replicas.
+type drainingReplica struct {
 	*cluster.Replica
 	server *Server
 }
 
-// Leave removes this replica from its cluster, for good. Its nodes are sent
-// elsewhere first, as when it stops: the removal ends their sessions, and nodes
-// whose streams live on would be given up while they are connected. What can be
-// known to be refused is refused before that. From then on it goes on without the
-// caller.
-func (m memberWithNodes) Leave(ctx context.Context) error {
+// Leave removes this replica from its cluster permanently. It first moves its nodes to other replicas,
+// as a shutdown does: the removal ends their sessions, so the leader would treat them as gone although
+// they are connected. Before that it checks whether the removal would be refused. Once the nodes are
+// being moved, it ignores the caller's cancellation.
+func (m drainingReplica) Leave(ctx context.Context) error {
 	s := m.server
 	if s.settings.Cluster == nil || m.Err() != nil || !s.isMember() {
 		return m.Replica.Leave(ctx)
@@ -36,7 +35,7 @@ func (m memberWithNodes) Leave(ctx context.Context) error {
 	if err := m.MayLeave(ctx); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+releaseTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), drainTimeout+removalTimeout)
 	defer cancel()
 	if err := s.Drain(ctx); err != nil {
 		s.logger.Warn("leaving although nodes are still connected", "error", err)

@@ -95,7 +95,7 @@ func TestLimitsOfCalls(t *testing.T) {
 		{"192.0.2.1", ""}, {"192.0.2.1", "northbound_calls_per_host"}, {"192.0.2.2", ""}, {"192.0.2.3", "northbound_calls"},
 	} {
 		err := watch(ctx, c.client)
-		counted := scrape.Collect(t, s.operators.Collectors()...).Series[fmt.Sprintf("slimcp_northbound_limited_total{limit=%q}", c.limit)]
+		counted := scrape.Collect(t, s.operatorService.Collectors()...).Series[fmt.Sprintf("slimcp_northbound_limited_total{limit=%q}", c.limit)]
 		if (err == nil) != (c.limit == "") || err != nil && (status.Code(err) != codes.ResourceExhausted || counted != 1) {
 			t.Errorf("%+v: %v, counted %v", c, err, counted)
 		}
@@ -121,7 +121,7 @@ func TestLimitsOfNodesComeFromTheFile(t *testing.T) {
 	open("192.0.2.1")
 	open("192.0.2.1")
 	until(t, "the second stream of a host waits", func() bool {
-		return scrape.Collect(t, s.nodes.Collectors()...).Series[`slimcp_southbound_limited_total{limit="sessions_per_host"}`] == 1
+		return scrape.Collect(t, s.nodeService.Collectors()...).Series[`slimcp_southbound_limited_total{limit="sessions_per_host"}`] == 1
 	})
 	open("192.0.2.2")
 	until(t, "the listeners pause", func() bool { return !s.Serving() })

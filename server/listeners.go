@@ -27,24 +27,25 @@ import (
 type grpcServer struct {
 	grpc     *grpc.Server
 	listener net.Listener
-	pausable *listener.Listener // nil: it is always open
+	pausable *listener.Listener // nil if the listener is always open
 	settings config.Listener
 	forNodes bool
-	// Of a northbound listener, which the admin listener may follow. Plaintext has no security.
+	// security and roles are set for a northbound listener, and the admin listener may use them too.
+	// security is nil for plaintext.
 	security *auth.Security
 	roles    *listenerRoles
-	// uncertified: there is no valid certificate. Guarded by grpcServers.mu.
-	uncertified bool
+	// lacksCertificate is true while there is no valid certificate. It is guarded by grpcServers.mu.
+	lacksCertificate bool
 }
 
-// grpcServers are the gRPC servers of both sides.
+// grpcServers are the northbound and the southbound gRPC servers.
 type grpcServers struct {
 	north []*grpcServer
 	south []*grpcServer
 
 	mu sync.Mutex
-	// nodesMayCome: the southbound listeners are open, those with a valid certificate.
-	nodesMayCome bool
+	// acceptNodes is true while the southbound listeners that have a valid certificate are open.
+	acceptNodes bool
 }
 
 // listen binds every listener of the configuration, the southbound ones paused.
@@ -54,14 +55,14 @@ func (s *Server) listen() (*grpcServers, error) {
 		Reader:        s.replica,
 		Proposer:      s.replica,
 		Nodes:         s.reconciler,
-		Cluster:       memberWithNodes{Replica: s.replica, server: s},
+		Cluster:       drainingReplica{Replica: s.replica, server: s},
 		WhileQuorum:   s.replica.WhileQuorum,
-		Notes:         s.notes,
-		Provisional:   s.nodes.Provisional,
+		Notes:         s.statusNotes,
+		Provisional:   s.nodeService.Provisional,
 		Sidecars:      s.roster.Report,
 		Traffic:       s.roster.Traffic,
-		TrustReplicas: s.trustsReplicas(),
-		CannotInvite:  cannotRedeem(s.settings.Southbound...),
+		TrustReplicas: s.trustsForwardedCalls(),
+		CannotInvite:  whyCannotRedeemInvitations(s.settings.Southbound...),
 		Memory:        s.answersMemory,
 		Logger:        s.logger.Named("northbound"),
 		Changes:       s.audit.changes,
@@ -70,15 +71,15 @@ func (s *Server) listen() (*grpcServers, error) {
 		Monitor:       &northbound.Monitor{History: s.history, Log: s.options.Log, Diagnostics: s.diagnostics, MemberConn: s.replica.MemberConn},
 		Limits:        northbound.Limits{Calls: s.settings.Limits.NorthboundCalls, CallsPerHost: s.settings.Limits.NorthboundCallsPerHost},
 	})
-	s.operators = service
+	s.operatorService = service
 	s.replica.RegisterPeerService(service.RegisterPeerServices)
 	s.addMetrics(service)
 	for _, settings := range s.settings.Northbound {
-		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.agents)
+		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.spireAgents)
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
-		users, err := login.New(settings.Key+".auth", settings.Auth, s.agents, s.logger)
+		users, err := login.New(settings.Key+".auth", settings.Auth, s.spireAgents, s.logger)
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
@@ -87,14 +88,14 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
-		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
+		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.setCertificateValid(each, valid) })
 		each.grpc = northbound.NewLiveServer(service, s.health, each.roles.access, s.listenerOptions(settings, security, clients)...)
 		each.listener = s.operatorConns.ListenBehind(s.proxies(settings), port)
-		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", admins(settings))
+		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", describeAdmins(settings))
 		all.north = append(all.north, each)
 	}
 	for _, settings := range s.settings.Southbound {
-		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.agents)
+		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.spireAgents)
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
@@ -102,30 +103,30 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
-		users, err := login.New(settings.Key+".auth", settings.Auth, s.agents, s.logger)
+		users, err := login.New(settings.Key+".auth", settings.Auth, s.spireAgents, s.logger)
 		if err != nil {
 			return nil, errors.Join(err, port.Close(), all.close())
 		}
 		port.LimitBacklog(s.nodeConns.Reserve())
 		each := &grpcServer{listener: s.nodeConns.ListenBehind(s.proxies(settings), port), pausable: port, settings: settings, forNodes: true}
-		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
-		options := append(s.nodes.ServerOptions(), s.listenerOptions(settings, security, clients)...)
-		each.grpc = grpc.NewServer(append(options, markStreams(settings.Key, security))...)
-		s.nodes.Register(each.grpc, nodesLogin(users))
-		if cannotRedeem(settings) == "" {
+		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.setCertificateValid(each, valid) })
+		options := append(s.nodeService.ServerOptions(), s.listenerOptions(settings, security, clients)...)
+		each.grpc = grpc.NewServer(append(options, tagStreamsWithListener(settings.Key, security))...)
+		s.nodeService.Register(each.grpc, nodeLoginFunc(users))
+		if whyCannotRedeemInvitations(settings) == "" {
 			service.RegisterRedeem(each.grpc)
 		}
 		northbound.RegisterIntrospection(each.grpc, s.health)
 		all.south = append(all.south, each)
 	}
-	s.certificates.update(time.Now())
+	s.certificates.reloadAll(time.Now())
 	return all, nil
 }
 
-// networkOf returns the network in which an endpoint is bound. 0.0.0.0 stands for both families,
-// unless another listener has its port for an IPv6 address.
+// networkOf returns the network to bind an endpoint in. 0.0.0.0 binds both IPv4 and IPv6, unless
+// another listener uses the same port on an IPv6 address.
 func (s *Server) networkOf(endpoint config.Endpoint) string {
-	own, _ := netip.ParseAddrPort(endpoint.Address) // A name or a path is no wildcard.
+	own, _ := netip.ParseAddrPort(endpoint.Address) // A host name or a path fails to parse, and is not a wildcard.
 	for _, l := range slices.Concat(s.settings.Northbound, s.settings.Southbound) {
 		other, _ := netip.ParseAddrPort(l.Endpoint.Address)
 		if own.Addr() == netip.IPv4Unspecified() && other.Addr().Is6() && own.Port() == other.Port() && own.Port() != 0 {
@@ -153,45 +154,46 @@ func (s *grpcServer) listenNorth(network string, secured bool) (net.Listener, er
 	return s.pausable, err
 }
 
-// certify opens or closes the listener of a server whose certificate is valid now, or
-// is not.
-func (s *grpcServers) certify(each *grpcServer, valid bool) error {
+// setCertificateValid records whether a server has a valid certificate, and pauses or resumes its
+// listener accordingly.
+func (s *grpcServers) setCertificateValid(each *grpcServer, valid bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	each.uncertified = !valid
-	return s.turn(each)
+	each.lacksCertificate = !valid
+	return s.applyPauseState(each)
 }
 
-// turn pauses or resumes a pausable listener as is due. s.mu is held.
-func (s *grpcServers) turn(each *grpcServer) error {
-	if each.uncertified || each.forNodes && !s.nodesMayCome {
+// applyPauseState pauses a listener if it lacks a certificate, or is for nodes while nodes are not
+// accepted, and otherwise resumes it. s.mu is held.
+func (s *grpcServers) applyPauseState(each *grpcServer) error {
+	if each.lacksCertificate || each.forNodes && !s.acceptNodes {
 		return each.pausable.Pause()
 	}
 	return each.pausable.Resume()
 }
 
-// uncertified reports whether no southbound listener has a valid certificate.
-func (s *grpcServers) uncertified() bool {
+// southLacksCertificates reports whether no southbound listener has a valid certificate.
+func (s *grpcServers) southLacksCertificates() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !slices.ContainsFunc(s.south, func(each *grpcServer) bool { return !each.uncertified })
+	return !slices.ContainsFunc(s.south, func(each *grpcServer) bool { return !each.lacksCertificate })
 }
 
-// notes are what an operator should know of this replica beside the status of the
-// cluster.
-func (s *Server) notes() []string {
-	notes := []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote()}
-	// A state that is still empty, or outdated, would look like one that needs an upgrade.
+// statusNotes returns this replica's warnings for operators, which are shown with the status of the cluster.
+func (s *Server) statusNotes() []string {
+	notes := []string{s.configPublisher.Note(), s.replica.Alarm(), s.replica.ClockNote()}
+	// Skip the note about encryption while the state is still empty, or is outdated because the replica
+	// is fenced. The note would wrongly suggest that the cluster needs an upgrade.
 	if view := s.store.View(); view.Index() > 0 && s.replica.Fenced() == "" {
 		notes = append(notes, s.keyring.Note(view))
 	}
-	for _, note := range s.fileNotes() { // They are named like those of the other members: an operator has to find the machine.
+	for _, note := range s.certAndFileNotes() { // Prefix the replica id, as for other members: an operator has to find the machine.
 		notes = append(notes, s.replica.ReplicaID()+": "+note)
 	}
 	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
-func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clients) []grpc.ServerOption {
+func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clientCertTracker) []grpc.ServerOption {
 	options := []grpc.ServerOption{grpc.KeepaliveParams(keepalive.ServerParameters{
 		Time:    settings.Keepalive.Time,
 		Timeout: settings.Keepalive.Timeout,
@@ -203,12 +205,12 @@ func (s *Server) listenerOptions(settings config.Listener, security *auth.Securi
 		options = append(options, grpc.MaxHeaderListSize(settings.MaxHeaderListSize))
 	}
 	if security != nil {
-		options = append(options, grpc.Creds(loggedHandshakes{credentials.NewTLS(security.Server()), s.logger.With("listener", settings.Key), clients}))
+		options = append(options, grpc.Creds(loggingCredentials{credentials.NewTLS(security.Server()), s.logger.With("listener", settings.Key), clients}))
 	}
 	return options
 }
 
-// start serves on every listener. The channel gets the first failure.
+// start serves on every listener. The returned channel receives the errors of listeners that fail.
 func (s *grpcServers) start(logger hclog.Logger) <-chan error {
 	failed := make(chan error, len(s.north)+len(s.south))
 	for _, each := range s.all() {
@@ -232,19 +234,19 @@ func (s *grpcServers) addresses(side []*grpcServer) []string {
 	return addresses
 }
 
-// pause has newcomers refused on the southbound listeners.
-func (s *grpcServers) pause() error { return s.turnSouth(false) }
+// pauseSouthbound makes the southbound listeners refuse new connections.
+func (s *grpcServers) pauseSouthbound() error { return s.setAcceptNodes(false) }
 
-// resume accepts nodes on the southbound listeners that have a valid certificate.
-func (s *grpcServers) resume() error { return s.turnSouth(true) }
+// resumeSouthbound accepts nodes on the southbound listeners that have a valid certificate.
+func (s *grpcServers) resumeSouthbound() error { return s.setAcceptNodes(true) }
 
-func (s *grpcServers) turnSouth(nodesMayCome bool) error {
+func (s *grpcServers) setAcceptNodes(acceptNodes bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.nodesMayCome = nodesMayCome
+	s.acceptNodes = acceptNodes
 	var problems []error
 	for _, each := range s.south {
-		if err := s.turn(each); err != nil {
+		if err := s.applyPauseState(each); err != nil {
 			problems = append(problems, fmt.Errorf("%s: %w", each.settings.Key, err))
 		}
 	}
@@ -252,28 +254,27 @@ func (s *grpcServers) turnSouth(nodesMayCome bool) error {
 }
 
 const (
-	// callsTimeout is what operators' calls under way get to finish. Some never do:
-	// who watches the health does so until the end.
-	callsTimeout = 3 * time.Second
-	// cutTimeout is how long the cut of what is left may take. A server also waits for
-	// handshakes, up to two minutes, and those are not worth it.
-	cutTimeout = time.Second
+	// operatorCallsTimeout is how long operators' calls in flight may take to finish at a shutdown. Some never
+	// finish, such as a health watch.
+	operatorCallsTimeout = 3 * time.Second
+	// forceStopTimeout is how long forceStop waits for the gRPC servers. A gRPC server would wait up to
+	// two minutes for pending handshakes, which is too long.
+	forceStopTimeout = time.Second
 )
 
-// stop ends the servers; operators' calls under way may finish if they do soon. It
-// blocks at most for both timeouts.
+// stop stops the servers gracefully, and by force after operatorCallsTimeout. It blocks for at most
+// operatorCallsTimeout plus forceStopTimeout.
 func (s *grpcServers) stop() {
-	if !s.each((*grpc.Server).GracefulStop, callsTimeout) {
-		s.cut()
+	if !s.stopAllWithin((*grpc.Server).GracefulStop, operatorCallsTimeout) {
+		s.forceStop()
 	}
 }
 
-// cut ends the servers with all calls under way. It blocks at most for cutTimeout.
-func (s *grpcServers) cut() { s.each((*grpc.Server).Stop, cutTimeout) }
+// forceStop stops the servers and cancels all calls in flight. It blocks for at most forceStopTimeout.
+func (s *grpcServers) forceStop() { s.stopAllWithin((*grpc.Server).Stop, forceStopTimeout) }
 
-// each calls a method of all servers at once, and reports whether it has returned
-// in time on each.
-func (s *grpcServers) each(end func(*grpc.Server), within time.Duration) bool {
+// stopAllWithin calls a stop method on all servers concurrently, and reports whether all calls returned in time.
+func (s *grpcServers) stopAllWithin(end func(*grpc.Server), within time.Duration) bool {
 	var ending sync.WaitGroup
 	for _, each := range s.all() {
 		ending.Go(func() { end(each.grpc) })

@@ -10,12 +10,13 @@ import (
 	"github.com/slim-cp/slim-cp/northbound"
 )
 
-// beginMetrics makes the registry, with what there is before the state is read. Those of
-// the Raft library are collected for one server in a process: for who can be asked.
-func (s *Server) beginMetrics() error {
+// initMetrics creates the registry, with the metrics that exist before the state is read. The Raft
+// library's metrics can be collected for only one server per process, so they are collected only for a
+// server with an admin listener.
+func (s *Server) initMetrics() error {
 	s.metrics = metrics.NewRegistry(s.options.Version)
-	s.metrics.MustRegister(s.logMetrics()...)
-	s.metrics.MustRegister(s.checkMetrics())
+	s.metrics.MustRegister(s.logCollectors()...)
+	s.metrics.MustRegister(s.readinessCollector())
 	s.metrics.MustRegister(s.operatorConns.Collectors("northbound")...)
 	s.metrics.MustRegister(s.nodeConns.Collectors("southbound")...)
 	s.metrics.MustRegister(s.callsMemory.Collectors("calls")...)
@@ -25,14 +26,14 @@ func (s *Server) beginMetrics() error {
 	}
 	release, err := metrics.CollectRaft(s.metrics)
 	if err == nil {
-		s.releaseRaft = release
+		s.stopRaftMetrics = release
 	}
 	return err
 }
 
-// logMetrics say what nobody will read. Lines go through a logging.Writer if the process
-// was started by its command line.
-func (s *Server) logMetrics() []prometheus.Collector {
+// logCollectors returns the counters of log lines that were dropped or suppressed. Lines pass through a
+// logging.Writer, which counts drops, only if the process was started from the command line.
+func (s *Server) logCollectors() []prometheus.Collector {
 	dropped := func(w io.Writer) func() uint64 {
 		if writer, ok := w.(*logging.Writer); ok {
 			return writer.Dropped
@@ -40,35 +41,35 @@ func (s *Server) logMetrics() []prometheus.Collector {
 		return func() uint64 { return 0 }
 	}
 	return []prometheus.Collector{
-		droppedLines("stdout", dropped(s.options.Stdout)),
-		droppedLines("stderr", dropped(s.options.Stderr)),
+		droppedLinesCounter("stdout", dropped(s.options.Stdout)),
+		droppedLinesCounter("stderr", dropped(s.options.Stderr)),
 		metrics.Counter("log", "repeated_lines_total", "Lines that were left out because the same was logged again and again.", nil,
 			func() uint64 { return logging.LeftOut(s.logger) }),
 	}
 }
 
-func droppedLines(stream string, count func() uint64) prometheus.Collector {
+func droppedLinesCounter(stream string, count func() uint64) prometheus.Collector {
 	return metrics.Counter("log", "dropped_lines_total", "Lines that were dropped because their reader was slow or gone.", metrics.Labels{"stream": stream}, count)
 }
 
-// addMetrics adds those of what a replica consists of.
+// addMetrics registers the metrics of the server's components.
 func (s *Server) addMetrics(service *northbound.Service) {
 	s.metrics.MustRegister(s.replica.Collectors()...)
-	s.metrics.MustRegister(s.nodes.Collectors()...)
+	s.metrics.MustRegister(s.nodeService.Collectors()...)
 	s.metrics.MustRegister(s.relay.Collectors()...)
 	s.metrics.MustRegister(s.router.Collectors()...)
 	s.metrics.MustRegister(s.reconciler.Collectors()...)
 	s.metrics.MustRegister(service.Collectors()...)
-	s.metrics.MustRegister(s.certificates.collector())
+	s.metrics.MustRegister(s.certificates.expiryCollector())
 	s.metrics.MustRegister(s.snapshots.Collectors()...)
 }
 
-// checkMetrics shows the checks of /readyz.
-func (s *Server) checkMetrics() prometheus.Collector {
+// readinessCollector returns a gauge for each check of /readyz.
+func (s *Server) readinessCollector() prometheus.Collector {
 	gauges := &metrics.Gauges{}
 	passed := gauges.Add("health", "check_ok", "1 for each check of /readyz that is passed.", "check")
 	gauges.Find = func(show metrics.Show) {
-		for _, check := range s.readiness() {
+		for _, check := range s.readinessResults() {
 			show(passed, float64(metrics.Flag(check.Problem == "")), check.Name)
 		}
 	}

@@ -10,21 +10,21 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 )
 
-// check is one condition under which a replica serves. The checks are what pauses the
-// southbound listeners, what gRPC health says, and what /readyz shows.
-type check struct {
+// readinessCheck is one condition for a replica to serve. The checks control the southbound listeners,
+// the gRPC health status and /readyz.
+type readinessCheck struct {
 	name string
-	// pauses: while it fails nodes must not be let in (protocol A2, T2, X4). The others
-	// say that the replica is not healthy. Nodes stay with it: it may be alone, or have
-	// a leader that is no better.
-	pauses bool
-	// problem says why it fails, "" if it does not. It must not block.
+	// pausesListeners is true if nodes must not be accepted while the check fails (protocol A2, T2,
+	// X4). The other checks only make the replica unhealthy, and its nodes stay: it may be alone, or
+	// have a leader that is no healthier.
+	pausesListeners bool
+	// problem returns why the check fails, or "" if it passes. It must not block.
 	problem func(s *Server) string
 }
 
-var checks = []check{
+var readinessChecks = []readinessCheck{
 	{"shutdown", true, func(s *Server) string {
-		return problemIf(s.drain.begun.Load() || s.stopping.Load(), shuttingDown)
+		return problemIf(s.drain.begun.Load() || s.stopping.Load(), reasonShuttingDown)
 	}},
 	{"member", true, func(s *Server) string {
 		return problemIf(!s.isMember(), "this replica is not a member of a cluster")
@@ -35,25 +35,25 @@ var checks = []check{
 	}},
 	{"fence", true, func(s *Server) string { return s.replica.Fenced() }},
 	{"corrupt", true, func(s *Server) string {
-		if s.replica.Fenced() != "" { // which says more
+		if s.replica.Fenced() != "" { // the check "fence" already reports that
 			return ""
 		}
-		return s.corruption()
+		return s.corruptionReason()
 	}},
 	{"connections", true, func(s *Server) string {
 		if s.nodeConns.Full() {
-			return fmt.Sprintf("nodes and others use three quarters of the %d connections that the limits of this process leave for them", s.plan.Nodes)
+			return fmt.Sprintf("nodes and others use three quarters of the %d connections that the limits of this process leave for them", s.budgetPlan.Nodes)
 		}
-		return problemIf(s.nodes.Full(), "this replica has reached limits.sessions_per_replica")
+		return problemIf(s.nodeService.Full(), "this replica has reached limits.sessions_per_replica")
 	}},
 	{"certificates", true, func(s *Server) string {
-		return problemIf(s.grpcServers.uncertified(), "no southbound listener has a valid certificate")
+		return problemIf(s.grpcServers.southLacksCertificates(), "no southbound listener has a valid certificate")
 	}},
 	{"registration-auth", true, func(s *Server) string {
-		if s.publisher.OtherAuth() {
+		if s.configPublisher.OtherAuth() {
 			return "the active registration_auth differs from this replica's file: update the file and send SIGHUP"
 		}
-		return cmp.Or(s.withoutSPIRE(), text(s.keyring.Check(s.store.View())))
+		return cmp.Or(s.spireProblem(), errorText(s.keyring.Check(s.store.View())))
 	}},
 	{"progress", false, func(s *Server) string { return s.replica.Problem() }},
 	{"store", false, func(s *Server) string { return s.replica.DiskProblem() }},
@@ -66,11 +66,11 @@ func problemIf(fails bool, problem string) string {
 	return ""
 }
 
-// firstProblem returns that of the first check that fails, of those that pause the
-// southbound listeners or of the others.
+// firstProblem returns the problem of the first failing check, either among the checks that pause the
+// southbound listeners or among the others.
 func (s *Server) firstProblem(pauses bool) string {
-	for _, check := range checks {
-		if check.pauses != pauses {
+	for _, check := range readinessChecks {
+		if check.pausesListeners != pauses {
 			continue
 		}
 		if problem := check.problem(s); problem != "" {
@@ -80,8 +80,8 @@ func (s *Server) firstProblem(pauses bool) string {
 	return ""
 }
 
-// corruption says why this replica's state must not be served, "" if it may.
-func (s *Server) corruption() string {
+// corruptionReason returns why this replica's state must not be served, or "" if it may be.
+func (s *Server) corruptionReason() string {
 	if override := s.options.Overrides.Corruption; override != nil {
 		if why := override(); why != "" {
 			return why
@@ -90,19 +90,19 @@ func (s *Server) corruption() string {
 	return s.replica.Corruption()
 }
 
-// notReadyReason says why nodes must not be let in, "" if they may.
+// notReadyReason returns why nodes must not be accepted, or "" if they may be.
 func (s *Server) notReadyReason() string { return s.firstProblem(true) }
 
-// problem says why this replica is not healthy, "" if it is.
-func (s *Server) problem() string { return s.firstProblem(false) }
+// healthProblem returns why this replica is unhealthy, or "" if it is healthy.
+func (s *Server) healthProblem() string { return s.firstProblem(false) }
 
-// readiness are the checks of /readyz: those of above, and how far the start is.
-func (s *Server) readiness() []admin.Check {
+// readinessResults returns the results for /readyz: those of readinessChecks, and the progress of the start.
+func (s *Server) readinessResults() []admin.Check {
 	const starting = "the replica is starting"
-	opened, caughtUp, gate := s.opened.Load(), s.caughtUp.Load(), s.gate.Load()
+	opened, caughtUp, gate := s.componentsCreated.Load(), s.caughtUp.Load(), s.gate.Load()
 	list := []admin.Check{{Name: "ping"}}
 	add := func(name, problem string) { list = append(list, admin.Check{Name: name, Problem: problem}) }
-	for _, check := range checks {
+	for _, check := range readinessChecks {
 		if opened {
 			add(check.name, check.problem(s))
 		} else {
@@ -113,20 +113,23 @@ func (s *Server) readiness() []admin.Check {
 	if gate == nil {
 		add("southbound", "the southbound listeners are not open yet")
 	} else {
-		add("southbound", problemIf(!gate.serves(), "the southbound listeners are paused"))
+		add("southbound", problemIf(!gate.isServing(), "the southbound listeners are paused"))
 	}
 	return list
 }
 
-// probedReadiness adds the check "vote", for supervisors that stop the next replica as soon as this
-// one is ready. A newcomer serves nodes some seconds before it votes.
-func (s *Server) probedReadiness() []admin.Check {
-	vote := admin.Check{Name: "vote", Optional: true, Problem: problemIf(!s.opened.Load() || s.awaitsVote(), "this replica does not vote yet")}
-	return append(s.readiness(), vote)
+// readinessWithVote returns the results for /readyz, plus the optional check "vote", which fails until
+// this replica is a voter, unless an operator has demoted it. That check is for supervisors that stop
+// the next replica as soon as this one is ready: a new member serves nodes some seconds before it
+// votes.
+func (s *Server) readinessWithVote() []admin.Check {
+	vote := admin.Check{Name: "vote", Optional: true, Problem: problemIf(!s.componentsCreated.Load() || s.awaitsPromotion(), "this replica does not vote yet")}
+	return append(s.readinessResults(), vote)
 }
 
-// awaitsVote is false for a replica that an operator has demoted, since it never gets a vote.
-func (s *Server) awaitsVote() bool {
+// awaitsPromotion reports whether this replica still waits to become a voter. It is false for a replica that
+// an operator has demoted, which never gets a vote.
+func (s *Server) awaitsPromotion() bool {
 	id := s.replica.ReplicaID()
 	if record, ok := s.store.View().Replica(id); ok && record.Demoted {
 		return false
@@ -134,21 +137,21 @@ func (s *Server) awaitsVote() bool {
 	return !slices.ContainsFunc(s.replica.Members(), func(m cluster.Member) bool { return m.ReplicaID == id && m.Voter })
 }
 
-// loopLimit is how long ago the checks may have been made last until the process counts
-// as stuck: a hundred times gateInterval.
-const loopLimit = 25 * time.Second
+// stuckGateTimeout is how long the periodic readiness checks may go without finishing before the
+// process counts as stuck: a hundred times gateInterval.
+const stuckGateTimeout = 25 * time.Second
 
-// liveness are the checks of /livez: what only a restart mends. Others' failures are
-// not among them.
-func (s *Server) liveness() []admin.Check {
+// livenessResults returns the results for /livez, which fail only for problems that a restart repairs.
+// Failures of other replicas are not among them.
+func (s *Server) livenessResults() []admin.Check {
 	list := []admin.Check{{Name: "ping"}, {Name: "replica"}, {Name: "loop"}}
-	if s.opened.Load() {
+	if s.componentsCreated.Load() {
 		if err := s.replica.Err(); err != nil {
 			list[1].Problem = err.Error()
 		}
 	}
 	if gate := s.gate.Load(); gate != nil && !s.stopping.Load() {
-		if since := gate.sinceCheck(); since > loopLimit {
+		if since := gate.sinceLastUpdate(); since > stuckGateTimeout {
 			list[2].Problem = fmt.Sprintf("the checks of readiness have not ended for %s", since.Round(time.Second))
 		}
 	}

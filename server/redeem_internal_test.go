@@ -17,7 +17,7 @@ func TestOnlyAListenerWithPlainTLSRedeems(t *testing.T) {
 	} {
 		bad := good
 		change(&bad)
-		if got, beside := cannotRedeem(bad), cannotRedeem(bad, good); got != want || beside != "" {
+		if got, beside := whyCannotRedeemInvitations(bad), whyCannotRedeemInvitations(bad, good); got != want || beside != "" {
 			t.Errorf("want %q: got %q, and beside a good one %q", want, got, beside)
 		}
 	}

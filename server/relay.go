@@ -8,38 +8,38 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/relay"
 )
 
-// backgroundRelay lets the leader reach the nodes of this replica. A lone replica's
-// does nothing.
+// backgroundRelay runs the relay, through which the leader reaches this replica's nodes. On a lone
+// replica it does nothing.
 type backgroundRelay struct {
 	*relay.Relay
-	alone   bool
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	loneReplica bool
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
 }
 
 func newRelay(s *Server) *backgroundRelay {
 	overrides := s.options.Overrides
 	return &backgroundRelay{
-		alone:  s.settings.Cluster == nil,
-		cancel: func() {},
+		loneReplica: s.settings.Cluster == nil,
+		cancel:      func() {},
 		Relay: relay.New(relay.Options{
-			Service: s.nodes, Peers: peers{Replica: s.replica, server: s}, Logger: s.logger.Named("relay"),
+			Service: s.nodeService, Peers: relayPeers{Replica: s.replica, server: s}, Logger: s.logger.Named("relay"),
 			OrphanTimeout: overrides.OrphanTimeout, OrphanSpread: overrides.OrphanSpread,
 		}),
 	}
 }
 
-// peers is the replica as the relay sees it.
-type peers struct {
+// relayPeers adapts the replica to relay.Peers.
+type relayPeers struct {
 	*cluster.Replica
 	server *Server
 }
 
 // Corruption implements relay.Peers.
-func (p peers) Corruption() string { return p.server.corruption() }
+func (p relayPeers) Corruption() string { return p.server.corruptionReason() }
 
 func (r *backgroundRelay) start() {
-	if r.alone {
+	if r.loneReplica {
 		return
 	}
 	var ctx context.Context

@@ -19,8 +19,8 @@ import (
 // replica has its keys in memory and its connections open, so a mistake would show only months later,
 // when the last good copy of a file may be gone.
 
-// checkRestart reads the files, keeps its notes about them for the status, and logs the new ones.
-// One goroutine at a time calls it.
+// checkRestart checks whether a restart would work with the files on the disk. It stores its notes for
+// the status, and logs the new ones. It must not be called concurrently.
 func (s *Server) checkRestart(now time.Time) {
 	file, err := s.settings, error(nil)
 	if s.options.Reload != nil {
@@ -28,15 +28,15 @@ func (s *Server) checkRestart(now time.Time) {
 	}
 	var notes []string
 	if err != nil {
-		notes, file = []string{unloadable(err)}, s.settings
+		notes, file = []string{unloadableConfigNote(err)}, s.settings
 	} else {
-		notes = slices.Concat(s.startNotes(file, now), s.stateNotes(file))
-		if len(notes) == 0 { // Nobody must be led to a restart that would fail.
-			notes = s.changedNotes(file)
+		notes = slices.Concat(s.startFailureNotes(file, now), s.stateLossNotes(file))
+		if len(notes) == 0 { // Suggest a restart only if it would succeed.
+			notes = s.changedSettingsNotes(file)
 		}
-		notes = append(notes, s.unloadedRoles(file)...)
+		notes = append(notes, s.staleRoleNotes(file)...)
 	}
-	notes = slices.Concat(notes, s.lostNames(file, now), s.roleNotes(now))
+	notes = slices.Concat(notes, s.missingHostNameNotes(file, now), s.regrantedRoleNotes(now))
 	before := s.restartNotes.Swap(&notes)
 	for _, note := range notes {
 		if before == nil || !slices.Contains(*before, note) {
@@ -45,9 +45,9 @@ func (s *Server) checkRestart(now time.Time) {
 	}
 }
 
-// unloadable says where a configuration file is wrong. Readers see the note, and so it leaves out
-// the problem's own text, which may quote a secret.
-func unloadable(err error) string {
+// unloadableConfigNote returns a status note about where a configuration file is wrong. It omits the
+// problem's own text, which may quote a secret, since callers with the reader role can see the note.
+func unloadableConfigNote(err error) string {
 	problems, ok := errors.AsType[config.Errors](err)
 	if !ok {
 		return "a restart would fail: " + err.Error()
@@ -56,18 +56,19 @@ func unloadable(err error) string {
 	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return !p.Warning }); at >= 0 && problems[at].Line > 0 {
 		where = fmt.Sprintf("line %d of %s", problems[at].Line, problems[at].File)
 	}
-	return wouldNotStart(where)
+	return restartFailureNote(where)
 }
 
-func wouldNotStart(where string) string {
+func restartFailureNote(where string) string {
 	return "a restart would fail at " + where + `: "slim-cp config check" on that machine says why`
 }
 
-// startNotes say what in a valid file would keep the replica from starting, or a listener closed.
-func (s *Server) startNotes(file *config.Config, now time.Time) (notes []string) {
+// startFailureNotes returns a status note for each thing in a valid configuration file that would keep
+// the replica from starting, or would keep a listener closed.
+func (s *Server) startFailureNotes(file *config.Config, now time.Time) (notes []string) {
 	for _, problem := range preflight.Check("", file) {
 		if !problem.Warning {
-			return []string{wouldNotStart(problem.Key + " in its configuration file")}
+			return []string{restartFailureNote(problem.Key + " in its configuration file")}
 		}
 	}
 	note := func(err error) {
@@ -77,32 +78,34 @@ func (s *Server) startNotes(file *config.Config, now time.Time) (notes []string)
 	}
 	running := slices.Concat(s.settings.Northbound, s.settings.Southbound)
 	for _, listener := range slices.Concat(file.Northbound, file.Southbound) {
-		if listener.Auth.Type == config.AuthJWT || listener.Auth.Type == config.AuthOIDC { // Only these read files.
+		if listener.Auth.Type == config.AuthJWT || listener.Auth.Type == config.AuthOIDC { // Only these types of auth read files.
 			_, err := login.New(listener.Key+".auth", listener.Auth, nil, hclog.NewNullLogger())
 			note(err)
 		}
-		// The files of running listeners are watched anyway.
+		// Check only TLS settings that no running listener has, since the periodic reload of
+		// certificates checks the others.
 		if !slices.ContainsFunc(running, func(l config.Listener) bool { return reflect.DeepEqual(l.TLS, listener.TLS) }) {
-			_, err := securityOnDisk(listener, now)
+			_, err := loadListenerTLS(listener, now)
 			note(err)
 		}
 	}
 	if next, old := file.Cluster, s.settings.Cluster; next != nil && old != nil {
 		if !reflect.DeepEqual(next.TLS, old.TLS) || next.Advertise != old.Advertise {
-			note(s.peerProblem(next, now))
+			note(s.checkClusterTLS(next, now))
 		}
 	}
 	return notes
 }
 
-// fromFiles reports whether a listener has TLS that can be checked without asking a SPIRE agent.
-func fromFiles(settings config.ServerTLS) bool {
+// usesTLSFromFiles reports whether a listener has TLS that can be checked without a SPIRE agent.
+func usesTLSFromFiles(settings config.ServerTLS) bool {
 	return !settings.Insecure && settings.Source.Type != config.SourceSPIRE && settings.ClientCA.Type != config.SourceSPIRE
 }
 
-// securityOnDisk returns the TLS with which a listener would start. It is nil unless that is fromFiles.
-func securityOnDisk(listener config.Listener, now time.Time) (security *auth.Security, err error) {
-	if fromFiles(listener.TLS) {
+// loadListenerTLS loads the TLS settings with which a listener would start. It returns nil unless
+// usesTLSFromFiles is true.
+func loadListenerTLS(listener config.Listener, now time.Time) (security *auth.Security, err error) {
+	if usesTLSFromFiles(listener.TLS) {
 		if security, err = auth.NewSecurity(listener.Key+".tls", listener.TLS, nil); err == nil {
 			_, err = security.Refresh(now)
 		}
@@ -110,9 +113,10 @@ func securityOnDisk(listener config.Listener, now time.Time) (security *auth.Sec
 	return security, err
 }
 
-// peerProblem says why the other replicas would not talk to this one after a start with a cluster section.
-func (s *Server) peerProblem(section *config.Cluster, now time.Time) error {
-	if !fromFiles(section.TLS) {
+// checkClusterTLS returns why the other replicas would refuse this one after a restart with the given
+// cluster section, or nil.
+func (s *Server) checkClusterTLS(section *config.Cluster, now time.Time) error {
+	if !usesTLSFromFiles(section.TLS) {
 		return nil
 	}
 	security, err := auth.NewPeerSecurity(section, nil)
@@ -128,12 +132,13 @@ func (s *Server) peerProblem(section *config.Cluster, now time.Time) error {
 	return security.Doubt()
 }
 
-// stateNotes say why the replica would start without its state, or unable to read its secrets.
-func (s *Server) stateNotes(file *config.Config) (notes []string) {
+// stateLossNotes returns why the replica would restart without its state, or unable to decrypt its secrets.
+func (s *Server) stateLossNotes(file *config.Config) (notes []string) {
 	if own := dataDirOf(s.settings); own != "" && dataDirOf(file) != own {
 		notes = append(notes, "a restart would not find the state: the configuration file no longer names the data directory "+own)
 	}
-	// A key that the running replica lacks too has a note of its own.
+	// Report a missing encryption key only if the running replica still has it. A key that it lacks too
+	// gets a separate note.
 	if id := s.newKeyring(file).Lacks(s.store.View()); id != "" && slices.Contains(s.keyring.IDs(), id) {
 		notes = append(notes, fmt.Sprintf("a restart could not open the secrets of groups: the files on the disk lack the encryption key %s; "+
 			"put it back into encryption.keys before this replica stops", id))
@@ -148,11 +153,11 @@ func dataDirOf(settings *config.Config) string {
 	return settings.Database.Path
 }
 
-// unloadedRoles names the listeners that grant other roles than a file has for them.
-func (s *Server) unloadedRoles(file *config.Config) (notes []string) {
+// staleRoleNotes returns a note for each listener whose active roles differ from those in the file.
+func (s *Server) staleRoleNotes(file *config.Config) (notes []string) {
 	for _, each := range s.grpcServers.north {
 		running := *each.roles.settings.Load()
-		switch roles, obstacle := rolesFor(running, file); {
+		switch roles, obstacle := reloadableRoles(running, file); {
 		case obstacle != "":
 			notes = append(notes, fmt.Sprintf("listener %s keeps its roles until a restart: %s", running.Key, obstacle))
 		case rolesDigest(roles) != rolesDigest(running.Roles):
@@ -162,22 +167,23 @@ func (s *Server) unloadedRoles(file *config.Config) (notes []string) {
 	return notes
 }
 
-// lostNames names the hosts that registered nodes dial, and that the certificates on the disk lack.
-func (s *Server) lostNames(file *config.Config, now time.Time) (notes []string) {
-	s.dialled.forgetGone(s.nodes, s.store)
+// missingHostNameNotes returns a note for each host name that registered nodes dial, and that the
+// certificate on the disk lacks.
+func (s *Server) missingHostNameNotes(file *config.Config, now time.Time) (notes []string) {
+	s.dialledNames.forgetGoneNodes(s.nodeService, s.store)
 	for _, running := range s.settings.Southbound {
 		at := slices.IndexFunc(file.Southbound, func(l config.Listener) bool { return l.Endpoint == running.Endpoint })
 		if at < 0 {
 			continue
 		}
-		security, err := securityOnDisk(file.Southbound[at], now)
-		if security == nil || err != nil { // Another note has the error.
+		security, err := loadListenerTLS(file.Southbound[at], now)
+		if security == nil || err != nil { // Another note reports the error.
 			continue
 		}
-		for _, host := range s.dialled.hosts(running.Key) {
+		for _, host := range s.dialledNames.hostsOfListener(running.Key) {
 			if !security.Holds(host.name) {
 				notes = append(notes, fmt.Sprintf("listener %s: the certificate on the disk lacks the name %s, so %s could not connect again: "+
-					"issue one with that name", running.Key, host.name, host.diallers()))
+					"issue one with that name", running.Key, host.name, host.describeNodes()))
 			}
 		}
 	}

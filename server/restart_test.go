@@ -26,11 +26,11 @@ import (
 func (r *reloadable) wantNote(when, want string) {
 	r.t.Helper()
 	r.checkRestart(time.Now())
-	cluster, err := r.operators.ClusterStatus(r.t.Context(), &slimcppb.ClusterStatusRequest{})
+	cluster, err := r.operatorService.ClusterStatus(r.t.Context(), &slimcppb.ClusterStatusRequest{})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	fleet, err := r.operators.Convergence(northbound.Local(r.t.Context()), &slimcppb.ConvergenceRequest{})
+	fleet, err := r.operatorService.Convergence(northbound.Local(r.t.Context()), &slimcppb.ConvergenceRequest{})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -106,11 +106,13 @@ southbound: {endpoint: %q, tls: {source: %s}}`, process.FreePort(t), south, a.Is
 	byName := register("by-name", "cp.test", true)
 	register("by-address", "", true)
 	register("by-proxy", "any.test", false)
-	until(t, "all nodes are registered", func() bool { return r.store.View().NodeCount() == 3 && len(r.dialled.hosts("southbound")) == 2 })
+	until(t, "all nodes are registered", func() bool {
+		return r.store.View().NodeCount() == 3 && len(r.dialledNames.hostsOfListener("southbound")) == 2
+	})
 	want := func(when, note string) {
 		t.Helper()
 		r.checkRestart(time.Now())
-		if notes := r.fileNotes(); len(notes) != min(len(note), 1) || !strings.Contains(strings.Join(notes, ""), note) {
+		if notes := r.certAndFileNotes(); len(notes) != min(len(note), 1) || !strings.Contains(strings.Join(notes, ""), note) {
 			t.Errorf("%s: the notes are %q, want %q", when, notes, note)
 		}
 	}
@@ -125,6 +127,6 @@ southbound: {endpoint: %q, tls: {source: %s}}`, process.FreePort(t), south, a.Is
 	until(t, "the node is gone", func() bool { node, _ := r.store.View().Node("by-name"); return !node.Connected() })
 	want("when the node stays out", "lacks the name cp.test")
 	register("by-name", "", true)
-	until(t, "the node is back", func() bool { return len(r.dialled.hosts("southbound")) == 1 })
+	until(t, "the node is back", func() bool { return len(r.dialledNames.hostsOfListener("southbound")) == 1 })
 	want("when the node dials the address", "")
 }

@@ -10,28 +10,31 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 )
 
-// returnedFor is how long status tells of a role that has come back. It may have been meant.
-const returnedFor = 24 * time.Hour
+// regrantNoteDuration is how long the status reports a role that was granted again. The note expires,
+// since the grant may be deliberate.
+const regrantNoteDuration = 24 * time.Hour
 
-// returnedRoles notices when a reload gives back what an earlier one took away. A renewal from an older copy
-// of the generated directory does that at all replicas alike, so their roles do not differ.
-type returnedRoles struct {
+// regrantedRoles detects that a reload grants a role again that an earlier reload took away. That
+// happens when the replicas' files are renewed from an older copy of the generated directory. It
+// affects all replicas alike, so comparing their roles would not reveal it.
+type regrantedRoles struct {
 	mu sync.Mutex
-	// lowered has the names whose role a reload has lowered.
-	lowered map[string]bool
-	// since says when such a name got a higher role again. The name caller.Everybody stands for all who have no role,
-	// since a listener that loses its roles lets them in.
-	since map[string]time.Time
+	// loweredNames has the names of the callers whose role a reload has lowered.
+	loweredNames map[string]bool
+	// regrantedAt is when each caller whose role was lowered got a higher role again. The name
+	// caller.Everybody stands for all callers without a role, since a listener that loses all its roles
+	// lets them in.
+	regrantedAt map[string]time.Time
 }
 
-// reloaded takes a change of roles, and returns the names that have got a role back by it.
-func (r *returnedRoles) reloaded(before, after map[string]config.Role, now time.Time) (returned []string) {
+// recordReload records a change of roles, and returns the names of the callers that got a role back through it.
+func (r *regrantedRoles) recordReload(before, after map[string]config.Role, now time.Time) (returned []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lowered == nil {
-		r.lowered, r.since = map[string]bool{}, map[string]time.Time{}
+	if r.loweredNames == nil {
+		r.loweredNames, r.regrantedAt = map[string]bool{}, map[string]time.Time{}
 	}
-	names := maps.Clone(r.lowered)
+	names := maps.Clone(r.loweredNames)
 	names[caller.Everybody] = true
 	for _, role := range before {
 		for _, name := range role.Names {
@@ -42,18 +45,19 @@ func (r *returnedRoles) reloaded(before, after map[string]config.Role, now time.
 		had, has := roleOfName(before, name), roleOfName(after, name)
 		switch {
 		case has < had:
-			r.lowered[name] = true
-			delete(r.since, name)
-		case has > had && (r.lowered[name] || len(after) == 0):
-			delete(r.lowered, name)
-			r.since[name] = now
+			r.loweredNames[name] = true
+			delete(r.regrantedAt, name)
+		case has > had && (r.loweredNames[name] || len(after) == 0):
+			delete(r.loweredNames, name)
+			r.regrantedAt[name] = now
 			returned = append(returned, name)
 		}
 	}
 	return returned
 }
 
-// roleOfName returns the role of a name. Without roles it is the highest that a listener can give.
+// roleOfName returns the role of the caller with a name. If the listener has no roles at all, it
+// returns admin, the highest role that such a listener can give.
 func roleOfName(roles map[string]config.Role, name string) caller.Role {
 	if len(roles) == 0 {
 		return caller.Admin
@@ -61,12 +65,13 @@ func roleOfName(roles map[string]config.Role, name string) caller.Role {
 	return grantsOf(roles).RoleOf(caller.Caller{Names: []string{name}})
 }
 
-// note returns what status says, "" if nothing. Readers see it, so it has no name.
-func (r *returnedRoles) note(listener string, now time.Time) string {
+// statusNote returns the note for the status, or "" if no role was granted again recently. It names no
+// caller, since callers with the reader role can see it.
+func (r *regrantedRoles) statusNote(listener string, now time.Time) string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	maps.DeleteFunc(r.since, func(_ string, at time.Time) bool { return now.Sub(at) > returnedFor })
-	if len(r.since) == 0 {
+	maps.DeleteFunc(r.regrantedAt, func(_ string, at time.Time) bool { return now.Sub(at) > regrantNoteDuration })
+	if len(r.regrantedAt) == 0 {
 		return ""
 	}
 	return fmt.Sprintf("%s: a reload has given back a role that was taken away, or removed all roles: "+

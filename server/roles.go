@@ -15,16 +15,16 @@ import (
 	"github.com/slim-cp/slim-cp/northbound"
 )
 
-// listenerRoles are the roles that a northbound listener grants now. One goroutine replaces them.
+// listenerRoles are the roles that a northbound listener currently grants. Only one goroutine replaces them.
 type listenerRoles struct {
-	users    *login.Login
-	access   *northbound.LiveAccess
-	settings atomic.Pointer[config.Listener] // as at the start, but with the roles in use
-	returned returnedRoles
+	users     *login.Login
+	access    *northbound.LiveAccess
+	settings  atomic.Pointer[config.Listener] // the listener's settings from the start, with its current roles
+	regranted regrantedRoles
 }
 
 func newListenerRoles(settings config.Listener, users *login.Login) *listenerRoles {
-	r := &listenerRoles{users: users, access: northbound.NewLiveAccess(access(settings, users))}
+	r := &listenerRoles{users: users, access: northbound.NewLiveAccess(accessRules(settings, users))}
 	r.settings.Store(&settings)
 	return r
 }
@@ -32,7 +32,7 @@ func newListenerRoles(settings config.Listener, users *login.Login) *listenerRol
 func (r *listenerRoles) replace(roles map[string]config.Role) {
 	settings := *r.settings.Load()
 	settings.Roles = roles
-	r.access.Replace(access(settings, r.users))
+	r.access.Replace(accessRules(settings, r.users))
 	r.settings.Store(&settings)
 }
 
@@ -41,35 +41,36 @@ func (r *listenerRoles) replace(roles map[string]config.Role) {
 func (s *Server) reloadRoles(file *config.Config) {
 	for _, each := range s.grpcServers.north {
 		running := *each.roles.settings.Load()
-		switch roles, obstacle := rolesFor(running, file); {
+		switch roles, obstacle := reloadableRoles(running, file); {
 		case obstacle != "":
 			s.logger.Warn("the roles of a listener stay as they are until a restart", "listener", running.Key, "reason", obstacle)
 		case rolesDigest(roles) != rolesDigest(running.Roles):
 			each.roles.replace(roles)
-			if names := each.roles.returned.reloaded(running.Roles, roles, time.Now()); len(names) > 0 {
+			if names := each.roles.regranted.recordReload(running.Roles, roles, time.Now()); len(names) > 0 {
 				s.logger.Warn("a reload has given back roles that were taken away", "listener", running.Key, "names", slices.Sorted(slices.Values(names)))
 			}
 			s.logger.Info("the roles of the file are active", "listener", running.Key,
-				"roles", rolesDigest(roles), "admin", admins(*each.roles.settings.Load()))
+				"roles", rolesDigest(roles), "admin", describeAdmins(*each.roles.settings.Load()))
 		}
 	}
 }
 
-// roleNotes tell of roles that a reload has given back.
-func (s *Server) roleNotes(now time.Time) (notes []string) {
+// regrantedRoleNotes returns the status notes about roles that a reload has granted again.
+func (s *Server) regrantedRoleNotes(now time.Time) (notes []string) {
 	for _, each := range s.grpcServers.north {
-		if note := each.roles.returned.note(each.settings.Key, now); note != "" {
+		if note := each.roles.regranted.statusNote(each.settings.Key, now); note != "" {
 			notes = append(notes, note)
 		}
 	}
 	return notes
 }
 
-// rolesFor returns the roles that a file has for a running listener, or else what keeps that listener
-// from taking them. A listener keeps its TLS and auth until a restart, and roles that were written for
-// others could let the wrong callers in. An empty file, for example, describes a plaintext listener on
-// port 50051 without roles. On the running one, that would make every certificate an administrator's.
-func rolesFor(running config.Listener, file *config.Config) (roles map[string]config.Role, obstacle string) {
+// reloadableRoles returns the roles that a file has for a running listener, or else why that listener cannot
+// use them. A listener keeps its TLS and auth until a restart, and roles that were written for other
+// settings could let the wrong callers in. An empty file, for example, describes a plaintext listener
+// on port 50051 without roles. Applied to the running listener, that would make every client with a
+// certificate an administrator.
+func reloadableRoles(running config.Listener, file *config.Config) (roles map[string]config.Role, obstacle string) {
 	at := slices.IndexFunc(file.Northbound, func(l config.Listener) bool { return l.Endpoint == running.Endpoint })
 	hasRoles := func(l config.Listener) bool { return len(l.Roles) > 0 }
 	if !hasRoles(running) && !slices.ContainsFunc(file.Northbound, hasRoles) {
@@ -92,15 +93,15 @@ func rolesFor(running config.Listener, file *config.Config) (roles map[string]co
 	return next.Roles, ""
 }
 
-// rolesDigest is equal for roles that name the same callers, in whatever order. Readers see it, so it
-// reveals no name.
+// rolesDigest returns a short hash that is equal for roles that name the same callers, in any order. It
+// reveals no name, since callers with the reader role can see it.
 func rolesDigest(roles map[string]config.Role) string {
 	if len(roles) == 0 {
 		return northbound.NoRoles
 	}
 	highest := map[string]caller.Role{}
 	for name, given := range roles {
-		role, _ := caller.ParseRole(name) // The file was checked.
+		role, _ := caller.ParseRole(name) // Ignore the error: the file was validated.
 		grant := func(claim string, values []string) {
 			for _, value := range values {
 				key := fmt.Sprintf("%q=%q", claim, value)
@@ -112,19 +113,20 @@ func rolesDigest(roles map[string]config.Role) string {
 			grant("claim "+claim, values)
 		}
 	}
-	sum := sha256.Sum256(fmt.Append(nil, highest)) // fmt sorts the keys of a map.
+	sum := sha256.Sum256(fmt.Append(nil, highest)) // fmt sorts the keys of a map, so the hash is stable.
 	return hex.EncodeToString(sum[:4])
 }
 
-// grantedRoles returns the distinct digests of the roles on the listeners with the widest reach. So a
-// replica does not differ from the others by a socket for its own machine.
-func (s *Server) grantedRoles() (digests []string) {
+// grantedRoleDigests returns the distinct hashes of the roles on those northbound listeners that the
+// most callers can reach. The other listeners are left out, so that a local socket on one replica does
+// not make its roles differ from those of the other replicas.
+func (s *Server) grantedRoleDigests() (digests []string) {
 	widest := socketUsers
 	for _, settings := range s.settings.Northbound {
-		widest = max(widest, reachOf(settings))
+		widest = max(widest, exposureOf(settings))
 	}
 	for _, each := range s.grpcServers.north {
-		if reachOf(each.settings) == widest {
+		if exposureOf(each.settings) == widest {
 			digests = append(digests, rolesDigest(each.roles.settings.Load().Roles))
 		}
 	}

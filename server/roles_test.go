@@ -157,15 +157,15 @@ func TestRolesThatComeBackAreNoted(t *testing.T) {
 		"all roles are gone":      {[]map[string]config.Role{ada, nil}, true},
 		"and are put back":        {[]map[string]config.Role{ada, nil, ada}, false},
 	} {
-		var returned returnedRoles
+		var returned regrantedRoles
 		now := time.Now()
 		for i, file := range test.files[1:] {
-			returned.reloaded(test.files[i], file, now)
+			returned.recordReload(test.files[i], file, now)
 		}
-		if note := returned.note("northbound", now); (note != "") != test.noted {
+		if note := returned.statusNote("northbound", now); (note != "") != test.noted {
 			t.Errorf("%s: the note is %q", name, note)
 		}
-		if note := returned.note("northbound", now.Add(returnedFor+time.Second)); note != "" {
+		if note := returned.statusNote("northbound", now.Add(regrantNoteDuration+time.Second)); note != "" {
 			t.Errorf("%s: a day later the note is %q", name, note)
 		}
 	}
@@ -255,7 +255,7 @@ func TestRolesForOtherCallersWaitForARestart(t *testing.T) {
 		"":            false,
 		"auth: {type: oidc, issuer_url: 'https://a.example', audience: a}, " + onlyAda: false,
 	} {
-		if _, obstacle := rolesFor(running, listener(keys)); (obstacle == "") != taken {
+		if _, obstacle := reloadableRoles(running, listener(keys)); (obstacle == "") != taken {
 			t.Errorf("%s: the obstacle is %q", keys, obstacle)
 		}
 	}

@@ -18,7 +18,7 @@ func (s *Server) newRoster() *roster.Roster {
 	})
 }
 
-// siteAddress is empty for a replica that advertises no address to sites.
+// siteAddress returns the address at which sites should reach this replica, or "" if none is configured.
 func siteAddress(settings *config.Config) string {
 	if settings.Cluster == nil {
 		return ""

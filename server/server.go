@@ -39,43 +39,46 @@ import (
 	"github.com/slim-cp/slim-cp/watch"
 )
 
-// readyTimeout is how long the start waits for a leader before it says that the
-// southbound listeners are paused, and goes on waiting.
+// readyTimeout is how long the start waits for a leader before it prints that the southbound listeners
+// are paused. It keeps waiting after that.
 const readyTimeout = 10 * time.Second
 
 // warningInterval is how often the leader logs what is wrong with the fleet.
 const warningInterval = time.Minute
 
-// startedLine is printed when nodes are let in: scripts wait for it, as they do for
-// upstream's.
+// startedLine is printed when the replica begins to accept nodes. Scripts wait for it, as they do with
+// upstream's control plane.
 const startedLine = "control plane started"
 
 // Options configure a server.
 type Options struct {
 	Config *config.Config
-	// Reload reads the configuration file again. What it returns is used upon each value of
-	// Hangups; at other times it only tells whether a restart would work.
+	// Reload reads the configuration file again. Its result is applied whenever a signal arrives on
+	// Hangups. At other times the result is only used to check whether a restart would work.
 	Reload  func() (*config.Config, error)
 	Hangups <-chan os.Signal
-	Version string // of the binary, for people and for the other replicas
+	Version string // of the binary, for display and for the other replicas
 	Logger  hclog.Logger
-	// Log is where Logger writes; nil: operators cannot read the log through the API.
+	// Log is the log that Logger writes to. If it is nil, operators cannot read the log through the API.
 	Log *logging.Log
-	// Stdout gets the lines that scripts wait for; nil: nobody does. Stderr is what
-	// Logger writes to; it is only asked what it dropped.
+	// Stdout receives the lines that scripts wait for; if it is nil, they are discarded. Stderr is the
+	// stream that Logger writes to. The server uses Stderr only to read its count of dropped lines, and
+	// for an audit file that is configured as stderr.
 	Stdout, Stderr io.Writer
 	// Overrides are for tests.
 	Overrides Overrides
 }
 
-// Overrides replace what no configuration file sets. A zero field changes nothing.
+// Overrides replace, in tests, settings that the configuration file does not offer. A zero field changes nothing.
 type Overrides struct {
 	// Dial opens the connections to other replicas.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Corruption adds a reason why the replica's state must not be served, "" for none.
 	Corruption func() string
-	// LeaderTimeout is that of protocol A2, OrphanTimeout and OrphanSpread are those of
-	// D4, and DepartureHold is that of D3.
+	// LeaderTimeout is how long nodes are accepted without a leader (protocol A2). A replica that has
+	// known no leader for OrphanTimeout, but reaches a member that has one, ends its nodes' streams,
+	// spread over OrphanSpread (D4). DepartureHold is the grace after an election, during which no node
+	// counts as departed (D3).
 	LeaderTimeout               time.Duration
 	OrphanTimeout, OrphanSpread time.Duration
 	DepartureHold               time.Duration
@@ -87,57 +90,58 @@ type Server struct {
 	settings *config.Config
 	logger   hclog.Logger
 
-	store       *fsm.Store
-	replica     *cluster.Replica
-	nodes       *southbound.Service
-	operators   *northbound.Service
-	keyring     keyring.Keyring
-	audit       auditFiles
-	reconciler  *reconciler.Reconciler
-	health      *northbound.Health
-	grpcServers *grpcServers
-	publisher   *fleetfile.Publisher
-	relay       *backgroundRelay
-	router      *relay.Router
-	roster      *roster.Roster
-	drain       *drain
-	reload      chan struct{} // holds a token when the file is to be read again
-	// certificates of the listeners.
-	certificates *certificates
-	peerSecurity *auth.Security // of the cluster port; nil: plaintext, or none
-	agents       *spire.Agents
-	svids        southbound.SVIDs // nil: nodes do not register with SPIRE by this replica's file
-	admin        *admin.Server    // nil: there is none
-	metrics      *prometheus.Registry
-	releaseRaft  func() // ends the metrics of Raft
-	snapshots    *snapshots.Schedule
-	history      *watch.History
-	console      *console.API
-	tracer       *tracing.Tracer // nil: no traces
+	store           *fsm.Store
+	replica         *cluster.Replica
+	nodeService     *southbound.Service
+	operatorService *northbound.Service
+	keyring         keyring.Keyring
+	audit           auditFiles
+	reconciler      *reconciler.Reconciler
+	health          *northbound.Health
+	grpcServers     *grpcServers
+	configPublisher *fleetfile.Publisher
+	relay           *backgroundRelay
+	router          *relay.Router
+	roster          *roster.Roster
+	drain           *drainState
+	reloadRequested chan struct{} // signalled when the fleet configuration is to be reloaded
+	// certificates watches the certificates of the listeners.
+	certificates    *certWatcher
+	clusterPortTLS  *auth.Security // nil if the cluster port uses plaintext, or there is none
+	spireAgents     *spire.Agents
+	svids           southbound.SVIDs // validates nodes' SPIRE tokens; nil unless the configuration file enables that
+	admin           *admin.Server    // nil without an admin listener
+	metrics         *prometheus.Registry
+	stopRaftMetrics func() // stops collecting the Raft library's metrics
+	snapshots       *snapshots.Schedule
+	history         *watch.History
+	console         *console.API
+	tracer          *tracing.Tracer // nil: no traces
 
-	dialled      dialledNames
-	restartNotes atomic.Pointer[[]string] // what checkRestart has found last
+	dialledNames dialledNames
+	restartNotes atomic.Pointer[[]string] // the status notes from the last check of whether a restart would work
 
-	// How far this server is, for who watches it from its first moment.
-	opened   atomic.Bool          // the fields above are set
-	caughtUp atomic.Bool          // with the leader, once
-	gate     atomic.Pointer[gate] // nil: it was not made yet
-	stopping atomic.Bool
+	// These fields show the progress of the start and the stop to the health checks, which may run
+	// before the start has finished.
+	componentsCreated atomic.Bool          // true once the fields above are set
+	caughtUp          atomic.Bool          // true once the replica has caught up with a leader
+	gate              atomic.Pointer[gate] // nil until it is created
+	stopping          atomic.Bool
 
-	plan          budget.Plan
+	budgetPlan    budget.Plan
 	nodeConns     *budget.Connections
 	operatorConns *budget.Connections
-	// Of what other replicas have under way.
+	// The memory limits for other replicas' calls in flight, and for their answers that arrive in several parts.
 	callsMemory   *budget.Memory
 	answersMemory *budget.Memory
 
-	// background ends when the server stops, or cannot go on; its cause tells which.
-	background context.Context
-	end        context.CancelCauseFunc
-	running    sync.WaitGroup // what works until then
+	// backgroundCtx is cancelled when the server stops or fails; its cause shows which.
+	backgroundCtx    context.Context
+	cancelBackground context.CancelCauseFunc
+	running          sync.WaitGroup // the goroutines that run until backgroundCtx is cancelled
 }
 
-// Parts are what a server has made at its start.
+// Parts are the components that a server has created at its start.
 type Parts struct {
 	Replica    *cluster.Replica
 	Nodes      *southbound.Service
@@ -146,18 +150,18 @@ type Parts struct {
 	Reconciler *reconciler.Reconciler
 }
 
-// Run starts a server, and stops it when the context ends or the server cannot go on.
-// It is for a process that runs nothing else.
+// Run starts a server, and stops it when the context ends or the server fails. It tunes the garbage
+// collector, so the process should run nothing else.
 func Run(ctx context.Context, options Options) error {
 	defer tuneHeap()()
 	s := New(options)
 	switch err := s.Start(ctx); {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
-		return nil // it was told to stop while it started
+		return nil // the context was cancelled during the start
 	case err != nil:
 		return err
 	}
-	s.running.Go(func() { s.reportToSystemd(s.background) })
+	s.running.Go(func() { s.reportToSystemd(s.backgroundCtx) })
 	select {
 	case <-ctx.Done():
 	case <-s.Done():
@@ -176,61 +180,61 @@ func New(options Options) *Server {
 	options.Stdout = cmp.Or(options.Stdout, io.Discard)
 	s := &Server{
 		options: options, settings: options.Config, logger: options.Logger,
-		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: &drain{turn: make(chan struct{}, 1)}, reload: make(chan struct{}, 1), releaseRaft: func() {},
-		certificates: &certificates{logger: options.Logger}, agents: spire.NewAgents(options.Logger.Named("spire")),
+		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: &drainState{semaphore: make(chan struct{}, 1)}, reloadRequested: make(chan struct{}, 1), stopRaftMetrics: func() {},
+		certificates: &certWatcher{logger: options.Logger}, spireAgents: spire.NewAgents(options.Logger.Named("spire")),
 	}
-	s.background, s.end = context.WithCancelCause(context.Background())
+	s.backgroundCtx, s.cancelBackground = context.WithCancelCause(context.Background())
 	return s
 }
 
-// Start opens the replica and its listeners, and returns when operators and the other
-// replicas are served. The context bounds that. Nodes are let in later, when they can be
-// registered. After an error nothing is left that would have to be stopped.
+// Start opens the replica and its listeners, and returns when operators and the other replicas are
+// served. The context bounds only the start. Nodes are accepted later, when they can be registered.
+// After an error there is nothing left to stop.
 func (s *Server) Start(ctx context.Context) error {
 	s.planBudget()
 	s.keyring = s.newKeyring(s.settings)
 	openReplica := func() error { return s.openReplica(ctx) }
-	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.openAudit, s.beginTracing, s.wire} {
+	for _, step := range []func() error{s.initMetrics, s.listenAdmin, openReplica, s.openAudit, s.startTracing, s.createServices} {
 		if err := step(); err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
 			return errors.Join(err, s.Stop(ctx))
 		}
 	}
-	s.opened.Store(true)
+	s.componentsCreated.Store(true)
 	s.replica.ServePeers()
 	s.relay.start()
 	failed := s.grpcServers.start(s.logger)
 	s.running.Go(func() {
 		select {
 		case err := <-failed:
-			s.end(err)
+			s.cancelBackground(err)
 		case <-s.replica.Done():
-			s.end(s.replica.Err())
-		case <-s.background.Done():
+			s.cancelBackground(s.replica.Err())
+		case <-s.backgroundCtx.Done():
 		}
 	})
-	s.running.Go(func() { s.roster.Run(s.background) })
-	s.running.Go(func() { s.history.Run(s.background) })
-	s.running.Go(func() { s.followFiles(s.background) })
-	s.running.Go(func() { watchOperators(s.background, s.operatorConns, s.plan.Operators, s.logger) })
+	s.running.Go(func() { s.roster.Run(s.backgroundCtx) })
+	s.running.Go(func() { s.history.Run(s.backgroundCtx) })
+	s.running.Go(func() { s.watchFiles(s.backgroundCtx) })
+	s.running.Go(func() { watchOperatorConns(s.backgroundCtx, s.operatorConns, s.budgetPlan.Operators, s.logger) })
 	s.running.Go(func() {
-		if err := s.serveNodes(s.background); err != nil {
-			s.end(err)
+		if err := s.serveNodes(s.backgroundCtx); err != nil {
+			s.cancelBackground(err)
 		}
 	})
 	return nil
 }
 
-// wire makes everything above the replica, and binds the listeners.
-func (s *Server) wire() (err error) {
-	if err := s.useSPIRE(); err != nil {
+// createServices creates all components that build on the replica, and binds the listeners.
+func (s *Server) createServices() (err error) {
+	if err := s.connectSPIRE(); err != nil {
 		return err
 	}
 	limits := s.settings.Limits
 	s.roster = s.newRoster()
 	s.replica.RegisterPeerService(s.roster.Register)
-	s.nodes = southbound.New(southbound.Options{
+	s.nodeService = southbound.New(southbound.Options{
 		Roster:          s.roster,
 		SetTraffic:      s.roster.SetTraffic,
 		SVIDs:           s.svids,
@@ -239,22 +243,22 @@ func (s *Server) wire() (err error) {
 		Logger:          s.logger.Named("southbound"),
 		Keyring:         s.keyring,
 		Tracer:          s.tracer,
-		Ready:           func() bool { return s.notReadyReason() == "" && s.problem() == "" },
+		Ready:           func() bool { return s.notReadyReason() == "" && s.healthProblem() == "" },
 		MaxReceiveBytes: limits.MaxMessageSize,
 		Limits: southbound.Limits{
 			SessionsPerReplica: limits.SessionsPerReplica, SessionsPerHost: limits.SessionsPerHost,
 			RegistrationsPerSecond: limits.RegistrationsPerSecond, ConnectionDetails: limits.ConnectionDetails,
 		},
 	})
-	s.dialled.follow(s.nodes)
+	s.dialledNames.observeRegistrations(s.nodeService)
 	s.relay = newRelay(s)
 	s.router = relay.NewRouter(relay.RouterOptions{
-		Service: s.nodes, Proposer: s.replica, Store: s.store, Logger: s.logger.Named("router"), Memory: s.answersMemory,
+		Service: s.nodeService, Proposer: s.replica, Store: s.store, Logger: s.logger.Named("router"), Memory: s.answersMemory,
 	})
 	s.replica.RegisterPeerService(s.router.Register)
-	s.replica.CountSessions(s.nodes.SessionCount)
+	s.replica.CountSessions(s.nodeService.SessionCount)
 	s.replica.ReportPorts(s.portCounters)
-	s.replica.ReportNotes(s.fileNotes)
+	s.replica.ReportNotes(s.certAndFileNotes)
 	s.replica.ReportServing(s.Serving)
 	s.reconciler = reconciler.New(reconciler.Options{
 		Proposer:        s.replica,
@@ -269,9 +273,9 @@ func (s *Server) wire() (err error) {
 		OrphanDetection: s.settings.Reconciler.EnableOrphanDetection,
 		DepartureHold:   s.options.Overrides.DepartureHold,
 	})
-	s.publisher = fleetfile.New(s.replica, s.keyring, s.settings, s.reloadFile, s.logger.Named("fleet"))
-	s.publisher.Audit = s.audit.changes
-	var schedule config.Snapshots // of a lone replica: none
+	s.configPublisher = fleetfile.New(s.replica, s.keyring, s.settings, s.reloadFile, s.logger.Named("fleet"))
+	s.configPublisher.Audit = s.audit.changes
+	var schedule config.Snapshots // a lone replica has no scheduled snapshots
 	if s.settings.Cluster != nil {
 		schedule = s.settings.Cluster.Snapshots
 	}
@@ -282,13 +286,13 @@ func (s *Server) wire() (err error) {
 	if err != nil {
 		return err
 	}
-	s.replica.ReportRoles(s.grantedRoles)
+	s.replica.ReportRoles(s.grantedRoleDigests)
 	s.replica.ReportCertificate(s.certificates.firstToExpire)
-	s.console = console.NewAPI(s.operators, s.store, s.history)
+	s.console = console.NewAPI(s.operatorService, s.store, s.history)
 	return nil
 }
 
-// reloadFile reads the configuration file again, and takes its log level.
+// reloadFile reads the configuration file again, and applies its log level.
 func (s *Server) reloadFile() (*config.Config, error) {
 	settings, err := s.options.Reload()
 	if err == nil {
@@ -297,63 +301,62 @@ func (s *Server) reloadFile() (*config.Config, error) {
 	return settings, err
 }
 
-// Parts returns what the server has made. It is valid after Start.
+// Parts returns the server's components. It may be called only after Start.
 func (s *Server) Parts() Parts {
-	return Parts{Replica: s.replica, Nodes: s.nodes, Router: s.router, Relay: s.relay.Relay, Reconciler: s.reconciler}
+	return Parts{Replica: s.replica, Nodes: s.nodeService, Router: s.router, Relay: s.relay.Relay, Reconciler: s.reconciler}
 }
 
-// Serving reports whether nodes are let in.
+// Serving reports whether the server accepts nodes.
 func (s *Server) Serving() bool {
 	gate := s.gate.Load()
-	return gate != nil && gate.serves()
+	return gate != nil && gate.isServing()
 }
 
-// Done is closed when the server cannot go on, or is stopped.
-func (s *Server) Done() <-chan struct{} { return s.background.Done() }
+// Done returns a channel that is closed when the server fails or is stopped.
+func (s *Server) Done() <-chan struct{} { return s.backgroundCtx.Done() }
 
-// Err says why the server cannot go on. It is nil while it does, and after it was
-// stopped.
+// Err returns why the server has failed. It is nil while the server runs, and after it was stopped.
 func (s *Server) Err() error {
-	if cause := context.Cause(s.background); cause != nil && !errors.Is(cause, context.Canceled) {
+	if cause := context.Cause(s.backgroundCtx); cause != nil && !errors.Is(cause, context.Canceled) {
 		return cause
 	}
 	return nil
 }
 
-// planBudget divides what the process may spend.
+// planBudget divides the process's file descriptors and memory among its uses.
 func (s *Server) planBudget() {
-	s.plan = budget.NewPlan(budget.ProcessLimits())
-	s.nodeConns = budget.NewConnections(s.plan.Nodes, s.plan.Unfinished)
-	s.operatorConns = budget.NewConnections(s.plan.Operators, 0).ShareAmongHosts()
-	s.callsMemory, s.answersMemory = budget.NewCallsMemory(s.plan.Calls), budget.NewAnswersMemory(s.plan.Answers)
-	s.logger.Info("budget", "plan", s.plan.String())
+	s.budgetPlan = budget.NewPlan(budget.ProcessLimits())
+	s.nodeConns = budget.NewConnections(s.budgetPlan.Nodes, s.budgetPlan.Unfinished)
+	s.operatorConns = budget.NewConnections(s.budgetPlan.Operators, 0).ShareAmongHosts()
+	s.callsMemory, s.answersMemory = budget.NewCallsMemory(s.budgetPlan.Calls), budget.NewAnswersMemory(s.budgetPlan.Answers)
+	s.logger.Info("budget", "plan", s.budgetPlan.String())
 }
 
-// replicaName is the host's name, as far as it may be one.
+// replicaName returns the host name, reduced to a valid replica name.
 func replicaName() string {
-	host, _ := os.Hostname() // It is empty if the system does not tell.
+	host, _ := os.Hostname() // On an error host is empty, and the name is "slim-cp".
 	name := strings.Trim(regexp.MustCompile(`[^A-Za-z0-9._-]+`).ReplaceAllString(host, "-"), "-._")
 	return cmp.Or(name[:min(len(name), 63)], "slim-cp")
 }
 
-// serveNodes lets nodes in once they can be registered, and returns when the
-// context has ended. Operators are served meanwhile.
+// serveNodes starts accepting nodes once they can be registered, and returns when the context has
+// ended. Operators are served meanwhile.
 func (s *Server) serveNodes(ctx context.Context) error {
-	s.waitMember(ctx)
+	s.waitUntilMember(ctx)
 	if err := s.waitReady(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	s.caughtUp.Store(true)
-	if err := s.submitFiles(ctx); err != nil || ctx.Err() != nil {
+	if err := s.submitDatabaseAndConfig(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	s.replica.LeadWith(s.router.Run)
 	s.replica.LeadWith(s.reconciler.Run)
 	s.replica.LeadWith(s.rotateSecrets)
-	s.replica.LeadWith(func(ctx context.Context, _ uint64) { sleep.Every(ctx, warningInterval, s.operators.LogWarnings) })
+	s.replica.LeadWith(func(ctx context.Context, _ uint64) { sleep.Every(ctx, warningInterval, s.operatorService.LogWarnings) })
 	gate := &gate{
-		listeners: s.grpcServers, logger: s.logger, setReady: s.health.SetReady, notReadyReason: s.notReadyReason, problem: s.problem,
-		changed: s.nodeConns.Changed(),
+		listeners: s.grpcServers, logger: s.logger, setReady: s.health.SetReady, notReadyReason: s.notReadyReason, healthProblem: s.healthProblem,
+		reasonChanged: s.nodeConns.Changed(),
 	}
 	if err := gate.update(); err != nil {
 		return err
@@ -362,7 +365,7 @@ func (s *Server) serveNodes(ctx context.Context) error {
 	var running sync.WaitGroup
 	defer running.Wait()
 	running.Go(func() { gate.run(ctx) })
-	running.Go(func() { s.followHangups(ctx) })
+	running.Go(func() { s.reloadFleetConfig(ctx) })
 	running.Go(func() { s.logCounters(ctx) })
 	running.Go(func() { s.snapshots.Run(ctx) })
 	s.logger.Info("serving", "replica", s.replica.ReplicaID(), "cluster", s.replica.ClusterID(),
@@ -379,7 +382,7 @@ func (s *Server) waitReady(ctx context.Context) error {
 	err := s.replica.WaitReady(patient)
 	cancel()
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
-		fmt.Fprintln(s.options.Stdout, waitingLine+"no leader is known, southbound listeners are paused")
+		fmt.Fprintln(s.options.Stdout, waitingPrefix+"no leader is known, southbound listeners are paused")
 		err = s.replica.WaitReady(ctx)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -388,17 +391,17 @@ func (s *Server) waitReady(ctx context.Context) error {
 	return err
 }
 
-// followHangups reads the file again whenever it is asked for, and activates one that has waited
-// for an upgrade.
-func (s *Server) followHangups(ctx context.Context) {
+// reloadFleetConfig reloads the fleet configuration after each SIGHUP, and activates a file that has
+// waited for an upgrade to be finalized.
+func (s *Server) reloadFleetConfig(ctx context.Context) {
 	for upgraded := time.Tick(time.Second); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.reload:
-			s.publisher.Reload(ctx)
+		case <-s.reloadRequested:
+			s.configPublisher.Reload(ctx)
 		case <-upgraded:
-			s.publisher.Resume(ctx)
+			s.configPublisher.Resume(ctx)
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 	"github.com/slim-cp/slim-cp/spire"
 )
 
-// useSPIRE asks the agent that judges nodes' tokens, if the file names one.
-func (s *Server) useSPIRE() error {
+// connectSPIRE sets up the SPIRE agent that validates nodes' tokens, if the configuration file names one.
+func (s *Server) connectSPIRE() error {
 	registration := s.settings.RegistrationAuth
 	if registration.Type != config.RegistrationSPIRE {
 		return nil
@@ -19,7 +19,7 @@ func (s *Server) useSPIRE() error {
 	if registration.SocketPath == config.Keep {
 		return errors.New(`topology.registration_auth.socket_path: "keep" is for topology apply: a replica's own file names the socket`)
 	}
-	agent, err := s.agents.Agent(registration.SocketPath)
+	agent, err := s.spireAgents.Agent(registration.SocketPath)
 	if err != nil {
 		return fmt.Errorf("topology.registration_auth: %w", err)
 	}
@@ -27,10 +27,11 @@ func (s *Server) useSPIRE() error {
 	return nil
 }
 
-// nodeSVIDs tells southbound what an agent has not said yet.
+// nodeSVIDs adapts spire.Nodes to southbound.SVIDs, and reports an agent that is not available yet as
+// southbound.ErrAuthUnavailable.
 type nodeSVIDs struct{ *spire.Nodes }
 
-// Prove implements southbound.SVIDs.
+// Prove verifies a node's SPIRE token. It implements southbound.SVIDs.
 func (n nodeSVIDs) Prove(group, node, token string) (string, error) {
 	id, err := n.Nodes.Prove(group, node, token)
 	if errors.Is(err, spire.ErrUnavailable) {
@@ -39,9 +40,10 @@ func (n nodeSVIDs) Prove(group, node, token string) (string, error) {
 	return id, err
 }
 
-// withoutSPIRE says why the tokens of nodes cannot be judged, "" if they can or need not
-// be: nodes must not come then, since one that is refused is lost.
-func (s *Server) withoutSPIRE() string {
+// spireProblem returns why the SPIRE tokens of nodes cannot be validated, or "" if they can or need not
+// be. Nodes must not be accepted while there is a problem, since a node without a sidecar never tries
+// again after a refusal.
+func (s *Server) spireProblem() string {
 	if s.store.View().Fleet().GetRegistrationAuth() != fsm.SPIREAuth {
 		return ""
 	}

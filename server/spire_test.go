@@ -40,7 +40,7 @@ func TestClusterPortWithSPIRE(t *testing.T) {
     client_ca: {type: spire, socket_path: %q}
     peer_identity: {mode: %s, names: ["spiffe://own/slim-cp/{name}"]}`, name, t.TempDir(), port, socket, socket,
 			map[bool]string{true: "require", false: "off"}[strings.HasSuffix(path, name)]))
-		stdout.wait(t, waitingLine)
+		stdout.wait(t, waitingPrefix)
 		return client, port
 	}
 	first, port := start("cp-1", "/slim-cp/cp-1")

@@ -5,43 +5,43 @@ import (
 	"errors"
 )
 
-// Stop ends the server: its nodes go elsewhere, then operators' calls end, then the
-// replica. Neither nodes nor operators can take the time that the replica needs. The
-// context bounds the whole; nodes and calls get less of it.
+// Stop shuts the server down: it drains the nodes, ends operators' calls, and then stops the replica.
+// The context bounds the whole. The first two steps have shorter timeouts, so they cannot use up the
+// time that the replica needs.
 func (s *Server) Stop(ctx context.Context) error {
-	s.endBackground()
+	s.stopBackground()
 	s.stopping.Store(true)
 	s.health.Shutdown()
 	var drained error
-	if s.opened.Load() {
+	if s.componentsCreated.Load() {
 		drained = s.Drain(ctx)
 		s.grpcServers.stop()
 	}
 	return errors.Join(drained, s.close(ctx))
 }
 
-// Kill ends a server as the end of its process would: nobody is told, and streams and
-// calls are cut. The context bounds the end of the replica.
+// Kill stops a server as if its process had died: it notifies nobody, and cuts all streams and calls.
+// The context bounds the shutdown of the replica.
 func (s *Server) Kill(ctx context.Context) error {
-	s.endBackground()
-	if s.opened.Load() {
-		s.relay.stop() // first, lest the leader hears of the ends of streams
-		s.grpcServers.cut()
+	s.stopBackground()
+	if s.componentsCreated.Load() {
+		s.relay.stop() // stop the relay first, so that the leader is not notified when the streams end
+		s.grpcServers.forceStop()
 	}
 	return s.close(ctx)
 }
 
-func (s *Server) endBackground() {
-	s.end(context.Canceled)
+func (s *Server) stopBackground() {
+	s.cancelBackground(context.Canceled)
 	s.running.Wait()
 }
 
-// close ends what Start has made, the last first.
+// close closes what Start has created, in reverse order.
 func (s *Server) close(ctx context.Context) error {
 	var problems []error
 	if s.relay != nil {
 		s.relay.stop()
-		s.nodes.Close()
+		s.nodeService.Close()
 	}
 	if s.replica != nil {
 		problems = append(problems, s.replica.Shutdown(ctx))
@@ -49,7 +49,7 @@ func (s *Server) close(ctx context.Context) error {
 	problems = append(problems, s.closeAdmin())
 	s.audit.close(ctx)
 	s.tracer.Close(ctx)
-	s.agents.Close()
-	s.releaseRaft()
+	s.spireAgents.Close()
+	s.stopRaftMetrics()
 	return errors.Join(problems...)
 }

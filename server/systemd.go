@@ -10,15 +10,15 @@ import (
 	"github.com/slim-cp/slim-cp/internal/systemd"
 )
 
-// maxStatus keeps a message within the 4096 bytes that systemd reads.
-const maxStatus = 1024 // bytes
+// maxStatusBytes limits the status text, to keep a message within the 4096 bytes that systemd reads.
+const maxStatusBytes = 1024
 
 // reportToSystemd keeps systemd informed (sd_notify) until the server stops, if the
 // process is a service of Type=notify.
 //
-// The start is complete when the replica takes nodes, so "systemctl restart" paces a
-// rolling restart. But a replica must not hold up the operator for whom it waits: the
-// start is also complete if it is not a member yet, and after readyTimeout.
+// The start is reported as complete when the replica accepts nodes, so "systemctl restart" paces a
+// rolling restart. But systemctl must not block an operator for whose action the replica waits. So the
+// start is also complete if the replica is not a member yet, and after readyTimeout.
 func (s *Server) reportToSystemd(ctx context.Context) {
 	if !systemd.Listens() {
 		return
@@ -36,7 +36,7 @@ func (s *Server) reportToSystemd(ctx context.Context) {
 	}
 	began := time.Now()
 	sleep.Every(ctx, gateInterval, func() {
-		status, ready := s.serviceStatus()
+		status, ready := s.systemdStatus()
 		message := "STATUS=" + status
 		if ready || !s.isMember() || time.Since(began) > readyTimeout {
 			message += "\nREADY=1"
@@ -46,13 +46,14 @@ func (s *Server) reportToSystemd(ctx context.Context) {
 	send("STATUS=stopping\nSTOPPING=1")
 }
 
-// serviceStatus says in one line what /readyz says.
-func (s *Server) serviceStatus() (status string, ready bool) {
-	for _, check := range s.readiness() {
+// systemdStatus summarises /readyz in one line.
+func (s *Server) systemdStatus() (status string, ready bool) {
+	for _, check := range s.readinessResults() {
 		if check.Problem != "" {
-			// A problem may quote another replica, and a new line would be a command to systemd.
+			// Use only the first line: a problem may quote another replica, and systemd would read a
+			// further line as a command.
 			line, _, _ := strings.Cut(check.Problem, "\n")
-			return "not ready: " + shorten.Beginning(line, maxStatus), false
+			return "not ready: " + shorten.Beginning(line, maxStatusBytes), false
 		}
 	}
 	return "serving nodes", true

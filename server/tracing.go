@@ -9,8 +9,8 @@ import (
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
-// beginTracing starts the export of traces, if the configuration asks for it.
-func (s *Server) beginTracing() (err error) {
+// startTracing starts the export of traces, if the configuration enables it.
+func (s *Server) startTracing() (err error) {
 	settings := s.settings.Tracing.OpenTelemetry
 	if settings == nil {
 		return nil
@@ -32,11 +32,11 @@ func (s *Server) beginTracing() (err error) {
 			return err
 		}
 		if settings.CA.Type == config.SourceFile {
-			if _, err := input.ReadCertificates(s.background, settings.CA.File); err != nil {
+			if _, err := input.ReadCertificates(s.backgroundCtx, settings.CA.File); err != nil {
 				s.logger.Warn("a CA of the tracing collector is left out", "error", err)
 			}
 		}
 	}
-	s.tracer, err = tracing.New(s.background, options)
+	s.tracer, err = tracing.New(s.backgroundCtx, options)
 	return err
 }

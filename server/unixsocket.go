@@ -8,11 +8,10 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
-// socketMode lets the owner and the group of a Unix socket in: whoever may open it is admin.
+// socketMode gives only the owner and the group access to a Unix socket, since whoever can open it is an admin.
 const socketMode = 0o660
 
-// listenNorth binds a northbound listener. A Unix socket that a process which was killed
-// left behind is replaced.
+// listenNorth binds a northbound listener. It replaces a stale Unix socket that a killed process has left behind.
 func listenNorth(network, address string) (net.Listener, error) {
 	if network == "unix" {
 		if err := listener.RemoveStaleSocket(address); err != nil {

@@ -1,2 +1,3 @@
-// Package durable writes files that a crash leaves old or new, never in between.
+// Package durable writes files atomically and durably: after a crash a file has its old or its new
+// content, never a mix.
 package durable

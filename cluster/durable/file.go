@@ -8,8 +8,9 @@ import (
 	"path/filepath"
 )
 
-// WriteFile replaces a file so that a crash leaves the old or the new one. Its mode is
-// 0600. The directory is nobody else's: the name of the temporary file is known.
+// WriteFile replaces a file atomically, so that a crash leaves the old or the new content. The file's
+// mode is 0600. No other user may be able to write to the directory, since the name of the temporary
+// file is predictable.
 func WriteFile(path string, content []byte) (err error) {
 	temporary := path + ".tmp"
 	file, err := os.OpenFile(temporary, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
@@ -26,12 +27,12 @@ func WriteFile(path string, content []byte) (err error) {
 	return SyncDir(filepath.Dir(path))
 }
 
-// Replace is WriteFile for a directory that others may write to: nobody can guess the name of the
-// temporary file, and a link at path is replaced, not followed. fill writes the content.
+// Replace is like WriteFile, but safe in a directory that others may write to: nobody can guess the
+// name of the temporary file, and a link at path is replaced, not followed. fill writes the content.
 func Replace(path string, fill func(*os.File) error) error {
 	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600, O_EXCL
 	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
-		failed.Path = path // The other name tells nobody anything.
+		failed.Path = path // Report the final path: the temporary name would mean nothing to the user.
 	}
 	if err != nil {
 		return err
@@ -46,7 +47,7 @@ func Replace(path string, fill func(*os.File) error) error {
 	return SyncDir(filepath.Dir(path))
 }
 
-// SyncDir makes durable which files a directory has.
+// SyncDir syncs a directory, so that the creation, renaming and deletion of its files survive a crash.
 func SyncDir(path string) error {
 	dir, err := os.Open(path)
 	if err != nil {

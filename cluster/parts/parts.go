@@ -1,5 +1,6 @@
-// Package parts has replicas send each other long messages in pieces. So no message on
-// the cluster port is long, and the memory for a long one is taken before it is read.
+// Package parts splits long messages between replicas into parts, and reassembles them. So every
+// message on the cluster port is short, and the memory for a long message is reserved before it is
+// read.
 package parts
 
 import (
@@ -17,26 +18,27 @@ import (
 )
 
 const (
-	// Bytes is how long a message may be that is sent as a whole, and a piece.
+	// Bytes is the maximum size of a part, and of a message that is sent unsplit.
 	Bytes = 64 << 10
-	// MaxBytes bounds a message that comes in pieces: a node's lists travel in one.
+	// MaxBytes is the maximum size of a message that is sent in parts. A node's lists of routes and
+	// connections must fit into one such message.
 	MaxBytes = 320 << 20
-	// Timeout bounds the time in which all pieces of a message come: what is set aside
-	// for it is missing for others.
+	// Timeout is the time within which all parts of a message must arrive, since its reserved memory is
+	// unavailable to others meanwhile.
 	Timeout = 30 * time.Second
 )
 
 var (
-	// ErrOutOfOrder is about a piece that does not belong where it came.
+	// ErrOutOfOrder is returned for a part that does not fit the message being assembled.
 	ErrOutOfOrder = errors.New("a part of a message is out of order")
-	// ErrSlow is about a message that did not come within Timeout.
+	// ErrSlow is the error for a message whose parts did not all arrive within Timeout.
 	ErrSlow = errors.New("a message in parts was not complete in time")
 )
 
-// Long reports whether a message has to be sent in pieces.
+// Long reports whether a message has to be sent in parts.
 func Long(message proto.Message) bool { return proto.Size(message) > Bytes }
 
-// Of encodes a message, and returns its pieces.
+// Of encodes a message, and returns its parts.
 func Of(message proto.Message) (iter.Seq[*slimcppb.Part], error) {
 	encoded, err := proto.Marshal(message)
 	if err != nil {
@@ -53,76 +55,75 @@ func Of(message proto.Message) (iter.Seq[*slimcppb.Part], error) {
 	}, nil
 }
 
-// Assembly puts the messages of one stream together again, one after the other. It is
-// for one goroutine. Close it when the stream ends.
+// Assembly reassembles the messages of one stream, one after the other. It is not safe for concurrent
+// use. Close it when the stream ends.
 type Assembly struct {
-	memory  *budget.Memory
-	limit   int
-	expired func()
+	memory    *budget.Memory
+	maxBytes  int
+	onTimeout func()
 
-	whole   []byte
-	size    int
-	release func()
-	timer   *time.Timer
+	buffer        []byte
+	expectedBytes int
+	releaseMemory func()
+	timer         *time.Timer
 }
 
-// NewAssembly returns an assembly of messages of up to limit bytes each. It takes memory
-// for a message as a whole, before it reads more than the first piece. expired is called,
-// from another goroutine, when a message does not come within Timeout: the stream has to
-// end.
+// NewAssembly returns an Assembly for messages of up to limit bytes each. It reserves the memory for a
+// whole message when the first part arrives. expired is called, from another goroutine, when a message
+// is not complete within Timeout; the stream then has to end.
 func NewAssembly(memory *budget.Memory, limit int, expired func()) *Assembly {
-	return &Assembly{memory: memory, limit: min(limit, MaxBytes), expired: expired}
+	return &Assembly{memory: memory, maxBytes: min(limit, MaxBytes), onTimeout: expired}
 }
 
-// Add takes a piece. With the last one it decodes the message, and reports true. It
-// waits while there is no memory for the message, or the context's end.
+// Add appends a part. With the last part it decodes the message, and returns true. At the first part it
+// blocks until there is memory for the message, or the context ends.
 func (a *Assembly) Add(ctx context.Context, part *slimcppb.Part, message proto.Message) (complete bool, err error) {
 	first, data := part.GetSize() != 0, part.GetData()
 	switch {
-	case first != (a.release == nil), len(data) == 0, len(data) > Bytes:
+	case first != (a.releaseMemory == nil), len(data) == 0, len(data) > Bytes:
 		return false, ErrOutOfOrder
 	case first:
-		if part.GetSize() > uint64(a.limit) {
-			return false, fmt.Errorf("a message in parts of %d bytes, at most %d are accepted", part.GetSize(), a.limit)
+		if part.GetSize() > uint64(a.maxBytes) {
+			return false, fmt.Errorf("a message in parts of %d bytes, at most %d are accepted", part.GetSize(), a.maxBytes)
 		}
-		if err := a.begin(ctx, int(part.GetSize())); err != nil {
+		if err := a.beginMessage(ctx, int(part.GetSize())); err != nil {
 			return false, err
 		}
 	}
-	if len(a.whole)+len(data) > a.size {
+	if len(a.buffer)+len(data) > a.expectedBytes {
 		return false, ErrOutOfOrder
 	}
-	if a.whole = append(a.whole, data...); len(a.whole) < a.size {
+	if a.buffer = append(a.buffer, data...); len(a.buffer) < a.expectedBytes {
 		return false, nil
 	}
 	defer a.Close()
-	if err := budget.Check(message, a.whole); err != nil {
+	if err := budget.Check(message, a.buffer); err != nil {
 		return false, err
 	}
-	if err := proto.Unmarshal(a.whole, message); err != nil {
+	if err := proto.Unmarshal(a.buffer, message); err != nil {
 		return false, fmt.Errorf("message in parts: %w", err)
 	}
 	return true, nil
 }
 
-// begin takes the memory for a message.
-func (a *Assembly) begin(ctx context.Context, size int) error {
+// beginMessage reserves the memory for a message, and starts its timeout.
+func (a *Assembly) beginMessage(ctx context.Context, size int) error {
 	release, err := a.memory.Acquire(ctx, budget.Cost(size))
 	if err != nil {
 		return err
 	}
-	a.release, a.size = release, size
-	a.whole = make([]byte, 0, size)
-	a.timer = time.AfterFunc(Timeout, a.expired)
+	a.releaseMemory, a.expectedBytes = release, size
+	a.buffer = make([]byte, 0, size)
+	a.timer = time.AfterFunc(Timeout, a.onTimeout)
 	return nil
 }
 
-// Close gives up a message that is not complete.
+// Close discards an incomplete message, and releases its memory.
 func (a *Assembly) Close() {
-	if a.release == nil {
+	if a.releaseMemory == nil {
 		return
 	}
 	a.timer.Stop()
-	a.release()
-	a.whole, a.release = nil, nil
+	a.releaseMemory()
+	a.buffer, a.releaseMemory = nil, nil
 }

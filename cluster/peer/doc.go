@@ -1,9 +1,8 @@
-// Package peer connects replicas: one port for the Raft library and for gRPC,
-// and one hello at the start of every connection.
+// Package peer connects replicas: one port for the Raft library and for gRPC, and an exchange of
+// identities, the hello, at the start of every connection.
 //
-// The side that dials says which cluster it belongs to, who it is and what the
-// connection is for; the other side answers with the same, or refuses in one
-// line. Two clusters' logs look alike to Raft, so nothing of either protocol is
-// read before that (protocol, design "Port"). With TLS the hello comes behind the
-// handshake.
+// In the hello, the dialler sends its cluster, its identity and the kind of connection. The other side
+// answers with its own identity, or refuses with a one-line reason. Raft cannot distinguish the logs of
+// two clusters, so no Raft or gRPC data is read before the hello (protocol, design "Port"). With TLS
+// the hello follows the TLS handshake.
 package peer

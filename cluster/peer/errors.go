@@ -22,13 +22,13 @@ var (
 	ErrWrongProtocol = errors.New("wrong protocol version")
 	// ErrRemoved: this replica's id was removed from the cluster.
 	ErrRemoved = errors.New("this replica was removed from the cluster")
-	// ErrDuplicate: another process lives under this replica's id.
+	// ErrDuplicate: another process runs with this replica's id.
 	ErrDuplicate = errors.New("another process uses this replica's id")
 	// ErrNoCluster: the other side is not a member of a cluster.
 	ErrNoCluster = errors.New("not a member of a cluster")
-	// ErrOtherReplica: another replica than the wanted one is at the address.
+	// ErrOtherReplica: the replica at the address is not the wanted one.
 	ErrOtherReplica = errors.New("another replica is there")
-	// ErrCertificate: the certificate is not that of the replica that uses it.
+	// ErrCertificate: the certificate does not belong to the replica that presents it.
 	ErrCertificate = errors.New("certificate of another replica")
 	// ErrUnproven: the other side did not prove that it is the member that it claims to be.
 	ErrUnproven = errors.New("no proof of membership")
@@ -36,14 +36,14 @@ var (
 	ErrClosed = errors.New("cluster port is closed")
 )
 
-// errNoCertificate: this side has none that is valid.
+// errNoCertificate: this replica has no valid client certificate.
 var errNoCertificate = errors.New("this replica has no valid certificate for the cluster port")
 
-// errEvicted: a connection was closed before its hello to make room for others.
+// errEvicted: a connection was closed during its handshake, to free capacity for newer connections.
 var errEvicted = errors.New("it was slow, and others came")
 
-// refusals maps what is refused on the wire to errors, one to one.
-var refusals = map[slimcppb.Refusal]error{
+// refusalErrors maps the refusal codes of the protocol to errors, one to one.
+var refusalErrors = map[slimcppb.Refusal]error{
 	slimcppb.Refusal_REFUSAL_WRONG_CLUSTER:  ErrWrongCluster,
 	slimcppb.Refusal_REFUSAL_WRONG_PROTOCOL: ErrWrongProtocol,
 	slimcppb.Refusal_REFUSAL_REMOVED:        ErrRemoved,
@@ -54,9 +54,9 @@ var refusals = map[slimcppb.Refusal]error{
 	slimcppb.Refusal_REFUSAL_UNPROVEN:       ErrUnproven,
 }
 
-// refusalOf returns how an error is refused on the wire.
+// refusalOf returns the refusal code that is sent for an error.
 func refusalOf(err error) slimcppb.Refusal {
-	for refusal, known := range refusals {
+	for refusal, known := range refusalErrors {
 		if errors.Is(err, known) {
 			return refusal
 		}
@@ -64,82 +64,83 @@ func refusalOf(err error) slimcppb.Refusal {
 	return slimcppb.Refusal_REFUSAL_WRONG_CLUSTER
 }
 
-// refused returns the error of an answer, nil if the connection stands.
-func refused(answer *slimcppb.HelloAnswer, address string) error {
+// refusalError returns the error for the refusal in an answer, or nil if the connection was accepted.
+func refusalError(answer *slimcppb.HelloAnswer, address string) error {
 	refusal := answer.GetRefusal()
 	if refusal == slimcppb.Refusal_REFUSAL_NONE {
 		return nil
 	}
-	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), cmp.Or(refusals[refusal], ErrWrongProtocol))
+	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), cmp.Or(refusalErrors[refusal], ErrWrongProtocol))
 }
 
-// foreignError: the other side speaks, but not this protocol.
-type foreignError struct {
-	head [8]byte // what it said first
+// foreignProtocolError means that the other side sent data of another protocol.
+type foreignProtocolError struct {
+	firstBytes [8]byte
 }
 
-func (e *foreignError) Error() string {
+func (e *foreignProtocolError) Error() string {
 	switch {
 	case e.usesTLS():
 		return "it speaks TLS"
 	case e.usesHTTP2():
 		return "it speaks HTTP/2, as the ports for operators and nodes do; the cluster port is that of cluster.endpoint"
-	case slices.ContainsFunc(e.head[:], func(b byte) bool { return b < ' ' || b > '~' }):
+	case slices.ContainsFunc(e.firstBytes[:], func(b byte) bool { return b < ' ' || b > '~' }):
 		return "it speaks another protocol"
 	}
-	return fmt.Sprintf("it says %q", e.head[:])
+	return fmt.Sprintf("it says %q", e.firstBytes[:])
 }
 
-// usesHTTP2 reports whether what came is the SETTINGS frame with which an HTTP/2 server begins:
-// after three bytes of length it has type 4, no flags and stream 0.
-func (e *foreignError) usesHTTP2() bool { return [5]byte(e.head[3:]) == [5]byte{4} }
+// usesHTTP2 reports whether the first bytes are the SETTINGS frame with which an HTTP/2 server begins:
+// three bytes of length, then type 4, no flags and stream 0.
+func (e *foreignProtocolError) usesHTTP2() bool { return [5]byte(e.firstBytes[3:]) == [5]byte{4} }
 
-// usesTLS reports whether what came is a TLS record: an alert or a handshake.
-func (e *foreignError) usesTLS() bool {
-	return (e.head[0] == 0x15 || e.head[0] == 0x16) && e.head[1] == 3
+// usesTLS reports whether the first bytes are a TLS record: an alert or a handshake.
+func (e *foreignProtocolError) usesTLS() bool {
+	return (e.firstBytes[0] == 0x15 || e.firstBytes[0] == 0x16) && e.firstBytes[1] == 3
 }
 
-// hungUp reports whether an error is only that the other side is gone.
-func hungUp(err error) bool {
+// isClosedByPeer reports whether an error only means that the other side has closed the connection.
+func isClosedByPeer(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
 }
 
-// explainHandshake says why there is no TLS with an address.
-func explainHandshake(address string, err error) error {
+// explainTLSError wraps the error of a failed TLS handshake with its likely cause.
+func explainTLSError(address string, err error) error {
 	var plain tls.RecordHeaderError
 	switch {
 	case errors.As(err, &plain):
 		return fmt.Errorf("%s is not the cluster port of a slim-cp replica with TLS: %w", address, err)
-	case hungUp(err):
+	case isClosedByPeer(err):
 		return fmt.Errorf("%s hung up; it may not use TLS as this replica does, or not be the cluster port of a slim-cp replica: %w", address, err)
 	}
 	return fmt.Errorf("%s: %w", address, err)
 }
 
-// explainHello says why an address did not answer the hello.
-func explainHello(address string, secured bool, err error) error {
-	var stranger *foreignError
+// explainHelloError wraps the error of a Hello, the first message of a connection, that got no valid
+// answer. It adds the likely cause.
+func explainHelloError(address string, secured bool, err error) error {
+	var foreign *foreignProtocolError
 	switch {
-	case errors.As(err, &stranger) && stranger.usesTLS():
+	case errors.As(err, &foreign) && foreign.usesTLS():
 		return fmt.Errorf("%s uses TLS, and this replica does not: %w", address, err)
-	case errors.As(err, &stranger):
+	case errors.As(err, &foreign):
 		return fmt.Errorf("%s is not the cluster port of a slim-cp replica: %w", address, err)
-	case hungUp(err) && secured:
+	case isClosedByPeer(err) && secured:
 		return fmt.Errorf("%s hung up; it may not be the cluster port of a slim-cp replica: %w", address, err)
-	case hungUp(err):
+	case isClosedByPeer(err):
 		return fmt.Errorf("%s hung up; it may use TLS, unlike this replica, or not be the cluster port of a slim-cp replica: %w", address, err)
 	}
 	return fmt.Errorf("%s: %w", address, err)
 }
 
-// errTLS: a caller did not get through the TLS handshake.
+// errTLS: a caller failed the TLS handshake.
 var errTLS = errors.New("TLS handshake failed")
 
-// levelOf says how a refused connection is logged. Wrong credentials are a warning; probes
-// that hang up, and replicas that look for each other, are not.
-func levelOf(err error) hclog.Level {
-	if errors.Is(err, ErrCertificate) || errors.Is(err, ErrUnproven) || errors.Is(err, errTLS) && !hungUp(err) {
+// refusalLogLevel returns the log level for a refused connection. Wrong credentials are a warning;
+// callers that just hang up, and replicas that search for each other, are not.
+func refusalLogLevel(err error) hclog.Level {
+	if errors.Is(err, ErrCertificate) || errors.Is(err, ErrUnproven) || errors.Is(err, errTLS) && !isClosedByPeer(err) {
 		return hclog.Warn
 	}
 	return hclog.Debug

@@ -14,7 +14,7 @@ func TestAWrongPortIsDescribedWithoutRawBytes(t *testing.T) {
 		"HTTP/1.1 400 Bad Request":             `it says "HTTP/1.1"`,
 	} {
 		err := readFrame(strings.NewReader(greeting), &slimcppb.HelloAnswer{})
-		if got := explainHello("cp-1:1", false, err).Error(); !strings.Contains(got, want) || strings.Contains(got, `\`) {
+		if got := explainHelloError("cp-1:1", false, err).Error(); !strings.Contains(got, want) || strings.Contains(got, `\`) {
 			t.Errorf("%q is described as: %s", greeting, got)
 		}
 	}

@@ -8,15 +8,14 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// Protocol is the version of the hello and of what follows it. Replicas with
-// another one are refused.
+// Protocol is the version of the cluster port's handshake, and of what follows it. Replicas with
+// another version are refused.
 const Protocol = 1
 
-// maxFrameBytes bounds a hello.
+// maxFrameBytes limits the size of a hello, and of each other frame of the handshake.
 const maxFrameBytes = 16 << 10
 
-// magic begins every hello, so that a stranger is told from a replica by its
-// first bytes.
+// magic begins every frame, so that the first bytes distinguish a replica from a client of another protocol.
 var magic = [4]byte{'s', 'c', 'p', '1'}
 
 func writeFrame(w io.Writer, message proto.Message) error {
@@ -36,7 +35,7 @@ func readFrame(r io.Reader, message proto.Message) error {
 		return err
 	}
 	if [4]byte(head[:4]) != magic {
-		return &foreignError{head: head}
+		return &foreignProtocolError{firstBytes: head}
 	}
 	size := binary.BigEndian.Uint32(head[4:])
 	if size > maxFrameBytes {

@@ -9,173 +9,174 @@ import (
 )
 
 const (
-	// maxHandshakes bounds the connections that have not been answered yet, where the
-	// options do not. One host has half of them: nobody takes all places alone.
+	// maxHandshakes is the default limit on pending handshakes. One host may use half of the limit, so
+	// that no host can use all of it.
 	maxHandshakes = 1024
-	// grace is what a handshake has for each step before it may be pushed out. The port
-	// waits for that, so each place takes five connections a second at most:
-	// strangers that come again at once cost less, and replicas behind them in the
-	// backlog get in soon.
-	grace = 200 * time.Millisecond
-	// hostBitsIPv6 is the length of the prefix that counts as one host: whoever
-	// has an IPv6 address mostly has all of its /64.
+	// evictionGrace is how long a handshake may stay in each stage before it can be evicted for a new
+	// connection. Until then a full port stops accepting, so each permit of the limiter is reused at
+	// most five times a second. That limits the work for unauthenticated clients that reconnect at
+	// once, and replicas behind them in the accept queue still get in soon.
+	evictionGrace = 200 * time.Millisecond
+	// hostBitsIPv6 is the length of the IPv6 prefix that counts as one host, since a machine usually
+	// has a whole /64.
 	hostBitsIPv6 = 64
 )
 
-// handshakes holds the accepted connections that have not been answered yet. Anybody
-// who reaches the port can open them, so there is always room made instead of
-// refusing a newcomer, who may be a replica: a full queue kept sshd's users out
-// (CVE-2010-5107).
-type handshakes struct {
+// handshakeLimiter limits the accepted connections that are still in their handshake. Anybody who
+// reaches the port can open them, so at the limit it evicts an old handshake instead of refusing the
+// new one, which may be a replica's. A full queue once kept sshd's users out (CVE-2010-5107).
+type handshakeLimiter struct {
 	limit int
 
-	mu      sync.Mutex
-	total   int
-	hosts   map[string]int       // handshakes
-	classes map[class]*list.List // of *handshake, the oldest in front; none is empty
+	mu                sync.Mutex
+	total             int
+	countByHost       map[string]int
+	handshakesByClass map[evictionClass]*list.List // lists of *handshake, the oldest first; none is empty
 }
 
-// class is what handshakes compete in: the host they come from, and how far they
-// have come. Those who stall fill one class and push each other out, while a
-// replica, in the one before or behind, gets on.
-type class struct {
+// evictionClass groups handshakes by their host and their stage. Clients that stall fill one class and
+// evict each other, while a replica in an earlier or later stage proceeds.
+type evictionClass struct {
 	host  string
-	stage stage
+	stage handshakeStage
 }
 
-type stage int
+type handshakeStage int
 
 const (
-	silent   stage = iota // not a byte has come
-	speaking              // some have
-	greeted               // the hello is complete, and the proof of membership is due
-	// verified: the certificate is, or without TLS the caller has said all. Such a
-	// handshake is never pushed out; its time is bounded.
-	verified
+	stageSilent        handshakeStage = iota // no byte has arrived
+	stageReceiving                           // some bytes have arrived
+	stageHelloReceived                       // the caller has identified itself, and has yet to prove its membership
+	// stageVerified means that the certificate is verified or, without TLS, that the caller has sent
+	// everything. Such a handshake is never evicted; a timeout limits it.
+	stageVerified
 )
 
-// handshake is a connection that has not been answered yet. Read is for one goroutine at a time.
+// handshake is an accepted connection whose caller has not been admitted or refused yet. Read must not
+// be called concurrently.
 type handshake struct {
 	net.Conn
-	handshakes *handshakes
-	spoke      bool // Read's
+	limiter          *handshakeLimiter
+	hasReceivedBytes bool // used only by Read
 
-	// Guarded by handshakes.mu.
-	class class
-	place *list.Element // nil: it was answered or closed
-	since time.Time     // in the class
+	// The fields below are guarded by limiter.mu.
+	class        evictionClass
+	element      *list.Element // in its class's list; nil once finished or evicted
+	inClassSince time.Time
 }
 
 // Read implements net.Conn.
 func (g *handshake) Read(p []byte) (int, error) {
 	n, err := g.Conn.Read(p)
-	if n > 0 && !g.spoke {
-		g.spoke = true
-		g.handshakes.advance(g, speaking)
+	if n > 0 && !g.hasReceivedBytes {
+		g.hasReceivedBytes = true
+		g.limiter.advance(g, stageReceiving)
 	}
 	return n, err
 }
 
-func newHandshakes(limit int) *handshakes {
-	return &handshakes{limit: limit, hosts: map[string]int{}, classes: map[class]*list.List{}}
+func newHandshakeLimiter(limit int) *handshakeLimiter {
+	return &handshakeLimiter{limit: limit, countByHost: map[string]int{}, handshakesByClass: map[evictionClass]*list.List{}}
 }
 
-// admission is what became of a newcomer.
+// admission is the result of tryAdmit for a new connection.
 type admission struct {
-	handshake *handshake    // nil: it was not taken in
-	evicted   *handshake    // closed to make room
-	wait      time.Duration // until it may be tried again; 0: it has to be closed
+	handshake  *handshake    // nil if the connection was not admitted
+	evicted    *handshake    // the handshake that was closed to admit the new one, if any
+	retryAfter time.Duration // if not admitted: when to try again; 0: close the connection
 }
 
-// enter takes a connection in. If there is no room, it closes the handshake that has
-// waited longest in the fullest class, of the same host if that host has its
-// share. Verified ones stay: if there are no others, nobody is taken in.
-func (l *handshakes) enter(conn net.Conn) admission {
+// tryAdmit starts tracking a new connection. At the limit it evicts the oldest handshake from the
+// largest group with the same host and stage; if the new connection's host has used its share, it
+// evicts only from that host. Verified handshakes are never evicted; if there are no others, the
+// connection is not admitted.
+func (l *handshakeLimiter) tryAdmit(conn net.Conn) admission {
 	host := HostOf(conn.RemoteAddr().String())
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	result := admission{handshake: &handshake{Conn: conn, handshakes: l}}
-	if perHost := l.hosts[host] >= max(1, l.limit/2); perHost || l.total >= l.limit {
-		oldest := l.oldest(func(c class) bool { return !perHost || c.host == host })
+	result := admission{handshake: &handshake{Conn: conn, limiter: l}}
+	if perHost := l.countByHost[host] >= max(1, l.limit/2); perHost || l.total >= l.limit {
+		oldest := l.evictionCandidate(func(c evictionClass) bool { return !perHost || c.host == host })
 		if oldest == nil {
 			return admission{}
 		}
-		if wait := grace - time.Since(oldest.since); wait > 0 {
-			return admission{wait: wait}
+		if wait := evictionGrace - time.Since(oldest.inClassSince); wait > 0 {
+			return admission{retryAfter: wait}
 		}
 		l.remove(oldest)
 		_ = oldest.Close()
 		result.evicted = oldest
 	}
-	l.add(result.handshake, class{host: host, stage: silent})
+	l.add(result.handshake, evictionClass{host: host, stage: stageSilent})
 	return result
 }
 
-// oldest returns the handshake that has been longest in the fullest class. Nil:
-// nobody may be pushed out.
-func (l *handshakes) oldest(eligible func(class) bool) *handshake {
+// evictionCandidate returns the oldest handshake from the largest eligible group with the same host and
+// stage, or nil if none may be evicted.
+func (l *handshakeLimiter) evictionCandidate(eligible func(evictionClass) bool) *handshake {
 	var found *handshake
 	most := 0
-	for class, waiting := range l.classes {
+	for class, waiting := range l.handshakesByClass {
 		first := waiting.Front().Value.(*handshake)
 		switch {
-		case class.stage == verified || !eligible(class):
-		case waiting.Len() > most, waiting.Len() == most && first.since.Before(found.since):
+		case class.stage == stageVerified || !eligible(class):
+		case waiting.Len() > most, waiting.Len() == most && first.inClassSince.Before(found.inClassSince):
 			found, most = first, waiting.Len()
 		}
 	}
 	return found
 }
 
-// advance notes how far a handshake has come.
-func (l *handshakes) advance(g *handshake, stage stage) {
+// advance moves a handshake to a later stage.
+func (l *handshakeLimiter) advance(g *handshake, stage handshakeStage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if g.place == nil || g.class.stage >= stage {
+	if g.element == nil || g.class.stage >= stage {
 		return
 	}
-	class := class{host: g.class.host, stage: stage}
+	class := evictionClass{host: g.class.host, stage: stage}
 	l.remove(g)
 	l.add(g, class)
 }
 
-// leave lets a handshake out. False: it was pushed out before.
-func (l *handshakes) leave(g *handshake) bool {
+// finish stops tracking a handshake. It returns false if the handshake was evicted before.
+func (l *handshakeLimiter) finish(g *handshake) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if g.place == nil {
+	if g.element == nil {
 		return false
 	}
 	l.remove(g)
 	return true
 }
 
-func (l *handshakes) add(g *handshake, class class) {
-	waiting, ok := l.classes[class]
+func (l *handshakeLimiter) add(g *handshake, class evictionClass) {
+	waiting, ok := l.handshakesByClass[class]
 	if !ok {
 		waiting = list.New()
-		l.classes[class] = waiting
+		l.handshakesByClass[class] = waiting
 	}
-	g.class, g.since = class, time.Now()
-	g.place = waiting.PushBack(g)
-	l.hosts[class.host]++
+	g.class, g.inClassSince = class, time.Now()
+	g.element = waiting.PushBack(g)
+	l.countByHost[class.host]++
 	l.total++
 }
 
-func (l *handshakes) remove(g *handshake) {
-	waiting := l.classes[g.class]
-	waiting.Remove(g.place)
-	g.place = nil
+func (l *handshakeLimiter) remove(g *handshake) {
+	waiting := l.handshakesByClass[g.class]
+	waiting.Remove(g.element)
+	g.element = nil
 	if waiting.Len() == 0 {
-		delete(l.classes, g.class)
+		delete(l.handshakesByClass, g.class)
 	}
 	l.total--
-	if l.hosts[g.class.host]--; l.hosts[g.class.host] == 0 {
-		delete(l.hosts, g.class.host)
+	if l.countByHost[g.class.host]--; l.countByHost[g.class.host] == 0 {
+		delete(l.countByHost, g.class.host)
 	}
 }
 
-// HostOf returns what a connection's remote address counts for.
+// HostOf returns the key under which a remote address counts for limits per host: the IPv4 address, or
+// the IPv6 /64.
 func HostOf(remote string) string {
 	address, err := netip.ParseAddrPort(remote)
 	if err != nil {

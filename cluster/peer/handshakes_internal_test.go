@@ -30,12 +30,12 @@ func (c *caller) Close() error {
 // unless all are verified; and who makes room is of the fullest class.
 func TestHandshakesKeepsItsBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := newHandshakes(maxHandshakes)
+		l := newHandshakeLimiter(maxHandshakes)
 		var waiting []*handshake
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			host := fmt.Sprintf("10.0.0.%d", rapid.IntRange(1, 5).Draw(t, "host"))
 			count := rapid.IntRange(1, 300).Draw(t, "count")
-			reached := stage(rapid.IntRange(int(silent), int(verified)).Draw(t, "stage"))
+			reached := handshakeStage(rapid.IntRange(int(stageSilent), int(stageVerified)).Draw(t, "stage"))
 			leaving := rapid.Bool().Draw(t, "leaving")
 			for range count {
 				if g := comeIn(t, l, host); g != nil {
@@ -44,8 +44,8 @@ func TestHandshakesKeepsItsBounds(t *testing.T) {
 				}
 			}
 			for i := 0; leaving && i < len(waiting); i += 2 {
-				pushedOut := waiting[i].place == nil
-				if l.leave(waiting[i]) == pushedOut {
+				pushedOut := waiting[i].element == nil
+				if l.finish(waiting[i]) == pushedOut {
 					t.Fatal("a handshake was let out twice, or not at all")
 				}
 			}
@@ -54,51 +54,51 @@ func TestHandshakesKeepsItsBounds(t *testing.T) {
 }
 
 // age lets the grace of all handshakes pass.
-func age(l *handshakes) {
-	for _, waiting := range l.classes {
+func age(l *handshakeLimiter) {
+	for _, waiting := range l.handshakesByClass {
 		for place := waiting.Front(); place != nil; place = place.Next() {
 			g := place.Value.(*handshake)
-			g.since = g.since.Add(-grace)
+			g.inClassSince = g.inClassSince.Add(-evictionGrace)
 		}
 	}
 }
 
-func comeIn(t *rapid.T, l *handshakes, host string) *handshake {
-	sizes := map[class]int{}
-	for class, waiting := range l.classes {
+func comeIn(t *rapid.T, l *handshakeLimiter, host string) *handshake {
+	sizes := map[evictionClass]int{}
+	for class, waiting := range l.handshakesByClass {
 		sizes[class] = waiting.Len()
 	}
-	full := l.hosts[host] >= maxHandshakes/2
+	full := l.countByHost[host] >= maxHandshakes/2
 	conn := &caller{from: host + ":1"}
-	entry := l.enter(conn)
-	if entry.wait > 0 {
+	entry := l.tryAdmit(conn)
+	if entry.retryAfter > 0 {
 		age(l)
-		entry = l.enter(conn)
+		entry = l.tryAdmit(conn)
 	}
 	if evicted := entry.evicted; evicted != nil {
 		class := evicted.class
-		if !evicted.Conn.(*caller).closed || class.stage == verified || full && class.host != host {
+		if !evicted.Conn.(*caller).closed || class.stage == stageVerified || full && class.host != host {
 			t.Fatalf("%v made room for one from %s", class, host)
 		}
 		for other, size := range sizes {
-			if other.stage != verified && (!full || other.host == host) && size > sizes[class] {
+			if other.stage != stageVerified && (!full || other.host == host) && size > sizes[class] {
 				t.Fatalf("of %d in %v, one made room, though %d are in %v", sizes[class], class, size, other)
 			}
 		}
 	}
 	if entry.handshake == nil {
 		for class := range sizes {
-			if class.stage != verified && (!full || class.host == host) {
+			if class.stage != stageVerified && (!full || class.host == host) {
 				t.Fatalf("one from %s was refused, while %v could make room", host, class)
 			}
 		}
 	}
 	total, perHost := 0, map[string]int{}
-	for class, waiting := range l.classes {
+	for class, waiting := range l.handshakesByClass {
 		total += waiting.Len()
 		perHost[class.host] += waiting.Len()
 	}
-	if total > maxHandshakes || perHost[host] > maxHandshakes/2 || total != l.total || perHost[host] != l.hosts[host] {
+	if total > maxHandshakes || perHost[host] > maxHandshakes/2 || total != l.total || perHost[host] != l.countByHost[host] {
 		t.Fatalf("%d waiting, %d of %s", total, perHost[host], host)
 	}
 	return entry.handshake

@@ -20,82 +20,82 @@ import (
 )
 
 const (
-	// helloTimeout bounds TLS and the hello of an accepted connection. Who dials
-	// says both at once; Raft's own calls give up after 1 s.
+	// helloTimeout is the timeout for the TLS handshake and the Hello, in which the caller identifies
+	// itself, on an accepted connection. A replica sends both without delay, and Raft's own calls give
+	// up after 1 s.
 	helloTimeout = 2 * time.Second
-	// answerTimeout bounds the judgement of a hello, which may ask another replica,
-	// and the answer.
+	// answerTimeout is the timeout for authorizing a caller, which may need a dial to another replica,
+	// and for sending the answer.
 	answerTimeout = 3 * time.Second
-	// dialTimeout bounds the whole of a connection that is dialled.
+	// dialTimeout is the timeout for a whole dial, including the handshake.
 	dialTimeout = helloTimeout + answerTimeout
-	// dialStagger is the time between the attempts to reach a replica at several
-	// addresses. Raft gives all of them together 1 s.
+	// dialStagger is the time between the attempts to reach a replica at several addresses. All
+	// attempts must fit into the 1 s after which Raft gives up a dial.
 	dialStagger = 100 * time.Millisecond
-	// acceptPause is the wait after the listener failed for a passing reason, such
-	// as too many open files.
-	acceptPause = 50 * time.Millisecond
-	// crowdedLogInterval is the least time between two lines about too many handshakes.
-	crowdedLogInterval = time.Minute
+	// acceptRetryDelay is the wait after a temporary error of the listener, such as too many open files.
+	acceptRetryDelay = 50 * time.Millisecond
+	// evictionLogInterval is the minimum interval between two warnings about too many pending handshakes.
+	evictionLogInterval = time.Minute
 )
 
-// Options configure a Port. TLS is mutual: the server's configuration has to ask
-// for certificates. Both are nil for plaintext.
+// Options configure a Port. TLS is mutual, so ServerTLS must require client certificates. For
+// plaintext, ServerTLS and ClientTLS are both nil.
 type Options struct {
 	Listener  net.Listener
 	ServerTLS *tls.Config
-	// ClientTLS returns the settings of the next connection, nil while there is no
-	// certificate to show.
+	// ClientTLS returns the settings for the next connection, or nil while there is no client certificate.
 	ClientTLS func() *tls.Config
-	// Dial opens a TCP connection; nil: the system's, which resolves names each
-	// time.
+	// Dial opens a TCP connection. If it is nil, net.Dialer is used, which resolves host names each time.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// MaxHandshakes bounds the connections that have not been answered yet; 0: 1024.
+	// MaxHandshakes limits the accepted connections whose caller has not been admitted or refused yet.
+	// 0 means 1024.
 	MaxHandshakes int
-	// Hello returns what this replica says of itself; the kind and the protocol
-	// are filled in.
+	// Hello returns the message with which this replica identifies itself on a connection. The port
+	// fills in the kind of connection and the protocol version.
 	Hello func() *slimcppb.Hello
-	// LastIndex returns the end of this replica's log, which an answer tells; nil: none
-	// does.
+	// LastIndex returns the last index of this replica's log, which is sent in the answer to a hello.
+	// If it is nil, no index is sent.
 	LastIndex func() uint64
-	// Admit judges a connection: one of this package's errors refuses it. It may
-	// ask others, within the context.
+	// Admit authorizes a connection by its hello, and refuses it by returning one of this package's
+	// errors. It may contact other replicas, within the context.
 	Admit func(ctx context.Context, hello *slimcppb.Hello) error
-	// Keys prove membership; nil: nobody has to.
+	// Keys are the shared secrets with which both sides prove that they are members. If it is nil, no
+	// proof is required.
 	Keys Keys
-	// AdmitUnproven takes the place of Admit for a caller without a valid proof, which
-	// the error describes. It must not remember anything that the caller says. Nil: such
-	// callers are refused.
+	// AdmitUnproven is called instead of Admit for a caller without a valid proof of membership; the
+	// error describes what is wrong with the proof. It must not store anything from the hello. If it is
+	// nil, such callers are refused.
 	AdmitUnproven func(hello *slimcppb.Hello, unproven error) error
-	// Certificate judges whether a verified certificate may be a replica's; nil: any
-	// may. ErrCertificate refuses it.
+	// Certificate checks that a verified certificate belongs to the replica with the given id, and
+	// returns ErrCertificate if not. If it is nil, any certificate is accepted.
 	Certificate func(leaf *x509.Certificate, replicaID string) error
-	// Refused is told when another replica refuses this one.
+	// Refused is called when another replica refuses a connection from this one.
 	Refused func(answer *slimcppb.HelloAnswer, err error)
-	// Met is told which replica answered at an address, whether it was wanted there
-	// or not; nil: nobody is. An error ends the connection.
+	// Met, if not nil, is called after a dial with the answer of the replica that was reached at an
+	// address, even if another one was wanted. An error ends the connection.
 	Met    func(answer *slimcppb.HelloAnswer, address string) error
 	Logger hclog.Logger
 }
 
-// Port is one replica's end of all connections with others.
+// Port is a replica's cluster port: it accepts and dials all connections with other replicas.
 type Port struct {
 	options    Options
-	raft       *Queue
-	rpc        *Queue
-	handshakes *handshakes
-	resolved   resolved
+	raftQueue  *Queue
+	rpcQueue   *Queue
+	handshakes *handshakeLimiter
+	lastIPs    lastIPCache
 
-	closing context.Context // ends with Close
+	closing context.Context // cancelled by Close
 	close   context.CancelFunc
 	running sync.WaitGroup
 
 	mu sync.Mutex
-	// open are all connections of both directions. The Raft library leaves its
-	// own behind when it shuts down.
-	open map[*Conn]struct{}
+	// openConns has all accepted and dialled connections, so that Close can close them. The Raft
+	// library leaves its connections open when it shuts down.
+	openConns map[*Conn]struct{}
 }
 
-// NewPort accepts connections until Close.
+// NewPort returns a Port that accepts connections until Close.
 func NewPort(options Options) *Port {
 	if options.Dial == nil {
 		options.Dial = (&net.Dialer{}).DialContext
@@ -104,24 +104,24 @@ func NewPort(options Options) *Port {
 	if options.AdmitUnproven == nil {
 		options.AdmitUnproven = func(_ *slimcppb.Hello, unproven error) error { return unproven }
 	}
-	p := &Port{options: options, handshakes: newHandshakes(cmp.Or(options.MaxHandshakes, maxHandshakes)), open: map[*Conn]struct{}{}}
+	p := &Port{options: options, handshakes: newHandshakeLimiter(cmp.Or(options.MaxHandshakes, maxHandshakes)), openConns: map[*Conn]struct{}{}}
 	p.closing, p.close = context.WithCancel(context.Background())
-	p.raft, p.rpc = NewQueue(p.closing, options.Listener.Addr(), maxQueued), NewQueue(p.closing, options.Listener.Addr(), maxQueued)
+	p.raftQueue, p.rpcQueue = NewQueue(p.closing, options.Listener.Addr(), maxQueued), NewQueue(p.closing, options.Listener.Addr(), maxQueued)
 	p.running.Go(p.accept)
 	return p
 }
 
-// Close closes the listener and every connection, and waits for what runs.
+// Close closes the listener and every connection, and waits for the port's goroutines.
 func (p *Port) Close() error {
 	p.close()
 	err := p.options.Listener.Close()
 	p.running.Wait()
-	p.raft.drain()
-	p.rpc.drain()
+	p.raftQueue.drain()
+	p.rpcQueue.drain()
 	p.mu.Lock()
-	conns := slices.Collect(maps.Keys(p.open))
+	conns := slices.Collect(maps.Keys(p.openConns))
 	p.mu.Unlock()
-	var closing sync.WaitGroup // TLS says goodbye, which takes 5 s if nobody reads
+	var closing sync.WaitGroup // in parallel: a TLS close takes 5 s if the peer does not read
 	for _, conn := range conns {
 		closing.Go(func() { _ = conn.Close() })
 	}
@@ -129,14 +129,14 @@ func (p *Port) Close() error {
 	return err
 }
 
-// track notes a connection until it is closed: one that was accepted with a hello, or
-// one that was dialled with an answer. It closes it if the port is closed.
-func (p *Port) track(conn net.Conn, hello *slimcppb.Hello, answer *slimcppb.HelloAnswer) (*Conn, error) {
-	tracked := &Conn{Conn: conn, port: p, peer: hello, answer: answer}
+// trackConn registers a connection with the port until it is closed. hello is set for an accepted
+// connection, and answer for a dialled one. If the port is closed, trackConn closes the connection.
+func (p *Port) trackConn(conn net.Conn, hello *slimcppb.Hello, answer *slimcppb.HelloAnswer) (*Conn, error) {
+	tracked := &Conn{Conn: conn, port: p, callerHello: hello, helloAnswer: answer}
 	p.mu.Lock()
-	closed := p.closing.Err() != nil // Close looks for open connections after that
+	closed := p.closing.Err() != nil // read under mu: Close cancels p.closing before it collects openConns
 	if !closed {
-		p.open[tracked] = struct{}{}
+		p.openConns[tracked] = struct{}{}
 	}
 	p.mu.Unlock()
 	if closed {
@@ -146,44 +146,43 @@ func (p *Port) track(conn net.Conn, hello *slimcppb.Hello, answer *slimcppb.Hell
 	return tracked, nil
 }
 
-// Cut closes the accepted connections of replicas, such as those that were removed.
+// Cut closes the accepted connections of the replicas that the function selects, such as removed ones.
 func (p *Port) Cut(replica func(id string) bool) {
-	p.cut(func(conn *Conn) bool { return conn.peer != nil && replica(conn.Caller()) })
+	p.closeMatching(func(conn *Conn) bool { return conn.callerHello != nil && replica(conn.Caller()) })
 }
 
-// CutEarlier closes the connections with a replica's other starts, in both directions:
-// behind a network that swallows everything they would stay for long, and each that is
-// used again fails only when its time is over.
+// CutEarlier closes the accepted and dialled connections to earlier processes of a replica: those whose
+// boot id is not bootID. Behind a network that drops packets they would stay open for long, and each
+// reuse would fail only after its timeout.
 func (p *Port) CutEarlier(id, bootID string) {
-	p.cut(func(conn *Conn) bool {
-		other, boot := conn.peer.GetReplicaId(), conn.peer.GetBootId()
-		if conn.answer != nil {
-			other, boot = conn.answer.GetReplicaId(), conn.answer.GetBootId()
+	p.closeMatching(func(conn *Conn) bool {
+		other, boot := conn.callerHello.GetReplicaId(), conn.callerHello.GetBootId()
+		if conn.helloAnswer != nil {
+			other, boot = conn.helloAnswer.GetReplicaId(), conn.helloAnswer.GetBootId()
 		}
 		return other == id && boot != bootID
 	})
 }
 
-func (p *Port) cut(which func(*Conn) bool) {
+func (p *Port) closeMatching(which func(*Conn) bool) {
 	p.mu.Lock()
 	var cut []*Conn
-	for conn := range p.open {
+	for conn := range p.openConns {
 		if which(conn) {
 			cut = append(cut, conn)
 		}
 	}
 	p.mu.Unlock()
 	for _, conn := range cut {
-		p.running.Go(func() { _ = conn.Close() }) // TLS says goodbye, see Close
+		p.running.Go(func() { _ = conn.Close() }) // a TLS close may block: see Close
 	}
 }
 
-// RPC returns the listener for a gRPC server. Its connections' remote addresses
-// are Addr.
-func (p *Port) RPC() net.Listener { return p.rpc }
+// RPC returns the listener of the connections for gRPC. Their remote addresses are of type Addr.
+func (p *Port) RPC() net.Listener { return p.rpcQueue }
 
 func (p *Port) accept() {
-	var logged time.Time // that there are too many handshakes
+	var logged time.Time // when the last warning about too many handshakes was logged
 	for {
 		conn, err := p.options.Listener.Accept()
 		switch {
@@ -192,11 +191,11 @@ func (p *Port) accept() {
 			return
 		default:
 			p.options.Logger.Warn("cluster port cannot accept", "error", err)
-			sleep.For(p.closing, acceptPause)
+			sleep.For(p.closing, acceptRetryDelay)
 			continue
 		}
-		entry := p.admit(conn)
-		if entry.evicted != nil && time.Since(logged) > crowdedLogInterval {
+		entry := p.waitForAdmission(conn)
+		if entry.evicted != nil && time.Since(logged) > evictionLogInterval {
 			logged = time.Now()
 			p.options.Logger.Warn("too many pending handshakes on the cluster port: closing the oldest", "most_from", entry.evicted.class.host)
 		}
@@ -204,52 +203,51 @@ func (p *Port) accept() {
 			_ = conn.Close()
 			continue
 		}
-		p.running.Go(func() { p.welcome(entry.handshake) })
+		p.running.Go(func() { p.handleHandshake(entry.handshake) })
 	}
 }
 
-// admit takes a connection in. It may wait for that.
-func (p *Port) admit(conn net.Conn) admission {
+// waitForAdmission passes a new connection to the handshake limiter, and waits while no handshake may
+// be evicted yet.
+func (p *Port) waitForAdmission(conn net.Conn) admission {
 	for {
-		entry := p.handshakes.enter(conn)
-		if entry.wait == 0 {
+		entry := p.handshakes.tryAdmit(conn)
+		if entry.retryAfter == 0 {
 			return entry
 		}
-		if !sleep.For(p.closing, entry.wait) {
+		if !sleep.For(p.closing, entry.retryAfter) {
 			return admission{}
 		}
 	}
 }
 
-// welcome takes a connection's hello, answers it, and hands the connection to who
-// serves its kind.
-func (p *Port) welcome(handshake *handshake) {
-	conn, hello, err := p.hear(handshake)
+// handleHandshake reads and answers a connection's hello, and then queues the connection for Raft or for gRPC.
+func (p *Port) handleHandshake(handshake *handshake) {
+	conn, hello, err := p.readHello(handshake)
 	if err == nil {
-		err = within(p.closing, answerTimeout, handshake, func(ctx context.Context) error { return p.answer(ctx, handshake, conn, hello) })
+		err = runOrClose(p.closing, answerTimeout, handshake, func(ctx context.Context) error { return p.answerHello(ctx, handshake, conn, hello) })
 	}
-	if !p.handshakes.leave(handshake) {
+	if !p.handshakes.finish(handshake) {
 		err = errEvicted
 	}
 	if err != nil {
 		_ = handshake.Close()
-		p.options.Logger.Log(levelOf(err), "refused a connection on the cluster port", "from", HostOf(handshake.RemoteAddr().String()), "reason", Shorten(err.Error()))
+		p.options.Logger.Log(refusalLogLevel(err), "refused a connection on the cluster port", "from", HostOf(handshake.RemoteAddr().String()), "reason", Shorten(err.Error()))
 		return
 	}
-	tracked, err := p.track(conn, hello, nil)
+	tracked, err := p.trackConn(conn, hello, nil)
 	if err != nil {
 		return
 	}
-	queue := p.rpc
+	queue := p.rpcQueue
 	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT {
-		queue = p.raft
+		queue = p.raftQueue
 	}
 	queue.Offer(tracked)
 }
 
-// within does something on a connection, which it closes if that lasts too long or
-// the context ends.
-func within(ctx context.Context, limit time.Duration, conn net.Conn, do func(ctx context.Context) error) error {
+// runOrClose runs do, and closes the connection if do exceeds the timeout or the context ends.
+func runOrClose(ctx context.Context, limit time.Duration, conn net.Conn, do func(ctx context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	stop := context.AfterFunc(ctx, func() { _ = conn.Close() })
@@ -260,10 +258,11 @@ func within(ctx context.Context, limit time.Duration, conn net.Conn, do func(ctx
 	return err
 }
 
-// hear returns the hello of a handshake, and the connection behind it.
-func (p *Port) hear(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
+// readHello does the TLS handshake, if there is TLS, and reads the hello. It returns the connection to
+// use from then on.
+func (p *Port) readHello(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
 	conn, hello := handshake.Conn, &slimcppb.Hello{}
-	err := within(p.closing, helloTimeout, handshake, func(ctx context.Context) error {
+	err := runOrClose(p.closing, helloTimeout, handshake, func(ctx context.Context) error {
 		if p.options.ServerTLS == nil {
 			return readFrame(handshake, hello)
 		}
@@ -272,27 +271,28 @@ func (p *Port) hear(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
 		if err := secured.HandshakeContext(ctx); err != nil {
 			return fmt.Errorf("%w: %w", errTLS, err)
 		}
-		p.handshakes.advance(handshake, verified)
+		p.handshakes.advance(handshake, stageVerified)
 		return readFrame(conn, hello)
 	})
 	if err == nil {
-		p.handshakes.advance(handshake, greeted)
+		p.handshakes.advance(handshake, stageHelloReceived)
 	}
 	return conn, hello, err
 }
 
-// answer says whether a connection stands. The error is nil if it does.
-func (p *Port) answer(ctx context.Context, handshake *handshake, conn net.Conn, hello *slimcppb.Hello) error {
+// answerHello has the caller prove its membership, authorizes it, and sends the answer to its Hello. It
+// returns nil if the connection is accepted.
+func (p *Port) answerHello(ctx context.Context, handshake *handshake, conn net.Conn, hello *slimcppb.Hello) error {
 	own := p.options.Hello()
-	proof, err := p.challenge(conn, hello)
+	proof, err := p.challengeDialler(conn, hello)
 	if err != nil {
 		return err
 	}
-	p.handshakes.advance(handshake, verified)
-	refusal := p.judge(ctx, conn, hello, proof.index)
+	p.handshakes.advance(handshake, stageVerified)
+	refusal := p.authorizeHello(ctx, conn, hello, proof.keyIndex)
 	if refusal != nil && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT &&
 		(own.GetClusterId() == "" || hello.GetClusterId() != own.GetClusterId()) {
-		return refusal // who speaks Raft knows its cluster: a stranger is told nothing
+		return refusal // send no answer: a legitimate Raft caller would have this cluster's id
 	}
 	answer := &slimcppb.HelloAnswer{
 		Protocol: Protocol, ClusterId: own.GetClusterId(), ReplicaId: own.GetReplicaId(),
@@ -304,17 +304,17 @@ func (p *Port) answer(ctx context.Context, handshake *handshake, conn net.Conn, 
 	if refusal != nil {
 		answer.Refusal, answer.Reason = refusalOf(refusal), refusal.Error()
 	}
-	if errors.Is(refusal, ErrCertificate) { // whoever it is, it is told no more than that
+	if errors.Is(refusal, ErrCertificate) { // reveal nothing but the refusal to a caller with a wrong certificate
 		answer = &slimcppb.HelloAnswer{Protocol: Protocol, Refusal: answer.GetRefusal(), Reason: answer.GetReason()}
 	}
-	answer.Mac = proof.ofAcceptor(answer)
+	answer.Mac = proof.acceptorMAC(answer)
 	if err := writeFrame(conn, answer); err != nil {
 		return err
 	}
 	return refusal
 }
 
-func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, proved uint64) error {
+func (p *Port) authorizeHello(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, proved uint64) error {
 	switch {
 	case hello.GetProtocol() != Protocol:
 		return fmt.Errorf("%w: %d, this replica speaks %d", ErrWrongProtocol, hello.GetProtocol(), Protocol)
@@ -324,7 +324,7 @@ func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, 
 	if err := CheckNames(hello.GetClusterId(), hello.GetReplicaId(), hello.GetBootId(), hello.GetAdvertise(), hello.GetVersion(), hello.GetWantedReplicaId()); err != nil {
 		return fmt.Errorf("%w: %w", ErrWrongProtocol, err)
 	}
-	if err := p.judgeCertificate(conn, hello.GetReplicaId()); err != nil {
+	if err := p.checkCertificate(conn, hello.GetReplicaId()); err != nil {
 		return err
 	}
 	err := p.checkProof(hello.GetReplicaId(), proved)
@@ -343,9 +343,8 @@ func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, 
 	return nil
 }
 
-// judgeCertificate compares the certificate of the other side with what it says of
-// itself.
-func (p *Port) judgeCertificate(conn net.Conn, replicaID string) error {
+// checkCertificate checks that the other side's certificate belongs to the replica id that it claims.
+func (p *Port) checkCertificate(conn net.Conn, replicaID string) error {
 	secured, ok := conn.(*tls.Conn)
 	if !ok || p.options.Certificate == nil {
 		return nil
@@ -357,42 +356,41 @@ func (p *Port) judgeCertificate(conn net.Conn, replicaID string) error {
 	return p.options.Certificate(chain[0], replicaID)
 }
 
-// Dial connects to whatever replica is at an address, and says hello. The error says
-// why there is no connection; one of this package's errors if it was refused. Names
-// are resolved each time.
+// Dial connects to whatever replica is at an address, and exchanges hellos. If the replica refuses, the
+// error wraps one of this package's errors. Host names are resolved each time.
 func (p *Port) Dial(ctx context.Context, kind slimcppb.ConnectionKind, address string) (net.Conn, *slimcppb.HelloAnswer, error) {
 	return p.DialVia(ctx, kind, address, address)
 }
 
-// DialVia is Dial to one IP:PORT of those that the name in an address stands for.
+// DialVia is like Dial, but connects to via, an IP:PORT that the host name in address resolves to.
 func (p *Port) DialVia(ctx context.Context, kind slimcppb.ConnectionKind, address, via string) (net.Conn, *slimcppb.HelloAnswer, error) {
-	return p.dial(ctx, target{address, via}, p.hello(kind, ""))
+	return p.dial(ctx, dialTarget{address, via}, p.newHello(kind, ""))
 }
 
-// Ask returns who is at an address. It asks as one who belongs to no cluster, of whom
-// nothing is noted and about whom nobody is asked in turn. A refusal says who refuses,
-// too; nil: nobody answered, or nobody with a proof of membership.
+// Ask finds out which replica is at an address, and closes the connection again. It sends a Hello
+// without a cluster id, so the other side stores nothing about the caller and does not dial it in
+// return. A refusal identifies the replica too. Ask returns nil if nobody answered, or the answer had
+// no proof of membership.
 func (p *Port) Ask(ctx context.Context, address string) *slimcppb.HelloAnswer {
-	hello := p.hello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
+	hello := p.newHello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
 	hello.ClusterId = ""
-	conn, answer, err := p.dial(ctx, target{address, address}, hello)
+	conn, answer, err := p.dial(ctx, dialTarget{address, address}, hello)
 	if err == nil {
 		_ = conn.Close()
 	}
 	return answer
 }
 
-func (p *Port) hello(kind slimcppb.ConnectionKind, wanted string) *slimcppb.Hello {
+func (p *Port) newHello(kind slimcppb.ConnectionKind, wanted string) *slimcppb.Hello {
 	hello := p.options.Hello()
 	hello.Protocol, hello.Kind, hello.WantedReplicaId = Protocol, kind, wanted
 	hello.Challenge = newChallenge(p.options.Keys.Newest())
 	return hello
 }
 
-// DialReplica connects to a replica at the first of its possible addresses at which
-// it answers. They are tried dialStagger apart, so that one that swallows everything
-// does not use up the time of the others. An address proves nothing: another replica
-// there is not taken for the wanted one.
+// DialReplica connects to a replica at the first of its possible addresses at which it answers. The
+// attempts start dialStagger apart, so that an address that drops packets does not use up the time of
+// the others. An address proves nothing: another replica that answers there is not accepted.
 func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wanted string, addresses []string) (net.Conn, *slimcppb.HelloAnswer, error) {
 	if len(addresses) == 0 {
 		return nil, nil, fmt.Errorf("no address of %s is known", wanted)
@@ -406,12 +404,12 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 		err    error
 	}
 	attempts := make(chan attempt)
-	targets := p.resolved.targets(wanted, addresses)
+	targets := p.lastIPs.dialTargets(wanted, addresses)
 	for i, to := range targets {
 		go func() {
 			a := attempt{target: i}
 			if sleep.For(ctx, time.Duration(i)*dialStagger) {
-				a.conn, a.answer, a.err = p.dial(ctx, to, p.hello(kind, wanted))
+				a.conn, a.answer, a.err = p.dial(ctx, to, p.newHello(kind, wanted))
 			} else {
 				a.err = ctx.Err()
 			}
@@ -435,23 +433,23 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 		case <-ctx.Done():
 			silent := slices.Index(failures, nil)
 			failures[silent] = fmt.Errorf("no answer from %s or its name server: %w", targets[silent].address, ctx.Err())
-			return nil, nil, joinFailures(failures)
+			return nil, nil, joinDialErrors(failures)
 		}
 	}
-	return nil, nil, joinFailures(failures)
+	return nil, nil, joinDialErrors(failures)
 }
 
-func (p *Port) dial(ctx context.Context, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+func (p *Port) dial(ctx context.Context, to dialTarget, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.closing, cancel)()
-	conn, answer, err := p.reach(ctx, to, hello)
+	conn, answer, err := p.connect(ctx, to, hello)
 	switch {
 	case err == nil:
 		if wanted := hello.GetWantedReplicaId(); wanted != "" {
-			p.resolved.note(wanted, to.address, conn)
+			p.lastIPs.record(wanted, to.address, conn)
 		}
-		tracked, err := p.track(conn, nil, answer)
+		tracked, err := p.trackConn(conn, nil, answer)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -462,29 +460,29 @@ func (p *Port) dial(ctx context.Context, to target, hello *slimcppb.Hello) (net.
 	return nil, answer, err
 }
 
-// reach opens a connection and says hello.
-func (p *Port) reach(ctx context.Context, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
-	conn, err := p.options.Dial(ctx, "tcp", to.via)
+// connect opens a TCP connection and does the client's side of the handshake.
+func (p *Port) connect(ctx context.Context, to dialTarget, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+	conn, err := p.options.Dial(ctx, "tcp", to.dialAddress)
 	if err != nil {
 		return nil, nil, err
 	}
 	var secured net.Conn
 	var answer *slimcppb.HelloAnswer
-	err = within(ctx, dialTimeout, conn, func(ctx context.Context) (err error) {
-		secured, answer, err = p.introduce(ctx, conn, to, hello)
+	err = runOrClose(ctx, dialTimeout, conn, func(ctx context.Context) (err error) {
+		secured, answer, err = p.clientHandshake(ctx, conn, to, hello)
 		return err
 	})
 	if err != nil {
 		_ = conn.Close()
 		if ctx.Err() != nil {
-			err = fmt.Errorf("%s did not answer: %w", to.via, ctx.Err())
+			err = fmt.Errorf("%s did not answer: %w", to.dialAddress, ctx.Err())
 		}
 		return nil, answer, err
 	}
 	return secured, answer, nil
 }
 
-func (p *Port) introduce(ctx context.Context, conn net.Conn, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+func (p *Port) clientHandshake(ctx context.Context, conn net.Conn, to dialTarget, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
 	address := to.address
 	if p.options.ClientTLS != nil {
 		config := p.options.ClientTLS()
@@ -493,40 +491,42 @@ func (p *Port) introduce(ctx context.Context, conn net.Conn, to target, hello *s
 		}
 		config = config.Clone()
 		if config.ServerName == "" {
-			config.ServerName = nameOf(address)
+			config.ServerName = serverNameOf(address)
 		}
 		secured := tls.Client(conn, config)
 		if err := secured.HandshakeContext(ctx); err != nil {
-			return nil, nil, explainHandshake(address, err)
+			return nil, nil, explainTLSError(address, err)
 		}
 		conn = secured
 	}
-	answer, proved, err := p.greet(conn, hello)
+	answer, proved, err := p.sendHelloAndProof(conn, hello)
 	if err != nil {
-		return nil, nil, explainHello(address, p.options.ClientTLS != nil, err)
+		return nil, nil, explainHelloError(address, p.options.ClientTLS != nil, err)
 	}
-	if err := checkAnswer(answer); err != nil {
+	if err := sanitiseHelloAnswer(answer); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", address, err)
 	}
-	if answer.GetReplicaId() != "" { // only a refusal comes without
-		if err := p.judgeCertificate(conn, answer.GetReplicaId()); err != nil {
+	if answer.GetReplicaId() != "" { // only a refusal has no replica id
+		if err := p.checkCertificate(conn, answer.GetReplicaId()); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", address, err)
 		}
 	}
 	if unproven := p.checkProof(answer.GetReplicaId(), proved); unproven != nil {
-		// Whoever it is, it can neither stop this replica nor change where a member is sought.
-		err = refused(answer, address)
-		if hello.GetWantedReplicaId() != "" || hello.GetClusterId() == "" { // a member is wanted: DialReplica, Ask
+		// A peer without a proof of membership must not stop this replica or change a member's known
+		// address, so the callbacks Refused and Met are not called.
+		err = refusalError(answer, address)
+		if hello.GetWantedReplicaId() != "" || hello.GetClusterId() == "" { // the callers DialReplica and Ask require a proof of membership
 			return nil, nil, cmp.Or(err, fmt.Errorf("%s: %w", address, unproven))
 		}
 		return conn, answer, err
 	}
 	var met error
-	// Whoever has taken over an old IP address is not where the name leads.
-	if p.options.Met != nil && (to.via == address || answer.GetReplicaId() == hello.GetWantedReplicaId()) {
+	// Skip the callback Met if another replica answered at a cached IP address: Met would store the
+	// host name as that replica's address, although the name does not lead to it.
+	if p.options.Met != nil && (to.dialAddress == address || answer.GetReplicaId() == hello.GetWantedReplicaId()) {
 		met = p.options.Met(answer, address)
 	}
-	if err = refused(answer, address); err != nil {
+	if err = refusalError(answer, address); err != nil {
 		p.options.Refused(answer, err)
 	} else if met != nil {
 		err = fmt.Errorf("%s: %w", address, met)
@@ -536,8 +536,8 @@ func (p *Port) introduce(ctx context.Context, conn net.Conn, to target, hello *s
 	return conn, answer, err
 }
 
-// nameOf returns the name that a server's certificate has to hold.
-func nameOf(address string) string {
+// serverNameOf returns the host of an address, which the server's certificate must contain.
+func serverNameOf(address string) string {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return address

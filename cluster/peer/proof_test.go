@@ -46,7 +46,7 @@ func TestStalledProofKeepsNobodyOut(t *testing.T) {
 		}
 		defer conn.Close()
 		answer := &slimcppb.HelloAnswer{}
-		if err = writeFrame(conn, port.hello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")); err == nil {
+		if err = writeFrame(conn, port.newHello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")); err == nil {
 			err = readFrame(conn, answer)
 		}
 		if answer.GetChallenge() == nil {
@@ -74,11 +74,11 @@ func TestProofHoldsForOneTLSSession(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		proof, err := newExchange(conn, []byte("key"), nil, nil)
+		proof, err := newProofSession(conn, []byte("key"), nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return proof.ofDialler()
+		return proof.diallerMAC()
 	}
 	if first := prove(); bytes.Equal(first, prove()) {
 		t.Error("a proof can be relayed to another session")

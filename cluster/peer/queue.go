@@ -7,30 +7,32 @@ import (
 
 // Queue is a listener that hands out connections which were accepted elsewhere.
 type Queue struct {
-	life  context.Context
-	end   context.CancelFunc
-	conns chan net.Conn
-	addr  net.Addr
+	ctx    context.Context
+	cancel context.CancelFunc
+	conns  chan net.Conn
+	addr   net.Addr
 }
 
-// NewQueue returns a queue with room for so many connections. It also ends with the context.
-func NewQueue(ctx context.Context, addr net.Addr, room int) *Queue {
+// NewQueue returns a queue that buffers up to capacity connections. It is closed by Close, or when the
+// context ends.
+func NewQueue(ctx context.Context, addr net.Addr, capacity int) *Queue {
 	life, end := context.WithCancel(ctx)
-	return &Queue{life: life, end: end, conns: make(chan net.Conn, room), addr: addr}
+	return &Queue{ctx: life, cancel: end, conns: make(chan net.Conn, capacity), addr: addr}
 }
 
-// Put waits for room. It closes the connection if the queue ends first.
+// Put adds a connection, and blocks while the queue is full. It closes the connection if the queue is
+// closed first.
 func (q *Queue) Put(conn net.Conn) {
 	select {
 	case q.conns <- conn:
-	case <-q.life.Done():
+	case <-q.ctx.Done():
 		_ = conn.Close()
 	}
 }
 
-// Offer closes the connection if there is no room, or the queue has ended.
+// Offer adds a connection without blocking. It closes the connection if the queue is full or closed.
 func (q *Queue) Offer(conn net.Conn) {
-	if q.life.Err() == nil {
+	if q.ctx.Err() == nil {
 		select {
 		case q.conns <- conn:
 			return
@@ -40,7 +42,7 @@ func (q *Queue) Offer(conn net.Conn) {
 	_ = conn.Close()
 }
 
-// drain closes what nobody took. Nothing is put any more.
+// drain closes the connections that were never accepted. Nothing may be added any more.
 func (q *Queue) drain() {
 	for {
 		select {
@@ -52,19 +54,19 @@ func (q *Queue) drain() {
 	}
 }
 
-// Accept implements net.Listener. Its error is ErrClosed.
+// Accept implements net.Listener. It returns ErrClosed once the queue is closed.
 func (q *Queue) Accept() (net.Conn, error) {
 	select {
 	case conn := <-q.conns:
 		return conn, nil
-	case <-q.life.Done():
+	case <-q.ctx.Done():
 		return nil, ErrClosed
 	}
 }
 
-// Close ends Accept.
+// Close closes the queue, which makes Accept return.
 func (q *Queue) Close() error {
-	q.end()
+	q.cancel()
 	return nil
 }
 

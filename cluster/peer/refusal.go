@@ -6,17 +6,17 @@ import (
 	"syscall"
 )
 
-// Refuses reports whether nothing listens where a replica was: one of its addresses refuses a
-// connection, and none accepts one or stays silent until the context ends. An address that fails
-// in another way says nothing, such as a name that has gone with its container.
+// Refuses reports whether nothing listens at a replica's addresses: at least one refuses the
+// connection, and none accepts it or times out. An address that fails in another way is ignored, such
+// as a host name that was deleted together with its container.
 func (p *Port) Refuses(ctx context.Context, id string, addresses []string) bool {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	targets := p.resolved.targets(id, addresses)
+	targets := p.lastIPs.dialTargets(id, addresses)
 	results := make(chan error, len(targets))
 	for _, to := range targets {
 		go func() {
-			conn, err := p.options.Dial(ctx, "tcp", to.via)
+			conn, err := p.options.Dial(ctx, "tcp", to.dialAddress)
 			if err == nil {
 				_ = conn.Close()
 			}

@@ -7,47 +7,49 @@ import (
 	"sync"
 )
 
-// maxResolved bounds the replicas whose last address is kept.
-const maxResolved = 256
+// maxCachedIPs limits the number of replicas in a lastIPCache.
+const maxCachedIPs = 256
 
-// target is where a connection is opened.
-type target struct {
-	address string // HOST:PORT, whose host the certificate has to hold
-	via     string // what is dialled: the address, or the IP:PORT that it once stood for
+// dialTarget is one address at which to try to reach a replica.
+type dialTarget struct {
+	address     string // HOST:PORT; the replica's certificate must contain HOST
+	dialAddress string // the same as address, or an IP:PORT that it once resolved to
 }
 
-// resolved remembers at which IP address each replica answered last, so that replicas find
-// each other while the name server is down.
-type resolved struct {
-	mu   sync.Mutex
-	last map[string]target // by replica id
+// lastIPCache remembers the IP address at which each replica last answered, so that replicas find each
+// other while DNS is down.
+type lastIPCache struct {
+	mu        sync.Mutex
+	byReplica map[string]dialTarget
 }
 
-// note takes the connection over which a replica has answered.
-func (r *resolved) note(id, address string, conn net.Conn) {
+// record stores the remote IP address of a connection on which a replica has answered, if it was
+// dialled by host name.
+func (r *lastIPCache) record(id, address string, conn net.Conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	remote, isTCP := conn.RemoteAddr().(*net.TCPAddr)
 	if _, err := netip.ParseAddrPort(address); err == nil || !isTCP {
-		delete(r.last, id)
+		delete(r.byReplica, id)
 		return
 	}
-	if r.last == nil || len(r.last) >= maxResolved {
-		r.last = map[string]target{}
+	if r.byReplica == nil || len(r.byReplica) >= maxCachedIPs {
+		r.byReplica = map[string]dialTarget{}
 	}
-	r.last[id] = target{address, remote.String()}
+	r.byReplica[id] = dialTarget{address, remote.String()}
 }
 
-// targets returns what to dial for a replica. The last IP address comes second: the name server
-// has the first word, and a silent one must not use up the time.
-func (r *resolved) targets(id string, addresses []string) []target {
-	targets := make([]target, len(addresses))
+// dialTargets returns the addresses to dial for a replica, in order. The cached IP address comes
+// second: DNS takes precedence, but a DNS server that does not answer must not use up the time for the
+// dial.
+func (r *lastIPCache) dialTargets(id string, addresses []string) []dialTarget {
+	targets := make([]dialTarget, len(addresses))
 	for i, address := range addresses {
-		targets[i] = target{address, address}
+		targets[i] = dialTarget{address, address}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if last, ok := r.last[id]; ok && slices.Contains(addresses, last.address) {
+	if last, ok := r.byReplica[id]; ok && slices.Contains(addresses, last.address) {
 		targets = slices.Insert(targets, 1, last)
 	}
 	return targets

@@ -9,21 +9,20 @@ import (
 )
 
 const (
-	// maxNameBytes bounds each id, address and version in a hello and in its answer:
-	// they stand in errors, logs and the status. A host name has at most 253 bytes.
+	// maxNameBytes limits each id, address and version in a hello and in its answer, since they appear
+	// in errors, logs and the status. A host name has at most 253 bytes.
 	maxNameBytes = 512
-	// maxReasonBytes bounds a reason that another replica gives.
+	// maxReasonBytes limits a one-line text from another replica, such as the reason for a refusal.
 	maxReasonBytes = 2 << 10
-	// maxLinesBytes bounds an answer of several lines.
+	// maxLinesBytes limits a text of several lines from another replica.
 	maxLinesBytes = 8 << 10
 )
 
-// Shorten returns a text of another replica as it may stand in errors, logs and files,
-// and on a terminal: it is bounded, has one line, and changes nothing that is shown
-// beside it.
+// Shorten sanitises a text from another replica for errors, logs, files and terminals. It truncates the
+// text, makes it one line, and replaces characters that are not printable.
 func Shorten(text string) string { return shorten(text, maxReasonBytes, false) }
 
-// ShortenLines is Shorten for a text that may have several lines.
+// ShortenLines is like Shorten, but keeps line breaks and allows a longer text.
 func ShortenLines(text string) string { return shorten(text, maxLinesBytes, true) }
 
 func shorten(text string, limit int, lines bool) string {
@@ -57,8 +56,8 @@ func CheckNames(names ...string) error {
 	return nil
 }
 
-// checkAnswer also shortens the reason.
-func checkAnswer(answer *slimcppb.HelloAnswer) error {
+// sanitiseHelloAnswer validates the ids and the version in the answer to a hello, and shortens its reason.
+func sanitiseHelloAnswer(answer *slimcppb.HelloAnswer) error {
 	answer.Reason = Shorten(answer.GetReason())
 	return CheckNames(answer.GetClusterId(), answer.GetReplicaId(), answer.GetBootId(), answer.GetVersion())
 }

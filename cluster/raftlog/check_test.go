@@ -51,7 +51,7 @@ func TestGoodLogFilePasses(t *testing.T) {
 	if err := os.WriteFile(fresh, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(measure(fresh, &Size{}), measure(fresh+".missing", &Size{})); err != nil {
+	if err := errors.Join(checkAndMeasure(fresh, &Size{}), checkAndMeasure(fresh+".missing", &Size{})); err != nil {
 		t.Errorf("a new file: %v", err)
 	}
 }

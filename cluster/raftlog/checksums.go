@@ -11,18 +11,18 @@ import (
 // checksumBytes is the length of a checksum.
 const checksumBytes = 8
 
-// checksummedLogs is a log store that keeps a checksum beside each entry. Neither bbolt
-// nor the library does: an entry with a flipped bit may be another valid command,
-// and what was acknowledged would be gone without a word. It is the entry's
-// extension, which the library uses for nothing else; an entry without one was
-// written before there were checksums.
+// checksummedLogs is a log store that keeps a checksum with each entry, which neither bbolt nor the
+// Raft library does. An entry with a flipped bit may be another valid command, so an acknowledged
+// change would be lost silently. The checksum is stored in the entry's Extensions, which the library
+// does not use. An entry without one was written by a version without checksums.
 type checksummedLogs struct {
 	raft.LogStore
 }
 
 func (s checksummedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
-// StoreLogs does not change the logs, which the library reads meanwhile.
+// StoreLogs stores copies of the entries with checksums. It must not change the originals, which the
+// library reads concurrently.
 func (s checksummedLogs) StoreLogs(logs []*raft.Log) error {
 	summed := make([]*raft.Log, len(logs))
 	for i, log := range logs {
@@ -33,7 +33,7 @@ func (s checksummedLogs) StoreLogs(logs []*raft.Log) error {
 	return s.LogStore.StoreLogs(summed)
 }
 
-// GetLog returns ErrFailed for an entry that is not what was stored.
+// GetLog returns ErrFailed for an entry whose checksum or index is wrong.
 func (s checksummedLogs) GetLog(index uint64, log *raft.Log) error {
 	if err := s.LogStore.GetLog(index, log); err != nil {
 		return err
@@ -49,7 +49,7 @@ func (s checksummedLogs) GetLog(index uint64, log *raft.Log) error {
 	return nil
 }
 
-// checksum covers all that replicas agree on.
+// checksum hashes the fields of an entry that are the same on all replicas: index, term, type and data.
 func checksum(log *raft.Log) uint64 {
 	var head [17]byte
 	binary.BigEndian.PutUint64(head[:], log.Index)

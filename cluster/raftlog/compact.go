@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// minCompactBytes of a log file are not worth a compaction below.
+	// minCompactBytes is the file size below which a log file is not compacted.
 	minCompactBytes = 64 << 20
-	// compactBatch bounds a transaction of the copy.
-	compactBatch = 16 << 20
+	// compactBatchBytes limits the size of one transaction of the copy.
+	compactBatchBytes = 16 << 20
 )
 
-// compact copies a log file of which more than half is free: bbolt never gives
-// back what a long log took once (hashicorp/consul#21875). The file is not open.
-// An interrupted copy leaves the old file in place.
+// compact replaces a log file by a compacted copy if more than half of it is free, since bbolt never
+// shrinks a file (hashicorp/consul#21875). The file must not be open. An interrupted copy leaves the
+// old file in place.
 func compact(path string, minimum int64, logger hclog.Logger) error {
 	info, err := os.Stat(path)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() < minimum {
@@ -35,7 +35,7 @@ func compact(path string, minimum int64, logger hclog.Logger) error {
 	if err := os.Remove(copied); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	done, err := copyLog(copied, path)
+	done, err := copyIfMostlyFree(copied, path)
 	if err != nil || !done {
 		return errors.Join(err, os.RemoveAll(copied))
 	}
@@ -49,12 +49,12 @@ func compact(path string, minimum int64, logger hclog.Logger) error {
 	return err
 }
 
-// copyLog reports whether it made a copy: it does if more than half of the file is
-// free.
-func copyLog(to, from string) (done bool, err error) {
+// copyIfMostlyFree makes a compacted copy of a log file if more than half of it is free, and reports
+// whether it did.
+func copyIfMostlyFree(to, from string) (done bool, err error) {
 	defer func() {
-		if reason := recover(); reason != nil { // bbolt's, over some damages
-			done, err = false, damaged(from, reason)
+		if reason := recover(); reason != nil { // bbolt panics on some kinds of damage
+			done, err = false, damagedFileError(from, reason)
 		}
 	}()
 	options := *boltOptions()
@@ -76,12 +76,12 @@ func copyLog(to, from string) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	err = bbolt.Compact(target, source, compactBatch)
+	err = bbolt.Compact(target, source, compactBatchBytes)
 	return err == nil, errors.Join(err, target.Sync(), target.Close())
 }
 
-// boltOptions of the log file. The list of free pages grows with the log's
-// history; written on each append it has stopped clusters (hashicorp/consul#5181).
+// boltOptions returns the bbolt options of the log file. The list of free pages is not synced: it grows
+// with the log's history, and writing it on each append has stalled clusters (hashicorp/consul#5181).
 func boltOptions() *bbolt.Options {
 	return &bbolt.Options{
 		Timeout:        lockTimeout,

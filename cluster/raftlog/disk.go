@@ -11,69 +11,69 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Disk is how the disk below the log is doing. A replica whose disk is full answers
-// heartbeats like a good one.
+// Disk tracks the health of the disk that has the log. That is needed because a replica whose disk is
+// full still answers heartbeats like a healthy one.
 type Disk struct {
-	mu       sync.Mutex
-	problem  error     // of the last write to the log; nil: it succeeded
-	progress time.Time // the log or the snapshot grew, or was opened
+	mu           sync.Mutex
+	lastWriteErr error     // nil if the last write to the log succeeded
+	lastWriteAt  time.Time // when the log was opened or grew, or a snapshot was begun
 
-	installed moment // the last snapshot was begun
-	moved     moment // a part of a snapshot was written, or read into the state
-	written   moment // the newest snapshot was complete
+	snapshotBegunAt    atomicTime
+	snapshotProgressAt atomicTime // when part of a snapshot was last written, or read into the state
+	snapshotDoneAt     atomicTime // when the newest snapshot was completed
 }
 
-// moment is a time that several goroutines use. It is the zero time until it is set.
-type moment struct{ at atomic.Pointer[time.Time] }
+// atomicTime is a time that is safe for concurrent use. It is the zero time until it is set.
+type atomicTime struct{ at atomic.Pointer[time.Time] }
 
-func (m *moment) set(at time.Time) { m.at.Store(&at) }
-func (m *moment) get() time.Time   { return *cmp.Or(m.at.Load(), &time.Time{}) }
+func (m *atomicTime) set(at time.Time) { m.at.Store(&at) }
+func (m *atomicTime) get() time.Time   { return *cmp.Or(m.at.Load(), &time.Time{}) }
 
-func (d *Disk) wrote(err error) {
+func (d *Disk) recordWrite(err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.problem = err
+	d.lastWriteErr = err
 	if err == nil {
-		d.progress = time.Now()
+		d.lastWriteAt = time.Now()
 	}
 }
 
-func (d *Disk) snapshotBegun() {
+func (d *Disk) recordSnapshotBegun() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.progress = time.Now()
-	d.installed.set(d.progress)
+	d.lastWriteAt = time.Now()
+	d.snapshotBegunAt.set(d.lastWriteAt)
 }
 
-// Report says what is wrong with the disk, "" if nothing is, and for how long nothing
-// was written; negative: there is no disk.
+// Report returns why the last write to the log failed, or "" if it succeeded, and for how long nothing
+// has been written. idle is negative if there is no disk.
 func (d *Disk) Report() (problem string, idle time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.problem != nil {
-		problem = "its log cannot be written: " + d.problem.Error()
+	if d.lastWriteErr != nil {
+		problem = "its log cannot be written: " + d.lastWriteErr.Error()
 	}
-	if d.progress.IsZero() {
+	if d.lastWriteAt.IsZero() {
 		return problem, -1
 	}
-	return problem, time.Since(d.progress)
+	return problem, time.Since(d.lastWriteAt)
 }
 
-// SinceSnapshot is how long ago this process began to write a snapshot; very long if
-// it did not yet.
-func (d *Disk) SinceSnapshot() time.Duration { return time.Since(d.installed.get()) }
+// SinceSnapshot returns how long ago this process last began to write a snapshot. It is very long if it
+// never did.
+func (d *Disk) SinceSnapshot() time.Duration { return time.Since(d.snapshotBegunAt.get()) }
 
-// SnapshotMoved notes that a snapshot is on its way.
-func (d *Disk) SnapshotMoved() { d.moved.set(time.Now()) }
+// SnapshotMoved records progress on a snapshot: part of one has just been written or read.
+func (d *Disk) SnapshotMoved() { d.snapshotProgressAt.set(time.Now()) }
 
-// SnapshotWritten is when the newest snapshot was complete; zero: there is none.
-func (d *Disk) SnapshotWritten() time.Time { return d.written.get() }
+// SnapshotWritten returns when the newest snapshot was completed, or the zero time if there is none.
+func (d *Disk) SnapshotWritten() time.Time { return d.snapshotDoneAt.get() }
 
-// SinceSnapshotBytes is how long ago a part of a snapshot was written or read; very
-// long if none was yet.
-func (d *Disk) SinceSnapshotBytes() time.Duration { return time.Since(d.moved.get()) }
+// SinceSnapshotBytes returns how long ago part of a snapshot was last written or read. It is very long
+// if none was yet.
+func (d *Disk) SinceSnapshotBytes() time.Duration { return time.Since(d.snapshotProgressAt.get()) }
 
-// instrumentedSnapshots is a snapshot store that notes when a snapshot was begun.
+// instrumentedSnapshots is a snapshot store that records the progress of snapshots in a Disk.
 type instrumentedSnapshots struct {
 	raft.SnapshotStore
 	disk *Disk
@@ -84,13 +84,13 @@ func (s instrumentedSnapshots) Create(version raft.SnapshotVersion, index, term 
 ) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(version, index, term, configuration, configurationIndex, transport)
 	if err == nil {
-		s.disk.snapshotBegun()
+		s.disk.recordSnapshotBegun()
 		sink = instrumentedSink{SnapshotSink: sink, disk: s.disk}
 	}
 	return sink, err
 }
 
-// instrumentedSink is a snapshot that is written part by part.
+// instrumentedSink is a snapshot sink that records each write, and the completion, in a Disk.
 type instrumentedSink struct {
 	raft.SnapshotSink
 	disk *Disk
@@ -105,14 +105,14 @@ func (s instrumentedSink) Write(p []byte) (int, error) {
 func (s instrumentedSink) Close() error {
 	err := s.SnapshotSink.Close()
 	if err == nil {
-		s.disk.written.set(time.Now())
+		s.disk.snapshotDoneAt.set(time.Now())
 	}
 	return err
 }
 
-// snapshotTime is when a snapshot was begun, by the id that the library gives it: term,
-// index and the time in milliseconds. It is zero if it cannot be read.
-func snapshotTime(id string) time.Time {
+// snapshotTimeFromID returns when a snapshot was begun, from the id that the library gives it: term, index
+// and the time in milliseconds. It returns the zero time if the id cannot be parsed.
+func snapshotTimeFromID(id string) time.Time {
 	ms, err := strconv.ParseInt(id[strings.LastIndexByte(id, '-')+1:], 10, 64)
 	if err != nil {
 		return time.Time{}

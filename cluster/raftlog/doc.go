@@ -1,5 +1,5 @@
-// Package raftlog keeps a replica's Raft log, term and vote in one file, and knows how
-// that file and its disk are doing.
+// Package raftlog keeps a replica's Raft log, term and vote in one file, and tracks the size of the log
+// and the health of its disk.
 //
 // A file is checked before bbolt maps it into memory, and compacted while it is closed.
 // Each entry has a checksum. Writes are watched: one that hangs or fails is reported,

@@ -9,10 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// MemorySnapshots is the snapshot store of a replica in memory. Nobody reads the
-// snapshots that shorten its log, so they are dropped. The library reads a restored
-// one, though, and ends the process if it cannot: while a restore is under way what
-// is written is kept.
+// MemorySnapshots is the snapshot store of a replica without a disk. It discards the snapshots that
+// only compact the log, since nobody reads them. During a restore it keeps what is written, since the
+// library reads a restored snapshot back, and ends the process if it cannot.
 type MemorySnapshots struct {
 	mu        sync.Mutex
 	restoring bool
@@ -22,12 +21,12 @@ type MemorySnapshots struct {
 // memorySnapshot is a snapshot in memory. Its content is complete when the library
 // opens it.
 type memorySnapshot struct {
-	meta    raft.SnapshotMeta
-	keep    bool
-	content bytes.Buffer
+	meta        raft.SnapshotMeta
+	keepContent bool
+	content     bytes.Buffer
 }
 
-// KeepRestored has the snapshots that are written from now on kept, or no longer.
+// KeepRestored sets whether the snapshots written from now on are kept, and discards those kept so far.
 func (s *MemorySnapshots) KeepRestored(keep bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,7 +38,7 @@ func (s *MemorySnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	configurationIndex uint64, _ raft.Transport) (raft.SnapshotSink, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	snapshot := &memorySnapshot{keep: s.restoring, meta: raft.SnapshotMeta{
+	snapshot := &memorySnapshot{keepContent: s.restoring, meta: raft.SnapshotMeta{
 		Version: version, ID: fmt.Sprintf("%d-%d", term, index), Index: index, Term: term,
 		Configuration: configuration, ConfigurationIndex: configurationIndex,
 	}}
@@ -49,7 +48,7 @@ func (s *MemorySnapshots) Create(version raft.SnapshotVersion, index, term uint6
 	return snapshot, nil
 }
 
-// List implements raft.SnapshotStore. There are none to start from.
+// List implements raft.SnapshotStore. It is always empty, since no snapshot survives a restart.
 func (s *MemorySnapshots) List() ([]*raft.SnapshotMeta, error) { return nil, nil }
 
 // Open implements raft.SnapshotStore.
@@ -70,7 +69,7 @@ func (s *memorySnapshot) ID() string { return s.meta.ID }
 
 // Write implements raft.SnapshotSink.
 func (s *memorySnapshot) Write(p []byte) (int, error) {
-	if s.keep {
+	if s.keepContent {
 		return s.content.Write(p)
 	}
 	return len(p), nil

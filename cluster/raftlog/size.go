@@ -8,26 +8,27 @@ import (
 )
 
 const (
-	// spanBytes of consecutive entries are counted together.
+	// spanBytes is the size at which a span, a run of consecutive log entries, is full. Sizes are
+	// tracked per span, not per entry.
 	spanBytes = 128 << 10
-	// EntryOverheadBytes is what an entry needs beside its data.
+	// EntryOverheadBytes is the size that is counted for an entry in addition to its data.
 	EntryOverheadBytes = 128
 )
 
-// span is a run of consecutive entries.
-type span struct{ first, last, bytes uint64 }
+// entrySpan is a run of consecutive log entries: its first and last index, and its total size.
+type entrySpan struct{ first, last, bytes uint64 }
 
-// Size knows how many bytes the entries of a log have, and how many of the newest
-// entries fit into a number of bytes. The library bounds the log by the number of its
-// entries only, and an entry has between 60 bytes and several MiB.
+// Size tracks the total bytes of a log's entries, and how many of the newest entries fit into a given
+// size. The library limits the log only by the number of entries, and an entry has between 60 bytes and
+// several MiB.
 type Size struct {
 	mu    sync.Mutex
-	spans []span // in the order of their entries
+	spans []entrySpan // in the order of their entries
 	total uint64
 }
 
-// add counts an entry behind all others. One that is stored again counts again, which
-// is never too little.
+// add counts an entry that was appended. An entry that is stored again is counted again, so the total
+// is never too low.
 func (s *Size) add(index, bytes uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -39,15 +40,15 @@ func (s *Size) add(index, bytes uint64) {
 			return
 		}
 	}
-	s.spans = append(s.spans, span{first: index, last: index, bytes: bytes})
+	s.spans = append(s.spans, entrySpan{first: index, last: index, bytes: bytes})
 }
 
-// remove takes entries from the beginning or the end, both bounds included. Of a span
-// that is cut the bytes are divided evenly.
+// remove subtracts the entries in [from, to], which are at the beginning or the end of the log. For a
+// span that is partly removed, it assumes that all entries have the same size.
 func (s *Size) remove(from, to uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	kept := make([]span, 0, len(s.spans))
+	kept := make([]entrySpan, 0, len(s.spans))
 	total := uint64(0)
 	for _, span := range s.spans {
 		rest := span
@@ -75,8 +76,8 @@ func (s *Size) Bytes() uint64 {
 	return s.total
 }
 
-// Fitting returns how many of the newest entries have at most so many bytes, to a
-// span; at least 1.
+// Fitting returns how many of the newest entries fit into the given bytes, rounded down to whole spans,
+// and at least 1.
 func (s *Size) Fitting(bytes uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -93,15 +94,15 @@ func (s *Size) Fitting(bytes uint64) uint64 {
 // sizedLogs is a log store whose bytes are counted.
 type sizedLogs struct {
 	raft.LogStore
-	size  *Size
-	wrote func(error) // is told the outcome of each write
+	size    *Size
+	onWrite func(error) // called with the result of each write
 }
 
 func (s sizedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
 
 func (s sizedLogs) StoreLogs(logs []*raft.Log) error {
 	err := s.LogStore.StoreLogs(logs)
-	s.wrote(err)
+	s.onWrite(err)
 	if err == nil {
 		for _, log := range logs {
 			s.size.add(log.Index, uint64(len(log.Data)+len(log.Extensions)+EntryOverheadBytes))

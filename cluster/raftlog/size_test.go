@@ -89,7 +89,7 @@ func TestSizeOfAFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	var read Size
-	if err := measure(path, &read); err != nil {
+	if err := checkAndMeasure(path, &read); err != nil {
 		t.Fatal(err)
 	}
 	written := s.Size.Bytes()

@@ -22,11 +22,12 @@ var (
 // FileName is the log's name in a data directory.
 const FileName = "raft.db"
 
-// lockTimeout bounds the wait for bbolt's own file lock. The directory's lock is held
-// by then, so nobody should hold it.
+// lockTimeout is the timeout for bbolt's own file lock. The data directory's lock is held by then, so
+// no other process should hold the file lock.
 const lockTimeout = time.Second
 
-// Store is an open log. Logs keeps checksums and counts bytes.
+// Store is an open Raft log with its stable store, which has the term and the vote. Its Logs field adds
+// checksums to the entries, and counts their bytes.
 type Store struct {
 	Logs   raft.LogStore
 	Stable raft.StableStore
@@ -35,18 +36,18 @@ type Store struct {
 	close  func() error
 }
 
-// NewMemory returns a log that nothing survives.
+// NewMemory returns a Store that keeps everything in memory.
 func NewMemory() *Store {
 	memory := raft.NewInmemStore()
 	size := &Size{}
 	return &Store{
-		Logs: sizedLogs{LogStore: memory, size: size, wrote: func(error) {}}, Stable: memory, Size: size,
+		Logs: sizedLogs{LogStore: memory, size: size, onWrite: func(error) {}}, Stable: memory, Size: size,
 		close: func() error { return nil },
 	}
 }
 
-// Open compacts and opens a log file, or makes one. size is what Check has found. The
-// errors are ErrOpen and ErrFailed.
+// Open compacts and opens a log file, or creates one. size is the result of Check. The errors are
+// ErrOpen and ErrFailed.
 func Open(path string, size *Size, logger hclog.Logger) (*Store, error) {
 	if err := compact(path, minCompactBytes, logger); err != nil {
 		return nil, fmt.Errorf("%w: compact %s: %w", ErrOpen, path, err)
@@ -54,7 +55,7 @@ func Open(path string, size *Size, logger hclog.Logger) (*Store, error) {
 	return openStore(path, size, false)
 }
 
-// OpenChecked opens a log file that was checked as it is; see Check.
+// OpenChecked opens a log file without compacting it. The file must have passed Check.
 func OpenChecked(path string, readOnly bool) (*Store, error) {
 	return openStore(path, &Size{}, readOnly)
 }
@@ -67,27 +68,27 @@ func openStore(path string, size *Size, readOnly bool) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{Stable: bolt, Size: size, close: bolt.Close}
-	s.Disk.progress = time.Now()
-	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: bolt, size: size, wrote: s.Disk.wrote}}
+	s.Disk.lastWriteAt = time.Now()
+	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: bolt, size: size, onWrite: s.Disk.recordWrite}}
 	return s, nil
 }
 
 // Close closes the file. The log must not be in use any more.
 func (s *Store) Close() error { return s.close() }
 
-// Snapshots returns a snapshot store whose writes the disk's health takes into account.
+// Snapshots wraps a snapshot store so that its writes are recorded in s.Disk.
 func (s *Store) Snapshots(files raft.SnapshotStore) raft.SnapshotStore {
-	if list, err := files.List(); err == nil && len(list) > 0 { // the newest first; an error comes again where it counts
-		s.Disk.written.set(snapshotTime(list[0].ID))
+	if list, err := files.List(); err == nil && len(list) > 0 { // Ignore an error, which Raft gets again when it lists them. The newest is first.
+		s.Disk.snapshotDoneAt.set(snapshotTimeFromID(list[0].ID))
 	}
 	return instrumentedSnapshots{SnapshotStore: files, disk: &s.Disk}
 }
 
-// openBolt opens a log file. bbolt panics over some damages.
+// openBolt opens a log file, and turns the panic that bbolt raises on some kinds of damage into an error.
 func openBolt(path string, options *bbolt.Options) (bolt *raftboltdb.BoltStore, err error) {
 	defer func() {
 		if reason := recover(); reason != nil {
-			bolt, err = nil, damaged(path, reason)
+			bolt, err = nil, damagedFileError(path, reason)
 		}
 	}()
 	bolt, err = raftboltdb.New(raftboltdb.Options{Path: path, BoltOptions: options})

@@ -1,2 +1,2 @@
-// Package snapshotfile keeps saved states in files.
+// Package snapshotfile writes and verifies the files of saved snapshots.
 package snapshotfile

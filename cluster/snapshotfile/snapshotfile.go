@@ -14,25 +14,26 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// Write makes the file at path out of what write writes, and says what it holds.
-// The file is complete, checked and durable, or it is what it was before: it is
-// written beside its place under a name that nobody can guess, and moved there at the
-// end, over a link and never through one. What is there and is no regular file, such as
-// a pipe, is written to, and so is an open file of a process, such as /proc/self/fd/3.
+// Write stores the snapshot that write produces at path, and returns its description. Afterwards the
+// file is complete, verified and durable, or else unchanged. The snapshot is written under an
+// unguessable name in the same directory, and renamed at the end, which replaces a symbolic link
+// instead of following it. If path is not a regular file, such as a pipe, or is a process's open file,
+// such as /proc/self/fd/3, Write writes to it directly.
 func Write(path string, write func(io.Writer) error) (info fsm.SnapshotInfo, err error) {
 	if there, err := os.Stat(path); err == nil && (!there.Mode().IsRegular() || isDescriptor(path)) {
-		return writeThrough(path, write)
+		return writeInPlace(path, write)
 	}
 	err = durable.Replace(path, func(file *os.File) (err error) {
-		info, err = fill(file, write)
+		info, err = writeAndVerify(file, write)
 		return err
 	})
 	return info, err
 }
 
-// isDescriptor reports whether a path is one of the links by which Linux names the open
-// files of a process. No file can be made beside them, and in /dev none may take their
-// place: every later process would write to it.
+// isDescriptor reports whether a path is one of the symbolic links by which Linux names the open files
+// of a process, such as /proc/self/fd/3. Such a path must be written in place: no temporary file can be
+// created beside it, and a file that replaced a link in /dev would receive the output of every later
+// process.
 func isDescriptor(path string) bool {
 	info, err := os.Lstat(path)
 	if err != nil || info.Mode()&fs.ModeSymlink == 0 {
@@ -45,8 +46,8 @@ func isDescriptor(path string) bool {
 	return err == nil && (folder == "/dev" || strings.HasPrefix(folder, "/proc/"))
 }
 
-func writeThrough(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0) // behind what is in the open file already
+func writeInPlace(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, 0) // append, since the open file may already have content
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
@@ -54,27 +55,27 @@ func writeThrough(path string, write func(io.Writer) error) (fsm.SnapshotInfo, e
 	return info, errors.Join(err, file.Close())
 }
 
-// WriteTo passes on what write writes, checks it meanwhile, and says what it holds.
-// After an error a part of it may have been passed on.
+// WriteTo copies the snapshot that write produces to out, verifies it meanwhile, and returns its
+// description. After an error, part of it may have been written.
 func WriteTo(out io.Writer, write func(io.Writer) error) (info fsm.SnapshotInfo, damage error) {
 	copied, tee := io.Pipe()
-	var judging sync.WaitGroup
-	judging.Go(func() {
+	var verifying sync.WaitGroup
+	verifying.Go(func() {
 		info, damage = inspectBackup(copied)
-		_, _ = io.Copy(io.Discard, copied) // what is wrong must not hold up the writer
+		_, _ = io.Copy(io.Discard, copied) // drain the rest, so that a damaged snapshot does not block the writer
 	})
 	err := write(io.MultiWriter(out, tee))
-	_ = tee.CloseWithError(err) // nil: the end
-	judging.Wait()
+	_ = tee.CloseWithError(err) // a nil error signals EOF
+	verifying.Wait()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
 	return info, damage
 }
 
-// fill writes a snapshot and reads it back: what cannot be restored must not pass
-// for a backup.
-func fill(file *os.File, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
+// writeAndVerify writes a snapshot and reads it back, so that a file that cannot be restored is not
+// mistaken for a backup.
+func writeAndVerify(file *os.File, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
 	if err := write(file); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
@@ -84,8 +85,8 @@ func fill(file *os.File, write func(io.Writer) error) (fsm.SnapshotInfo, error) 
 	return inspectBackup(file)
 }
 
-// inspectBackup also accepts an undamaged snapshot of a newer schema. A backup job must go on
-// when the cluster is upgraded before it.
+// inspectBackup verifies a snapshot like fsm.InspectSnapshot, but also accepts an undamaged one of a
+// newer schema. A backup job must keep working when the cluster is upgraded before the job's binary.
 func inspectBackup(r io.Reader) (fsm.SnapshotInfo, error) {
 	info, err := fsm.InspectSnapshot(r)
 	if info.Schema > fsm.SchemaVersion {
@@ -94,13 +95,13 @@ func inspectBackup(r io.Reader) (fsm.SnapshotInfo, error) {
 	return info, err
 }
 
-// Inspect reads and checks the file at path, and says what it holds.
+// Inspect reads and verifies the snapshot file at path, and returns its description.
 func Inspect(path string) (fsm.SnapshotInfo, error) {
 	file, err := os.Open(path)
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer file.Close() // nothing was written
+	defer file.Close() // Ignore the error: the file was only read.
 	info, err := fsm.InspectSnapshot(file)
 	if err != nil {
 		return fsm.SnapshotInfo{}, fmt.Errorf("%s: %w", path, err)

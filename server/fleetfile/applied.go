@@ -12,11 +12,12 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// completed returns what a file stands for. Where "topology apply" has made the active
-// document, a file without a topology has no opinion on the sections that it leaves at their
-// defaults: it neither differs in them nor resets them. Any other file is the whole document.
-func (p *Publisher) completed(view *fsm.View, file *slimcppb.FleetConfig) *slimcppb.FleetConfig {
-	if fsm.FileTopology(file) || view.FleetRevision() == 0 || p.fromFile(view, file) {
+// effectiveConfig returns the whole fleet configuration that a file stands for. Usually that is the
+// file's own content. But if "topology apply" made the active configuration and the file has no
+// topology, each section that the file leaves at its default is taken from the active configuration. So
+// the file neither resets such a section, nor counts as differing in it.
+func (p *Publisher) effectiveConfig(view *fsm.View, file *slimcppb.FleetConfig) *slimcppb.FleetConfig {
+	if fsm.FileTopology(file) || view.FleetRevision() == 0 || p.activeCameFromFile(view, file) {
 		return file
 	}
 	whole, own := fleetdoc.WithMarkers(view.Fleet()), file.ProtoReflect()
@@ -32,9 +33,10 @@ func (p *Publisher) completed(view *fsm.View, file *slimcppb.FleetConfig) *slimc
 	return whole
 }
 
-// logKept names the sections in which a changed file is not followed. If it changes nothing else,
-// its author has probably meant to reset one of them.
-func (p *Publisher) logKept(sections []string, changes bool) {
+// logKeptSections logs the sections that keep their active values although a changed file leaves them
+// at their defaults. It warns if the file changes nothing else, since its author then probably meant to
+// reset one of them.
+func (p *Publisher) logKeptSections(sections []string, changes bool) {
 	if len(sections) == 0 {
 		return
 	}
@@ -45,20 +47,22 @@ func (p *Publisher) logKept(sections []string, changes bool) {
 	p.logger.Log(level, "sections that the changed file leaves at their defaults stay as they are: reset them with slim-cp topology apply", "sections", sections)
 }
 
-// fromFile reports whether the active document is one that some replica's file has presented.
-// Its secrets may be spelled as in the given file: "keep", or with a group that was removed since.
-func (p *Publisher) fromFile(view *fsm.View, file *slimcppb.FleetConfig) bool {
+// activeCameFromFile reports whether the active configuration was submitted from some replica's file,
+// by comparing its hash with those of the submitted files. It hashes the configuration twice: with its
+// decrypted secrets, and with the secrets as the given file has them, which may be "keep", or include a
+// group that was removed since.
+func (p *Publisher) activeCameFromFile(view *fsm.View, file *slimcppb.FleetConfig) bool {
 	plain := proto.CloneOf(view.Fleet())
 	for _, secret := range plain.GetSecrets() {
-		// Without the key no fingerprint matches, and so nothing is reset.
+		// Ignore a failed decryption: no file's hash matches then, and so no section is reset.
 		for ; secret != nil; secret = secret.GetOld() {
 			secret.Secret, _ = p.keys.Decrypt(secret)
 			secret.KeyId = ""
 		}
 	}
-	active := [][]byte{fingerprint(plain)}
+	active := [][]byte{configFingerprint(plain)}
 	if plain.Secrets = file.GetSecrets(); len(plain.Secrets) > 0 {
-		active = append(active, fingerprint(plain))
+		active = append(active, configFingerprint(plain))
 	}
 	for replica := range view.Replicas() {
 		if !replica.Removed && slices.ContainsFunc(active, func(sum []byte) bool { return bytes.Equal(replica.Fingerprint, sum) }) {

@@ -1,4 +1,4 @@
-// Package fleetfile presents what a replica's configuration file says of the fleet to the
-// cluster: when the replica starts with a file that has changed, and when an operator
-// asks for it. What would take too much away waits until it is confirmed (protocol T2).
+// Package fleetfile submits the fleet-wide settings in a replica's configuration file, such as the
+// topology, to the cluster. It does so when the replica starts with a changed file, and when an
+// operator requests a reload. A destructive change stays pending until it is confirmed (protocol T2).
 package fleetfile

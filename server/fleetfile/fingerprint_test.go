@@ -27,7 +27,7 @@ func TestUnchangedFileKeepsItsFingerprint(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := hex.EncodeToString(fingerprint(fleet)[:8]); got != want {
+		if got := hex.EncodeToString(configFingerprint(fleet)[:8]); got != want {
 			t.Errorf("the fingerprint of %q is %s, not %s", file, got, want)
 		}
 	}

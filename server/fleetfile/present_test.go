@@ -27,7 +27,7 @@ func TestRecordedReplicaIsStillNew(t *testing.T) {
 	if note := two.Note(); note != "the active fleet configuration differs from this replica's file: topology (update the file and send SIGHUP, or make it active with slim-cp topology apply)" {
 		t.Errorf("note %q", note)
 	}
-	if err := two.start(t.Context()); err != nil {
+	if err := two.submitAtStart(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	s.wantProposals(0)
@@ -42,7 +42,7 @@ func TestPresentingWaitsForALeader(t *testing.T) {
 		s := newState(t)
 		r := s.boot("one", none)
 		s.wantProposals(1)
-		r.wanted = fleetOf(t, other)
+		r.fileConfig = fleetOf(t, other)
 		s.failing, s.until = cluster.ErrNoLeader, time.Now().Add(5*time.Second)
 		if err := r.Present(t.Context()); err != nil {
 			t.Fatal(err)

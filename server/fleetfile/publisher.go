@@ -27,117 +27,118 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// presentTimeout bounds each step of presenting the file to the cluster.
-const presentTimeout = 15 * time.Second
+// submitTimeout is the timeout of each step of submitting the file to the cluster.
+const submitTimeout = 15 * time.Second
 
-// presentPause is the wait before the file is presented again.
-const presentPause = time.Second
+// submitRetryInterval is the interval between two attempts to submit the file.
+const submitRetryInterval = time.Second
 
 // Replica is what a Publisher needs of a replica.
 type Replica interface {
 	ReplicaID() string
-	// Read is linearizable: without a leader it fails.
+	// Read returns a linearizable view of the state. It fails without a leader.
 	Read(ctx context.Context) (*fsm.View, error)
 	View() *fsm.View
 	Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error)
 }
 
-// Publisher keeps what this replica's file says of the fleet and what is active
-// in the cluster apart (protocol T2). The file is presented only when it has
-// changed: neither a restart nor SIGHUP must undo what was applied since.
+// Publisher submits the fleet configuration of this replica's file to the cluster, and tracks how it
+// differs from the active one (protocol T2). It submits the file only when it has changed, so that
+// neither a restart nor SIGHUP undoes what an operator has applied since the last submission.
 type Publisher struct {
-	// Audit is the file of changes, nil if there is none. Set it before the first call.
+	// Audit is the logger of the audit file for changes, or nil if there is none. Set it before the first call.
 	Audit hclog.Logger
 
-	state  Replica
-	keys   keyring.Keyring
-	logger hclog.Logger
-	load   func() (*config.Config, error) // reads the file
+	replica  Replica
+	keys     keyring.Keyring
+	logger   hclog.Logger
+	loadFile func() (*config.Config, error) // reads the file
 
-	mu        sync.Mutex
-	wanted    *slimcppb.FleetConfig // by the file as it was read last
-	reloading bool                  // wanted and the active document change, one after the other
-	compared  uint64                // revision of the active document that was compared last
-	differs   bool                  // in the way in which nodes register
-	// pending is why the file is not active, pendingUntil what it waits for, and
-	// pendingAuth how nodes registered when it was read.
-	pending      []string
-	pendingUntil string
-	pendingAuth  string
-	// waitsForSchema: Resume is to present the file.
+	mu               sync.Mutex
+	fileConfig       *slimcppb.FleetConfig // from the file as it was last read
+	reloading        bool                  // true while fileConfig is new and its activation is not finished
+	comparedRevision uint64                // the revision of the active configuration that the file was last compared with
+	authDiffers      bool                  // the file's registration_auth is not the active one
+	// A pending file has changed, but is not active. pendingReasons is why, pendingCondition what must
+	// happen to activate it, and authWhenPending the registration_auth that was active when it became
+	// pending.
+	pendingReasons   []string
+	pendingCondition string
+	authWhenPending  string
+	// waitsForSchema is true if the file waits for a newer schema, so that Resume submits it.
 	waitsForSchema bool
 }
 
-// New returns a publisher that has presented nothing. load reads the file again.
+// New returns a publisher that has submitted nothing yet. load reads the file again.
 func New(state Replica, keys keyring.Keyring, settings *config.Config, load func() (*config.Config, error), logger hclog.Logger) *Publisher {
-	return &Publisher{state: state, keys: keys, logger: logger, load: load, wanted: fleetconfig.FromSettings(settings)}
+	return &Publisher{replica: state, keys: keys, logger: logger, loadFile: load, fileConfig: fleetconfig.FromSettings(settings)}
 }
 
-// start presents the file if it is not the one that this replica presented last.
-// A replica that is new presents it only to a cluster without a fleet
-// configuration.
-func (p *Publisher) start(ctx context.Context) error {
-	view, err := p.read(ctx)
+// submitAtStart submits the file, unless it is the one that this replica submitted last. A new
+// replica's file becomes active only if the cluster has no fleet configuration; otherwise only the
+// file's hash is stored.
+func (p *Publisher) submitAtStart(ctx context.Context) error {
+	view, err := p.readState(ctx)
 	if err != nil {
 		return err
 	}
-	wanted := p.file()
-	record, known := view.Replica(p.state.ReplicaID())
-	// The record alone says only that the replica has started.
+	wanted := p.currentFileConfig()
+	record, known := view.Replica(p.replica.ReplicaID())
+	// That the state knows this replica shows only that it has started, not that it has submitted a file.
 	presented := known && record.Presented()
 	switch {
-	case p.unchanged(view, wanted):
+	case p.alreadySubmitted(view, wanted):
 		return nil
 	case presented || view.FleetRevision() == 0:
 		err := p.activate(ctx, view, wanted, "start")
-		// Without any active configuration nodes would register without authentication.
+		// Keep starting with a file that could not be activated only if that is safe: without any
+		// active configuration, nodes would register without authentication.
 		if errors.Is(err, errPending) && (view.FleetRevision() > 0 || wanted.GetRegistrationAuth() == fsm.NoAuth) {
 			p.logger.Error("the changed configuration file is not active: confirm it, or restore the file", "reason", err)
 			return nil
 		}
 		return err
 	}
-	return p.propose(ctx, view, &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}, "start")
+	return p.propose(ctx, view, &slimcppb.SetFleetConfig{Fingerprint: configFingerprint(wanted)}, "start")
 }
 
-// unchanged reports whether a file is the one that this replica presented last.
-func (p *Publisher) unchanged(view *fsm.View, wanted *slimcppb.FleetConfig) bool {
-	record, known := view.Replica(p.state.ReplicaID())
-	return known && record.Presented() && bytes.Equal(record.Fingerprint, fingerprint(wanted))
+// alreadySubmitted reports whether a file is the one that this replica submitted last.
+func (p *Publisher) alreadySubmitted(view *fsm.View, wanted *slimcppb.FleetConfig) bool {
+	record, known := view.Replica(p.replica.ReplicaID())
+	return known && record.Presented() && bytes.Equal(record.Fingerprint, configFingerprint(wanted))
 }
 
-// Present presents the file if it is not the one that this replica presented last. A
-// leader may be gone for a while. It returns nil too when the context has ended.
+// Present submits the file, unless it is the one that this replica submitted last. It retries after
+// transient errors, such as a missing leader. It also returns nil if the context ends.
 func (p *Publisher) Present(ctx context.Context) error {
 	for {
-		err := p.start(ctx)
+		err := p.submitAtStart(ctx)
 		if err == nil || ctx.Err() != nil {
 			return nil
 		}
-		if !passes(err) {
+		if !isTransient(err) {
 			return err
 		}
 		p.logger.Warn("could not submit the configuration file yet, retrying", "error", err)
-		if !sleep.For(ctx, presentPause) {
+		if !sleep.For(ctx, submitRetryInterval) {
 			return nil
 		}
 	}
 }
 
-// passes reports whether an error may be gone at the next attempt. The file may be
-// presented again when it is not known whether it was.
-func passes(err error) bool {
+// isTransient reports whether an error may be gone at the next attempt. That includes an unknown
+// outcome, since submitting a file twice is harmless.
+func isTransient(err error) bool {
 	return slices.ContainsFunc([]error{
 		cluster.ErrNoLeader, cluster.ErrNotLeader, cluster.ErrOverloaded, cluster.ErrUnknownOutcome,
 		fsm.ErrStaleGeneration, fsm.ErrGroupsChanged, context.DeadlineExceeded,
 	}, func(target error) bool { return errors.Is(err, target) })
 }
 
-// Reload reads the file again and, if what it says of the fleet has changed, makes that
-// the active configuration. A file with mistakes changes nothing. It never fails: what went
-// wrong is in the log.
+// Reload reads the file again and, if its fleet configuration has changed, makes that the active one. A
+// file with mistakes changes nothing. Reload returns no error, and logs what went wrong.
 func (p *Publisher) Reload(ctx context.Context) {
-	settings, err := p.load()
+	settings, err := p.loadFile()
 	if err != nil {
 		if refused, ok := errors.AsType[config.Errors](err); ok {
 			for _, warning := range refused.Warnings() {
@@ -152,7 +153,7 @@ func (p *Publisher) Reload(ctx context.Context) {
 	for _, warning := range settings.Warnings {
 		p.logger.Warn(warning)
 	}
-	err = p.replace(ctx, fleetconfig.FromSettings(settings))
+	err = p.replaceFileConfig(ctx, fleetconfig.FromSettings(settings))
 	switch {
 	case errors.Is(err, errUnchanged):
 		p.logger.Info("configuration file reloaded; its fleet configuration has not changed, so the active one stays; the log level is active now; all else but roles takes effect at the next start")
@@ -165,24 +166,24 @@ func (p *Publisher) Reload(ctx context.Context) {
 	}
 }
 
-// replace takes another file over.
-func (p *Publisher) replace(ctx context.Context, wanted *slimcppb.FleetConfig) error {
+// replaceFileConfig stores the fleet configuration of a reloaded file, and activates it if it has changed.
+func (p *Publisher) replaceFileConfig(ctx context.Context, wanted *slimcppb.FleetConfig) error {
 	p.mu.Lock()
-	p.wanted, p.reloading, p.compared = wanted, true, 0
+	p.fileConfig, p.reloading, p.comparedRevision = wanted, true, 0
 	p.mu.Unlock()
 	defer func() {
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		p.reloading = false
 	}()
-	const attempts = 5 // groups may come and go while a template is rendered
+	const attempts = 5 // retry if groups register or depart while the file's segment templates are expanded
 	for attempt := 1; ; attempt++ {
-		view, err := p.read(ctx)
+		view, err := p.readState(ctx)
 		if err != nil {
 			return err
 		}
-		if p.unchanged(view, wanted) {
-			return cmp.Or(p.wait(view, ""), errUnchanged) // A file that was pending may have been restored.
+		if p.alreadySubmitted(view, wanted) {
+			return cmp.Or(p.setPending(view, ""), errUnchanged) // The file is the one submitted last. It may have been put back, so clear any pending state.
 		}
 		if err = p.activate(ctx, view, wanted, "SIGHUP"); attempt == attempts || !errors.Is(err, fsm.ErrGroupsChanged) {
 			return err
@@ -190,90 +191,91 @@ func (p *Publisher) replace(ctx context.Context, wanted *slimcppb.FleetConfig) e
 	}
 }
 
-// activate makes the file's fleet configuration the active one, and notes that it
-// was presented. What is active already is only noted. The occasion is for the audit.
+// activate makes the file's fleet configuration the active one, and stores the file's hash in the
+// state. If the configuration is active already, it stores only the hash. occasion names the trigger in
+// the audit history.
 func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig, occasion string) error {
-	command := &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}
-	whole := p.completed(view, wanted)
-	kept := differences(wanted, whole)
+	command := &slimcppb.SetFleetConfig{Fingerprint: configFingerprint(wanted)}
+	whole := p.effectiveConfig(view, wanted)
+	kept := differingKeys(wanted, whole)
 	wanted, err := p.keys.EncryptFleet(view, whole)
 	switch {
 	case errors.Is(err, fsm.ErrInvalid):
-		return p.wait(view, "its secrets are corrected", err.Error())
+		return p.setPending(view, "its secrets are corrected", err.Error())
 	case err != nil:
-		return p.wait(view, "its secrets can be encrypted", err.Error())
+		return p.setPending(view, "its secrets can be encrypted", err.Error())
 	}
 	if problems := fsm.FleetProblems(wanted); len(problems) > 0 {
-		return p.wait(view, "it is corrected", problems...)
+		return p.setPending(view, "it is corrected", problems...)
 	}
 	if view.FleetRevision() == 0 || !fleetdoc.Equal(view.Fleet(), wanted) {
 		command.Config = wanted
 	}
 	if command.Rendered, err = northbound.RenderSegments(ctx, view, command.GetConfig()); err != nil {
-		return p.wait(view, "the topology is corrected", err.Error())
+		return p.setPending(view, "the topology is corrected", err.Error())
 	}
 	if schema, key := fsm.FleetSchema(command.GetConfig()); view.ActiveSchema() < schema {
 		reason := fmt.Sprintf("%s needs schema %d", key, schema)
 		if wanted.GetNames() != nil && view.Fleet().GetNames() == nil {
 			reason += ", so no rule is enforced"
 		}
-		return p.wait(view, untilFinalized, reason)
+		return p.setPending(view, untilFinalized, reason)
 	}
-	if err := p.judge(view, command); err != nil {
+	if err := p.pendIfDestructive(view, command); err != nil {
 		return err
 	}
-	p.logKept(kept, command.GetConfig() != nil)
+	p.logKeptSections(kept, command.GetConfig() != nil)
 	return p.propose(ctx, view, command, occasion)
 }
 
-// untilFinalized is what a file waits for that needs a newer schema.
+// untilFinalized is the condition that is shown for a file that cannot become active before a newer schema is.
 const untilFinalized = "the upgrade is finalized"
 
-// Resume activates a file that has waited for an upgrade, if that is finalized now. After a failure
-// that may pass, the next call tries again.
+// Resume activates a file that has waited for an upgrade, if the upgrade is finalized now. After a
+// transient failure, the next call tries again.
 func (p *Publisher) Resume(ctx context.Context) {
 	p.mu.Lock()
-	wanted, waits := p.wanted, p.waitsForSchema
+	wanted, waits := p.fileConfig, p.waitsForSchema
 	p.mu.Unlock()
-	if schema, _ := fsm.FleetSchema(wanted); !waits || p.state.View().ActiveSchema() < schema {
+	if schema, _ := fsm.FleetSchema(wanted); !waits || p.replica.View().ActiveSchema() < schema {
 		return
 	}
-	view, err := p.read(ctx)
+	view, err := p.readState(ctx)
 	if err == nil {
 		err = p.activate(ctx, view, wanted, "finalize-upgrade")
 	}
 	p.mu.Lock()
-	p.waitsForSchema = passes(err)
+	p.waitsForSchema = isTransient(err)
 	p.mu.Unlock()
-	if err != nil && !passes(err) && ctx.Err() == nil {
+	if err != nil && !isTransient(err) && ctx.Err() == nil {
 		p.logger.Error("the configuration file is not active although the upgrade is finalized: confirm it, or restore the file", "reason", err)
 	}
 }
 
-// errUnchanged says that a file was not presented, since it is the same as the last time.
+// errUnchanged means that a file was not submitted, since it is the same as the last one.
 var errUnchanged = errors.New("unchanged")
 
-// errPending is wrapped by errors about a file that waits until an operator confirms it
-// on it.
+// errPending is wrapped by the errors about a file that is not active until an operator confirms or corrects it.
 var errPending = errors.New("pending")
 
-// judge refuses a document that takes away what a file must not take away by
-// accident: it may be empty because it is being written, and nobody asked. It
-// waits, and what is active stays, until an operator applies it with force.
-func (p *Publisher) judge(view *fsm.View, command *slimcppb.SetFleetConfig) error {
+// pendIfDestructive keeps a file from becoming active if it would remove what must not be removed by
+// accident: the file may be empty because it is still being written. The active configuration stays
+// until an operator applies the file with force.
+func (p *Publisher) pendIfDestructive(view *fsm.View, command *slimcppb.SetFleetConfig) error {
 	var losses []string
 	if wanted := command.GetConfig(); wanted != nil && view.FleetRevision() > 0 {
 		losses = view.FleetChange(wanted, command.GetRendered()).Losses()
 	}
-	return p.wait(view, "it is applied with slim-cp topology apply --force", losses...)
+	return p.setPending(view, "it is applied with slim-cp topology apply --force", losses...)
 }
 
-// wait notes until when the file is pending, and why; without a reason it is not.
-func (p *Publisher) wait(view *fsm.View, until string, reasons ...string) error {
+// setPending records why the changed file cannot become active and what it waits for, and returns an
+// errPending. Without a reason it clears that state, and returns nil.
+func (p *Publisher) setPending(view *fsm.View, until string, reasons ...string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pending, p.pendingUntil, p.waitsForSchema = reasons, until, until == untilFinalized
-	p.pendingAuth, p.compared = view.Fleet().GetRegistrationAuth(), 0
+	p.pendingReasons, p.pendingCondition, p.waitsForSchema = reasons, until, until == untilFinalized
+	p.authWhenPending, p.comparedRevision = view.Fleet().GetRegistrationAuth(), 0
 	if len(reasons) == 0 {
 		return nil
 	}
@@ -281,9 +283,9 @@ func (p *Publisher) wait(view *fsm.View, until string, reasons ...string) error 
 }
 
 func (p *Publisher) propose(ctx context.Context, view *fsm.View, command *slimcppb.SetFleetConfig, occasion string) error {
-	ctx, cancel := context.WithTimeout(ctx, presentTimeout)
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	command.ReplicaId = p.state.ReplicaID()
+	command.ReplicaId = p.replica.ReplicaID()
 	proposal := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: command}}
 	proposal.Schema, _ = fsm.FleetSchema(command.GetConfig())
 	if fleet := command.GetConfig(); fleet != nil {
@@ -294,7 +296,7 @@ func (p *Publisher) propose(ctx context.Context, view *fsm.View, command *slimcp
 				fleetdoc.Summary(fleetdoc.Compare(view.Fleet(), fleet))),
 		}
 	}
-	result, err := p.state.Propose(ctx, proposal)
+	result, err := p.replica.Propose(ctx, proposal)
 	if err := errors.Join(err, result.Err); err != nil {
 		return fmt.Errorf("present the fleet configuration: %w", err)
 	}
@@ -308,54 +310,54 @@ func (p *Publisher) propose(ctx context.Context, view *fsm.View, command *slimcp
 	return nil
 }
 
-func (p *Publisher) read(ctx context.Context) (*fsm.View, error) {
-	ctx, cancel := context.WithTimeout(ctx, presentTimeout)
+func (p *Publisher) readState(ctx context.Context) (*fsm.View, error) {
+	ctx, cancel := context.WithTimeout(ctx, submitTimeout)
 	defer cancel()
-	view, err := p.state.Read(ctx)
+	view, err := p.replica.Read(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("read the active fleet configuration: %w", err)
 	}
 	return view, nil
 }
 
-func (p *Publisher) file() *slimcppb.FleetConfig {
+func (p *Publisher) currentFileConfig() *slimcppb.FleetConfig {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.wanted
+	return p.fileConfig
 }
 
-// OtherAuth reports whether nodes register in another way than the file says:
-// such a replica must not listen to them (protocol T2). It logs, once for each
-// active document, what differs from the file.
+// OtherAuth reports whether the active registration_auth differs from the one in this replica's file.
+// If so, the replica must not accept nodes (protocol T2). Once for each active configuration, OtherAuth
+// logs what differs from the file.
 func (p *Publisher) OtherAuth() bool {
-	view := p.state.View()
+	view := p.replica.View()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.reloading || view.FleetRevision() == p.compared {
-		return p.differs
+	if p.reloading || view.FleetRevision() == p.comparedRevision {
+		return p.authDiffers
 	}
 	active := view.Fleet()
-	p.compared = view.FleetRevision()
-	waits := len(p.pending) > 0 && active.GetRegistrationAuth() == p.pendingAuth // as before
-	p.differs = active.GetRegistrationAuth() != p.completed(view, p.wanted).GetRegistrationAuth() && !waits
-	if differing := p.differences(view, p.wanted); len(differing) > 0 {
+	p.comparedRevision = view.FleetRevision()
+	waits := len(p.pendingReasons) > 0 && active.GetRegistrationAuth() == p.authWhenPending // the file waits to be activated, and the active auth has not changed since
+	p.authDiffers = active.GetRegistrationAuth() != p.effectiveConfig(view, p.fileConfig).GetRegistrationAuth() && !waits
+	if differing := p.keysDifferingFromActive(view, p.fileConfig); len(differing) > 0 {
 		p.logger.Warn("the active fleet configuration differs from this replica's file",
-			"differing", differing, "active_since_index", p.compared)
+			"differing", differing, "active_since_index", p.comparedRevision)
 	}
-	return p.differs
+	return p.authDiffers
 }
 
-// Note says how the active document differs from this replica's file, "" if it
-// does not.
+// Note returns a status note on how the active configuration differs from this replica's file, or "" if
+// it does not.
 func (p *Publisher) Note() string {
-	active := p.state.View()
+	active := p.replica.View()
 	if active.FleetRevision() == 0 {
 		return ""
 	}
 	p.mu.Lock()
-	wanted, pending, until := p.wanted, p.pending, p.pendingUntil
+	wanted, pending, until := p.fileConfig, p.pendingReasons, p.pendingCondition
 	p.mu.Unlock()
-	differing, effect := p.differences(active, wanted), ""
+	differing, effect := p.keysDifferingFromActive(active, wanted), ""
 	if p.OtherAuth() {
 		effect = "; meanwhile this replica accepts no nodes"
 	}
@@ -369,30 +371,30 @@ func (p *Publisher) Note() string {
 		" (update the file and send SIGHUP, or make it active with slim-cp topology apply)" + effect
 }
 
-// differences names the parts in which a file differs from the active document. Values
-// are not told: there are secrets among them.
-func (p *Publisher) differences(view *fsm.View, file *slimcppb.FleetConfig) []string {
-	file = p.completed(view, file)
+// keysDifferingFromActive returns the keys in which a file differs from the active configuration. It
+// returns no values, since some are secrets.
+func (p *Publisher) keysDifferingFromActive(view *fsm.View, file *slimcppb.FleetConfig) []string {
+	file = p.effectiveConfig(view, file)
 	if encrypted, err := p.keys.EncryptFleet(view, file); err == nil {
 		file = encrypted
 	}
-	return differences(view.Fleet(), file)
+	return differingKeys(view.Fleet(), file)
 }
 
-func differences(a, b *slimcppb.FleetConfig) []string {
+func differingKeys(a, b *slimcppb.FleetConfig) []string {
 	var names []string
 	left, right := a.ProtoReflect(), b.ProtoReflect()
 	fields := left.Descriptor().Fields()
 	for i := range fields.Len() {
 		if field := fields.Get(i); left.Has(field) != right.Has(field) || !left.Get(field).Equal(right.Get(field)) {
-			names = append(names, keyOf(field))
+			names = append(names, fileKeyOf(field))
 		}
 	}
 	return names
 }
 
-// keyOf returns the key that a file has for a field of the fleet configuration.
-func keyOf(field protoreflect.FieldDescriptor) string {
+// fileKeyOf returns the key in the configuration file for a field of the fleet configuration.
+func fileKeyOf(field protoreflect.FieldDescriptor) string {
 	switch name := string(field.Name()); name {
 	case "graces":
 		return "sessions"
@@ -409,11 +411,11 @@ func keyOf(field protoreflect.FieldDescriptor) string {
 	}
 }
 
-// fingerprint tells a file's fleet configuration from others.
-func fingerprint(config *slimcppb.FleetConfig) []byte {
+// configFingerprint returns a hash that identifies a file's fleet configuration.
+func configFingerprint(config *slimcppb.FleetConfig) []byte {
 	encoded, err := proto.MarshalOptions{Deterministic: true}.Marshal(config)
 	if err != nil {
-		return nil // strings that are not UTF-8, which no file can hold: equal to none
+		return nil // only for invalid UTF-8, which no file can contain
 	}
 	sum := sha256.Sum256(encoded)
 	return sum[:]

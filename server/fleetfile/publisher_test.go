@@ -127,7 +127,7 @@ func (s *replicatedState) boot(id, file string) *replica {
 		s.t.Fatal(err)
 	}
 	r.Publisher = New(r, keyring.Keyring{}, settings, load, hclog.New(&hclog.LoggerOptions{Output: &r.log}))
-	if err := r.start(s.t.Context()); err != nil {
+	if err := r.submitAtStart(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}
 	return r
@@ -289,14 +289,14 @@ func TestReplicaWithAnotherAuthenticationDoesNotListen(t *testing.T) {
 
 func TestDifferencesAreNamed(t *testing.T) {
 	a, b := fleetOf(t, other), fleetOf(t, shared)
-	if got, want := differences(a, b), []string{"topology", "topology.registration_auth", "topology.registration_auth.secrets"}; !sameSet(got, want) {
+	if got, want := differingKeys(a, b), []string{"topology", "topology.registration_auth", "topology.registration_auth.secrets"}; !sameSet(got, want) {
 		t.Errorf("differences %v, want %v", got, want)
 	}
 	enforced := fleetOf(t, other+"\nenforce_node_connection: {timeout: 5}\nsessions: {failover_grace: 2s}")
-	if got, want := differences(a, enforced), []string{"enforce_node_connection", "sessions"}; !sameSet(got, want) {
+	if got, want := differingKeys(a, enforced), []string{"enforce_node_connection", "sessions"}; !sameSet(got, want) {
 		t.Errorf("differences %v, want %v", got, want)
 	}
-	if got := differences(a, fleetOf(t, other)); len(got) > 0 {
+	if got := differingKeys(a, fleetOf(t, other)); len(got) > 0 {
 		t.Errorf("differences %v of the same", got)
 	}
 }
@@ -304,7 +304,7 @@ func TestDifferencesAreNamed(t *testing.T) {
 func TestEveryDifferenceIsAKeyOfTheFile(t *testing.T) {
 	fields := new(slimcppb.FleetConfig).ProtoReflect().Descriptor().Fields()
 	for i := range fields.Len() {
-		if _, err := config.Explain(keyOf(fields.Get(i))); err != nil {
+		if _, err := config.Explain(fileKeyOf(fields.Get(i))); err != nil {
 			t.Error(err)
 		}
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 const (
-	// maxFileBytes bounds the database, and its write-ahead log.
+	// maxFileBytes limits the size of the database file, and of its write-ahead log.
 	maxFileBytes = 1 << 30
-	// copyName is the file that the reader opens.
+	// copyName is the name of the copy that slim-cp-import opens.
 	copyName = "copy.db"
 )
 
-// Absent reports whether there is surely nothing at a path. A file that cannot be reached,
-// as behind a broken symbolic link, is not absent: it may have the user's secrets.
+// Absent reports whether there is certainly nothing at a path. A file that cannot be reached, as behind
+// a broken symbolic link, is not absent, since it may have the user's secrets.
 func Absent(path string) bool {
 	_, err := os.Lstat(path)
 	return errors.Is(err, fs.ErrNotExist)
@@ -28,15 +28,16 @@ func Absent(path string) bool {
 
 // Source describes a database file.
 type Source struct {
-	// SHA256 is that of the file followed by its write-ahead log, in hex.
+	// SHA256 is the hash of the file followed by its write-ahead log, in hex.
 	SHA256 string
 	// InUse means that another process has the database open.
 	InUse bool
 }
 
-// scan reads a database and its write-ahead log. Unless dir is empty it copies them there.
-func scan(path, dir string) (source Source, err error) {
-	if path, err = filepath.EvalSymlinks(path); err != nil { // the log is beside the target
+// hashAndCopy hashes a database and its write-ahead log, and checks whether it is in use. Unless dir is
+// empty, it also copies both files there.
+func hashAndCopy(path, dir string) (source Source, err error) {
+	if path, err = filepath.EvalSymlinks(path); err != nil { // the write-ahead log is beside the link's target
 		return Source{}, err
 	}
 	sum := sha256.New()
@@ -48,7 +49,7 @@ func scan(path, dir string) (source Source, err error) {
 		if err != nil {
 			return Source{}, err
 		}
-		source.InUse = source.InUse || locked(file)
+		source.InUse = source.InUse || lockedByOtherProcess(file)
 		content := io.LimitReader(file, maxFileBytes)
 		if dir == "" {
 			_, err = io.Copy(sum, content)
@@ -75,9 +76,9 @@ func openRegular(path string) (*os.File, error) {
 	return os.Open(path)
 }
 
-// locked reports whether another process has a lock on a file. SQLite in WAL mode holds one
+// lockedByOtherProcess reports whether another process has a lock on a file. SQLite in WAL mode holds one
 // for as long as the database is open. A file system without locks reports none.
-func locked(file *os.File) bool {
+func lockedByOtherProcess(file *os.File) bool {
 	lock := syscall.Flock_t{Type: syscall.F_WRLCK}
 	return syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &lock) == nil && lock.Type != syscall.F_UNLCK
 }
@@ -91,14 +92,14 @@ func writeFile(path string, content io.Reader) error {
 	return errors.Join(err, file.Close())
 }
 
-// copyDatabase makes a consistent copy in dir. It reads twice, because the lock of a writer
-// on another machine may not be visible.
+// copyDatabase makes a consistent copy of the database in dir. It reads the files twice and compares
+// the hashes, because the lock of a writer on another machine may not be visible.
 func copyDatabase(path, dir string) (Source, error) {
-	copied, err := scan(path, dir)
+	copied, err := hashAndCopy(path, dir)
 	if err != nil {
 		return Source{}, err
 	}
-	now, err := scan(path, "")
+	now, err := hashAndCopy(path, "")
 	if err == nil && now.SHA256 != copied.SHA256 {
 		err = errors.New("it changed while it was copied: stop upstream's control plane")
 	}

@@ -21,42 +21,43 @@ import (
 )
 
 const (
-	// copyDir holds the copy. It is in the data directory, which is private, and in a
-	// container often the only place to write.
+	// copyDir is the directory for the copy of the database. It is in the data directory, which is
+	// private, and in a container often the only writable directory.
 	copyDir = "import.tmp"
-	// callTimeout bounds each call to the cluster.
+	// callTimeout is the timeout of each call to the cluster.
 	callTimeout   = 15 * time.Second
 	retryInterval = time.Second
-	// maxLogged skipped rows are named in the log.
-	maxLogged = 20
-	// action names the import in the audit history.
-	action = "import database"
+	// maxLoggedRows is how many skipped rows the log names.
+	maxLoggedRows = 20
+	// auditAction names the import in the audit history.
+	auditAction = "import database"
 )
 
 // Replica is what an Importer needs of a replica.
 type Replica interface {
 	ReplicaID() string
-	// Read is linearizable.
+	// Read returns a linearizable view of the state.
 	Read(ctx context.Context) (*fsm.View, error)
 	Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error)
 }
 
-// Importer imports the database at Path when a replica starts.
+// Importer imports the database of upstream's control plane at Path when a replica starts.
 type Importer struct {
 	Path, DataDir string
-	// Fleet is what the replica's own file says. It tells in which mode upstream ran.
+	// Fleet is the fleet configuration in the replica's own file. If it has a topology, upstream took
+	// its topology from the file too, and the database has nothing to import.
 	Fleet   *slimcppb.FleetConfig
 	Replica Replica
 	Keyring keyring.Keyring
 	Logger  hclog.Logger
-	// Audit is the file of changes, nil if there is none.
+	// Audit is the logger of the audit file for changes, or nil if there is none.
 	Audit hclog.Logger
 
 	plan *Plan // nil until the file was read
 }
 
-// Run imports the file unless the cluster has imported one. It waits for a leader until the
-// context ends. After an error the replica must not take nodes.
+// Run imports the database, unless the cluster has already imported one. It waits for a leader until
+// the context ends. After an error the replica must not accept nodes.
 func (i *Importer) Run(ctx context.Context) error {
 	if err := os.RemoveAll(filepath.Join(i.DataDir, copyDir)); err != nil {
 		return fmt.Errorf("remove the copy of an interrupted import: %w", err)
@@ -66,11 +67,11 @@ func (i *Importer) Run(ctx context.Context) error {
 		return nil
 	}
 	for {
-		err := i.attempt(ctx)
+		err := i.tryImport(ctx)
 		if err == nil {
 			return nil
 		}
-		if !temporary(err) {
+		if !isTransient(err) {
 			return fmt.Errorf("database.path: cannot import %s: %w; to start without its topology and secrets, move the file away", i.Path, err)
 		}
 		i.Logger.Warn("could not import upstream's database yet, retrying", "error", err)
@@ -80,49 +81,49 @@ func (i *Importer) Run(ctx context.Context) error {
 	}
 }
 
-// temporary reports whether the next attempt may get another answer.
-func temporary(err error) bool {
+// isTransient reports whether an error may be gone at the next attempt.
+func isTransient(err error) bool {
 	return slices.ContainsFunc([]error{
 		cluster.ErrNoLeader, cluster.ErrNotLeader, cluster.ErrOverloaded, cluster.ErrUnknownOutcome,
 		fsm.ErrStaleGeneration, fsm.ErrStale, fsm.ErrConfigManaged, context.DeadlineExceeded,
 	}, func(target error) bool { return errors.Is(err, target) })
 }
 
-func (i *Importer) attempt(ctx context.Context) error {
+func (i *Importer) tryImport(ctx context.Context) error {
 	bounded, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	view, err := i.Replica.Read(bounded)
-	if err != nil || !i.due(view) {
+	if err != nil || !i.shouldImport(view) {
 		return err
 	}
 	if i.plan == nil {
-		if i.plan, err = i.read(ctx); err != nil {
+		if i.plan, err = i.readPlan(ctx); err != nil {
 			return err
 		}
 	}
 	if i.plan.InUse {
 		return errors.New("another process has it open: stop upstream's control plane")
 	}
-	if i.plan.empty() && !fsm.FileTopology(i.Fleet) { // A complete copy may follow.
+	if i.plan.isEmpty() && !fsm.FileTopology(i.Fleet) { // Do not record an empty database as imported, since a complete copy may follow.
 		i.Logger.Warn("upstream's database has no links and no secrets, and does not count as imported: if it is a copy, copy its -wal file too and restart",
-			"file", i.Path, "skipped", strings.Join(i.plan.Skipped[:min(len(i.plan.Skipped), maxLogged)], "; "))
+			"file", i.Path, "skipped", strings.Join(i.plan.Skipped[:min(len(i.plan.Skipped), maxLoggedRows)], "; "))
 		return nil
 	}
-	if err := i.propose(ctx, view); err != nil {
+	if err := i.proposeImport(ctx, view); err != nil {
 		return err
 	}
-	i.report()
+	i.logImported()
 	return nil
 }
 
-// due reports whether the file is to be imported now, and logs why not.
-func (i *Importer) due(view *fsm.View) bool {
+// shouldImport reports whether the database is to be imported now, and logs why if not.
+func (i *Importer) shouldImport(view *fsm.View) bool {
 	logger := i.Logger.With("file", i.Path)
 	switch imported := view.ImportedDatabase(); {
-	case i.plan != nil && imported == i.plan.SHA256: // the answer to an attempt was lost
-		i.report()
+	case i.plan != nil && imported == i.plan.SHA256: // an earlier attempt succeeded, but its response was lost
+		i.logImported()
 	case imported != "":
-		switch source, err := scan(i.Path, ""); {
+		switch source, err := hashAndCopy(i.Path, ""); {
 		case err != nil:
 			logger.Warn("ignoring an unreadable database: the cluster has imported one", "error", err, "imported", imported)
 		case source.SHA256 == imported:
@@ -130,7 +131,7 @@ func (i *Importer) due(view *fsm.View) bool {
 		default:
 			logger.Warn("ignoring this database: the cluster has imported another one", "sha256", source.SHA256, "imported", imported)
 		}
-	case view.ActiveSchema() < fsm.ImportSchema: // it ran without the file before the upgrade, too
+	case view.ActiveSchema() < fsm.ImportSchema: // no error: the cluster ran without this database before the upgrade, too
 		logger.Warn(`not importing this database until the first start after "slim-cp cluster finalize-upgrade"; move it away to prevent that`)
 	case view.ConfigManaged() && !fsm.FileTopology(i.Fleet):
 		logger.Warn("not importing this database while a configuration file manages the cluster's topology")
@@ -140,7 +141,7 @@ func (i *Importer) due(view *fsm.View) bool {
 	return false
 }
 
-func (i *Importer) read(ctx context.Context) (*Plan, error) {
+func (i *Importer) readPlan(ctx context.Context) (*Plan, error) {
 	dir := filepath.Join(i.DataDir, copyDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, err
@@ -149,15 +150,16 @@ func (i *Importer) read(ctx context.Context) (*Plan, error) {
 	return plan, cmp.Or(err, os.RemoveAll(dir))
 }
 
-// propose needs no request id: the state refuses a second import.
-func (i *Importer) propose(ctx context.Context, view *fsm.View) (err error) {
+// proposeImport proposes the import, without the secrets of groups for which an operator has already
+// set one in this cluster. It needs no request id, since the state refuses a second import.
+func (i *Importer) proposeImport(ctx context.Context, view *fsm.View) (err error) {
 	for _, group := range i.plan.SecretGroups() {
 		if view.HasAPISecret(group) {
-			delete(i.plan.secrets, group)
+			delete(i.plan.secretsByGroup, group)
 			i.plan.Skipped = append(i.plan.Skipped, fmt.Sprintf("secret of group %q: an operator has set one in this cluster", group))
 		}
 	}
-	database := i.plan.command()
+	database := i.plan.importCommand()
 	for at, secret := range database.GetSecrets() {
 		if database.Secrets[at], err = i.Keyring.Import(view, secret); err != nil {
 			return err
@@ -166,28 +168,28 @@ func (i *Importer) propose(ctx context.Context, view *fsm.View) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	result, err := i.Replica.Propose(ctx, &slimcppb.Command{
-		Schema: fsm.ImportSchema, Generation: view.Generation(), Caller: i.caller(),
+		Schema: fsm.ImportSchema, Generation: view.Generation(), Caller: i.auditCaller(),
 		Payload: &slimcppb.Command_ImportDatabase{ImportDatabase: database},
 	})
 	return cmp.Or(err, result.Err)
 }
 
-func (i *Importer) caller() *slimcppb.Caller {
+func (i *Importer) auditCaller() *slimcppb.Caller {
 	return &slimcppb.Caller{
-		Identity: i.Replica.ReplicaID(), Proof: "replica", Action: action,
+		Identity: i.Replica.ReplicaID(), Proof: "replica", Action: auditAction,
 		Subject: fmt.Sprintf("file=%.1024q sha256=%s %s", i.Path, i.plan.SHA256, i.plan.Summary()),
 	}
 }
 
-func (i *Importer) report() {
+func (i *Importer) logImported() {
 	i.Logger.Info("imported upstream's database", "file", i.Path, "sha256", i.plan.SHA256,
 		"imported", i.plan.Summary(), "not_imported", strings.Join(i.plan.Notes, "; "))
 	if skipped := i.plan.Skipped; len(skipped) > 0 {
 		i.Logger.Warn("some rows of upstream's database were not imported", "count", len(skipped),
-			"first", strings.Join(skipped[:min(len(skipped), maxLogged)], "; "))
+			"first", strings.Join(skipped[:min(len(skipped), maxLoggedRows)], "; "))
 	}
-	if from := i.caller(); i.Audit != nil {
-		i.Audit.Info("operator's change", "action", action, "subject", hclog.Quote(from.GetSubject()),
+	if from := i.auditCaller(); i.Audit != nil {
+		i.Audit.Info("operator's change", "action", auditAction, "subject", hclog.Quote(from.GetSubject()),
 			"identity", hclog.Quote(from.GetIdentity()), "proof", from.GetProof(), "outcome", "committed")
 	}
 }

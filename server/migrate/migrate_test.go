@@ -29,7 +29,7 @@ const someRows = `["segment","default"]
 func database(t *testing.T, script, rows string) string {
 	t.Helper()
 	dir := t.TempDir()
-	for name, content := range map[string]string{readerName: "#!/bin/sh\n" + script, "db": rows} {
+	for name, content := range map[string]string{readerProgram: "#!/bin/sh\n" + script, "db": rows} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -51,7 +51,7 @@ func TestReadRefusesWithOneLine(t *testing.T) {
 		"exit status 3":       {script: printCopy + "; echo $PASSWORD >&2; exit 3", rows: someRows},
 		"unexpected output":   {script: printCopy, rows: someRows[:len(someRows)-3]},
 		"copy its -wal file":  {script: printCopy},
-		"too many rows":       {script: printCopy, rows: strings.Repeat(someRows, maxSkipped)},
+		"too many rows":       {script: printCopy, rows: strings.Repeat(someRows, maxSkippedRows)},
 		"remove some rows":    {script: printCopy, rows: fmt.Sprintf(someRows+`["secret","a","%0*d"]`, maxImportBytes, 0)},
 		"raise limits.groups": {printCopy, someRows, &slimcppb.Limits{Groups: 3, Links: 2}},
 		"raise limits.links":  {printCopy, someRows, &slimcppb.Limits{Groups: 4, Links: 1}},
@@ -66,7 +66,7 @@ func TestReadRefusesWithOneLine(t *testing.T) {
 func TestReadEndsAReaderThatHangs(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	if _, err := Read(ctx, database(t, "exec sleep 3600", ""), t.TempDir(), nil); err == nil || temporary(err) {
+	if _, err := Read(ctx, database(t, "exec sleep 3600", ""), t.TempDir(), nil); err == nil || isTransient(err) {
 		t.Errorf("got %v, want an error that ends the start", err)
 	}
 }
@@ -192,7 +192,7 @@ func FuzzRows(f *testing.F) {
 			return
 		}
 		plan.SHA256 = emptyImport().GetImportDatabase().GetSha256()
-		result := s.apply(&slimcppb.Command{Payload: &slimcppb.Command_ImportDatabase{ImportDatabase: plan.command()}})
+		result := s.apply(&slimcppb.Command{Payload: &slimcppb.Command_ImportDatabase{ImportDatabase: plan.importCommand()}})
 		if err := s.View().Check(); err != nil || result.Err != nil {
 			t.Error(result.Err, err)
 		}

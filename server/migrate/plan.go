@@ -18,25 +18,26 @@ import (
 )
 
 const (
-	// maxImportBytes leaves room for the rest of the command, and encryptionBytes for what
-	// encryption adds to a secret. So what passes a dry run fits into the log.
+	// maxImportBytes limits the size of the imported data, and leaves space for the rest of the
+	// command. encryptionBytes is what encryption adds to a secret. Both are counted in a dry run too,
+	// so an import that passes one fits into a log entry.
 	maxImportBytes  = cluster.MaxCommandBytes - 8<<10
 	encryptionBytes = 64
-	// maxSkipped rows are named. A file with more unusable rows is refused.
-	maxSkipped = 1000
+	// maxSkippedRows is how many unusable rows a plan lists. A file with more is refused.
+	maxSkippedRows = 1000
 )
 
 // Plan is what an import takes from a database, and what it leaves out.
 type Plan struct {
 	Source
-	// Skipped names each unusable row, with the reason. Notes name what is left out as a
-	// whole. Neither has a secret in it.
+	// Skipped names each unusable row, with the reason. Notes name the tables or kinds of data that are
+	// left out entirely. Neither contains a secret.
 	Skipped, Notes []string
 
-	segments map[string]map[[2]string]bool // the links of each, with their groups in order
-	secrets  map[string]string             // by group
-	// beforeSegments says that the file is older than the table of segments.
-	beforeSegments bool
+	linksBySegment map[string]map[[2]string]bool // each segment's links, as sorted pairs of groups
+	secretsByGroup map[string]string
+	// predatesSegments is true if the database is too old to have the table of segments.
+	predatesSegments bool
 }
 
 // Read plans the import of the database at path under a fleet configuration. It leaves a
@@ -44,23 +45,25 @@ type Plan struct {
 func Read(ctx context.Context, path, dir string, fleet *slimcppb.FleetConfig) (plan *Plan, err error) {
 	plan = newPlan()
 	if fsm.FileTopology(fleet) {
-		// Upstream clears these tables at each start in this mode.
+		// Import nothing: when a file manages the topology, upstream clears its segments and secrets at
+		// each start.
 		plan.Notes = append(plan.Notes, "segments and secrets: the configuration file manages the topology")
-		plan.Source, err = scan(path, "")
+		plan.Source, err = hashAndCopy(path, "")
 		return plan, err
 	}
 	if plan.Source, err = copyDatabase(path, dir); err != nil {
 		return nil, err
 	}
-	rows, err := runReader(ctx, dir)
+	rows, err := runImportProgram(ctx, dir)
 	if err != nil {
 		return nil, err
 	}
 	if err := plan.addRows(rows); err != nil {
 		return nil, err
 	}
-	// Upstream makes this segment at each start, and never removes it.
-	if _, ok := plan.segments[fsm.DefaultSegment]; !ok && !plan.beforeSegments {
+	// A database without the default segment is incomplete: upstream creates that segment at each
+	// start, and never removes it.
+	if _, ok := plan.linksBySegment[fsm.DefaultSegment]; !ok && !plan.predatesSegments {
 		return nil, fmt.Errorf("it lacks the segment %q, so rows are missing: if it is a copy, copy its -wal file too", fsm.DefaultSegment)
 	}
 	return plan, plan.checkLimits(fleet.GetLimits())
@@ -68,15 +71,15 @@ func Read(ctx context.Context, path, dir string, fleet *slimcppb.FleetConfig) (p
 
 func newPlan() *Plan {
 	return &Plan{
-		Notes:    []string{"nodes, their connections and routes: nodes register again"},
-		segments: map[string]map[[2]string]bool{}, secrets: map[string]string{},
+		Notes:          []string{"nodes, their connections and routes: nodes register again"},
+		linksBySegment: map[string]map[[2]string]bool{}, secretsByGroup: map[string]string{},
 	}
 }
 
 func (p *Plan) addRows(rows []byte) error {
 	for line := range bytes.Lines(rows) {
 		var row [4]string
-		if json.Unmarshal(line, &row) != nil { // the error may quote a secret
+		if json.Unmarshal(line, &row) != nil { // drop the error, which may quote a secret
 			row[0] = ""
 		}
 		var unusable error
@@ -88,15 +91,15 @@ func (p *Plan) addRows(rows []byte) error {
 		case "secret":
 			unusable = p.addSecret(row[1], row[2])
 		case "missing":
-			p.beforeSegments = p.beforeSegments || row[1] == "topology_segments"
+			p.predatesSegments = p.predatesSegments || row[1] == "topology_segments"
 			p.Notes = append(p.Notes, fmt.Sprintf("table %.64q: the file is older than this table", row[1]))
 		default:
-			return errors.New("unexpected output of " + readerName + ": install the same version as slim-cp")
+			return errors.New("unexpected output of " + readerProgram + ": install the same version as slim-cp")
 		}
 		if unusable != nil {
 			p.Skipped = append(p.Skipped, unusable.Error())
 		}
-		if len(p.Skipped)+len(p.Notes) > maxSkipped {
+		if len(p.Skipped)+len(p.Notes) > maxSkippedRows {
 			return fmt.Errorf("too many rows are unusable, such as: %s", slices.Concat(p.Skipped, p.Notes)[0])
 		}
 	}
@@ -105,8 +108,8 @@ func (p *Plan) addRows(rows []byte) error {
 
 func (p *Plan) addSegment(name string) error {
 	err := fsm.CheckSegmentName(name)
-	if _, known := p.segments[name]; err == nil && !known {
-		p.segments[name] = nil
+	if _, known := p.linksBySegment[name]; err == nil && !known {
+		p.linksBySegment[name] = nil
 	}
 	return err
 }
@@ -119,25 +122,26 @@ func (p *Plan) addLink(segment, a, b string) error {
 	if err != nil {
 		return fmt.Errorf("link of %.64q and %.64q in segment %.64q: %w", a, b, segment, err)
 	}
-	if p.segments[segment] == nil {
-		p.segments[segment] = map[[2]string]bool{}
+	if p.linksBySegment[segment] == nil {
+		p.linksBySegment[segment] = map[[2]string]bool{}
 	}
-	p.segments[segment][[2]string{min(a, b), max(a, b)}] = true
+	p.linksBySegment[segment][[2]string{min(a, b), max(a, b)}] = true
 	return nil
 }
 
 func (p *Plan) addSecret(group, secret string) error {
 	err := fsm.CheckSecret(&slimcppb.GroupSecret{Group: group, Secret: []byte(secret)})
 	if err == nil {
-		p.secrets[group] = secret
+		p.secretsByGroup[group] = secret
 	}
 	return err
 }
 
-// checkLimits refuses a fleet of which a part would wait for room after the move.
+// checkLimits refuses an import that is too large for one command. It also refuses one that exceeds the
+// limits on groups or links, since part of the fleet would then have to wait for capacity.
 func (p *Plan) checkLimits(limits *slimcppb.Limits) error {
-	command, pairs := p.command(), map[[2]string]bool{}
-	for _, links := range p.segments {
+	command, pairs := p.importCommand(), map[[2]string]bool{}
+	for _, links := range p.linksBySegment {
 		maps.Copy(pairs, links)
 	}
 	groups := slices.Concat(command.GetGroups(), p.SecretGroups())
@@ -148,38 +152,38 @@ func (p *Plan) checkLimits(limits *slimcppb.Limits) error {
 		}
 		return nil
 	}
-	if size := proto.Size(command) + len(p.secrets)*encryptionBytes; size > maxImportBytes {
+	if size := proto.Size(command) + len(p.secretsByGroup)*encryptionBytes; size > maxImportBytes {
 		return fmt.Errorf("its topology and secrets need %d bytes, at most %d are accepted: remove some rows and add them after the import", size, maxImportBytes)
 	}
 	return cmp.Or(within(fsm.LimitGroups, len(slices.Compact(groups))), within(fsm.LimitLinks, len(pairs)))
 }
 
-// empty reports whether there is nothing in it that a new cluster lacks.
-func (p *Plan) empty() bool {
+// isEmpty reports whether there is nothing to import: no links, no secrets, and no segment but the default one.
+func (p *Plan) isEmpty() bool {
 	others := slices.DeleteFunc(p.Segments(), func(name string) bool { return name == fsm.DefaultSegment })
-	return len(others)+p.Links(fsm.DefaultSegment)+len(p.secrets) == 0
+	return len(others)+p.Links(fsm.DefaultSegment)+len(p.secretsByGroup) == 0
 }
 
 // Segments returns the names of the segments, in order.
-func (p *Plan) Segments() []string { return slices.Sorted(maps.Keys(p.segments)) }
+func (p *Plan) Segments() []string { return slices.Sorted(maps.Keys(p.linksBySegment)) }
 
 // Links returns how many links a segment has.
-func (p *Plan) Links(segment string) int { return len(p.segments[segment]) }
+func (p *Plan) Links(segment string) int { return len(p.linksBySegment[segment]) }
 
 // SecretGroups returns the groups that have a secret, in order.
-func (p *Plan) SecretGroups() []string { return slices.Sorted(maps.Keys(p.secrets)) }
+func (p *Plan) SecretGroups() []string { return slices.Sorted(maps.Keys(p.secretsByGroup)) }
 
-// Summary counts what is imported.
+// Summary returns the numbers of imported segments, links and secrets, and of skipped rows, in one line.
 func (p *Plan) Summary() string {
 	links := 0
-	for _, segment := range p.segments {
+	for _, segment := range p.linksBySegment {
 		links += len(segment)
 	}
-	return fmt.Sprintf("segments=%d links=%d secrets=%d skipped=%d", len(p.segments), links, len(p.secrets), len(p.Skipped))
+	return fmt.Sprintf("segments=%d links=%d secrets=%d skipped=%d", len(p.linksBySegment), links, len(p.secretsByGroup), len(p.Skipped))
 }
 
-// command returns the import with its secrets in plaintext.
-func (p *Plan) command() *slimcppb.ImportDatabase {
+// importCommand returns the ImportDatabase command of the plan, with its secrets in plaintext.
+func (p *Plan) importCommand() *slimcppb.ImportDatabase {
 	command, indexes := &slimcppb.ImportDatabase{Sha256: p.SHA256}, map[string]uint32{}
 	index := func(group string) uint32 {
 		if _, known := indexes[group]; !known {
@@ -189,14 +193,14 @@ func (p *Plan) command() *slimcppb.ImportDatabase {
 	}
 	for _, name := range p.Segments() {
 		segment := &slimcppb.ImportedSegment{Name: name}
-		// In order, so that the size is the same as in a dry run.
-		for _, link := range slices.SortedFunc(maps.Keys(p.segments[name]), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		// Sort the links, so that the command has the same size as in a dry run.
+		for _, link := range slices.SortedFunc(maps.Keys(p.linksBySegment[name]), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
 			segment.Ends = append(segment.Ends, index(link[0]), index(link[1]))
 		}
 		command.Segments = append(command.Segments, segment)
 	}
 	for _, group := range p.SecretGroups() {
-		command.Secrets = append(command.Secrets, &slimcppb.GroupSecret{Group: group, Secret: []byte(p.secrets[group])})
+		command.Secrets = append(command.Secrets, &slimcppb.GroupSecret{Group: group, Secret: []byte(p.secretsByGroup[group])})
 	}
 	return command
 }

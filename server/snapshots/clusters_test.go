@@ -100,8 +100,8 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 // A snapshot can be large, so the schedule does not read its own file to learn whose it is.
 func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
 	s := NewSchedule(newBusyCluster("c"), config.Snapshots{Path: t.TempDir(), Retain: 3}, hclog.NewNullLogger())
-	path, err := s.write(t.Context())
-	if got := s.clusters[filepath.Base(path)]; err != nil || got != "c" {
+	path, err := s.writeSnapshotFile(t.Context())
+	if got := s.clusterIDByFile[filepath.Base(path)]; err != nil || got != "c" {
 		t.Errorf("the cluster of %s is %q: %v", path, got, err)
 	}
 }

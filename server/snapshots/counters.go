@@ -6,12 +6,12 @@ import (
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
-// Collectors are the metrics of a schedule.
+// Collectors returns the metrics of the schedule.
 func (s *Schedule) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		metrics.Gauge("snapshots", "last_saved_timestamp_seconds",
 			"When this replica's schedule last saved the state, or found that the newest file has it; 0: there is no file.", nil, func() float64 {
-				if last := s.savedAt.Load(); last != nil && !last.IsZero() {
+				if last := s.upToDateAt.Load(); last != nil && !last.IsZero() {
 					return float64(last.UnixMilli()) / 1000
 				}
 				return 0

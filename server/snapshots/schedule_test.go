@@ -36,11 +36,11 @@ func TestSavedFilesAreOrderedByWhatTheyHold(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if err := s.prune(name); err != nil {
+		if err := s.pruneOldFiles(name); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if got, err := s.files(); err != nil || !slices.Equal(got, wrote) {
+	if got, err := s.listFiles(); err != nil || !slices.Equal(got, wrote) {
 		t.Errorf("files are %v, %v", got, err)
 	}
 	// A cluster that begins anew counts from one: what was just written stays.
@@ -48,10 +48,10 @@ func TestSavedFilesAreOrderedByWhatTheyHold(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, anew), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.prune(anew); err != nil {
+	if err := s.pruneOldFiles(anew); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := s.files(); err != nil || !slices.Equal(got, []string{anew, wrote[1]}) {
+	if got, err := s.listFiles(); err != nil || !slices.Equal(got, []string{anew, wrote[1]}) {
 		t.Errorf("files are %v, %v", got, err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "slim-cp-mine.snapshot")); err != nil {
@@ -64,7 +64,7 @@ func TestSavedFilesAreOrderedByWhatTheyHold(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got, err := s.files(); err != nil || !slices.Equal(got, append([]string{anew, wrote[1]}, longer...)) {
+	if got, err := s.listFiles(); err != nil || !slices.Equal(got, append([]string{anew, wrote[1]}, longer...)) {
 		t.Errorf("files are %v, %v", got, err)
 	}
 }
@@ -96,7 +96,7 @@ func TestAnIdleClusterIsSavedOnce(t *testing.T) {
 
 	dir := filepath.Join(t.TempDir(), "saved")
 	s := &Schedule{
-		settings: config.Snapshots{Path: dir, Retain: 10}, logger: hclog.NewNullLogger(), now: time.Now, view: store.View, clusters: map[string]string{},
+		settings: config.Snapshots{Path: dir, Retain: 10}, logger: hclog.NewNullLogger(), now: time.Now, view: store.View, clusterIDByFile: map[string]string{},
 		save: func(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
 			view := store.View()
 			return fsm.SnapshotInfo{Generation: view.Generation(), Index: view.Index()}, view.Snapshot().Write(w)
@@ -104,10 +104,10 @@ func TestAnIdleClusterIsSavedOnce(t *testing.T) {
 	}
 	saved := func() int {
 		t.Helper()
-		if err := s.once(t.Context()); err != nil {
+		if err := s.saveIfChanged(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		files, err := s.files()
+		files, err := s.listFiles()
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -128,7 +128,7 @@ func TestAnIdleClusterIsSavedOnce(t *testing.T) {
 	if n := saved(); n != 2 {
 		t.Errorf("%d files after a change", n)
 	}
-	files, err := s.files()
+	files, err := s.listFiles()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -12,7 +12,7 @@ import (
 func TestAnUnreadableFileIsNeitherDeletedNorCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		path := filepath.Join(dir, snapshotPrefix+"19990101T000000Z"+snapshotMark(1, 1))
+		path := filepath.Join(dir, snapshotPrefix+"19990101T000000Z"+fileNameSuffix(1, 1))
 		if err := os.WriteFile(path, []byte("an unknown format"), 0o600); err != nil {
 			t.Fatal(err)
 		}

@@ -2,12 +2,13 @@ package callers
 
 import "sync"
 
-// MaxIDs are remembered: eight times what a cluster can have. More ids are made up: with
-// the cluster's id anybody may name any.
+// MaxIDs is how many replica ids a ByID stores: eight times the maximum size of a cluster. So many ids
+// can only be invented ones, and the limit is needed since anybody who knows the cluster id can claim
+// any replica id.
 const MaxIDs = 72
 
-// ByID remembers a value for each replica id. When it is full it begins anew. Its zero
-// value is ready for use by any goroutine.
+// ByID is a bounded map from replica ids to values. When it is full it is cleared. Its zero value is
+// ready for use, and it is safe for concurrent use.
 type ByID[V any] struct {
 	mu     sync.Mutex
 	values map[string]V
@@ -21,7 +22,7 @@ func (b *ByID[V]) Get(id string) (V, bool) {
 	return value, ok
 }
 
-// Set sets the value of an id, and reports whether it is the first.
+// Set sets the value of an id, and reports whether the id had no value before.
 func (b *ByID[V]) Set(id string, value V) (first bool) {
 	b.Update(func(values map[string]V) {
 		_, known := values[id]
@@ -30,7 +31,7 @@ func (b *ByID[V]) Set(id string, value V) (first bool) {
 	return first
 }
 
-// Update lets a function change the values. It may add one.
+// Update calls change with the map, under the lock. change may add at most one entry.
 func (b *ByID[V]) Update(change func(map[string]V)) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -37,7 +37,7 @@ func TestWhichConnectionMakesRoom(t *testing.T) {
 			}
 		}
 		for _, i := range c.busy {
-			open[i].CountCall(1)
+			open[i].AddActiveCalls(1)
 		}
 		if _, excess := table.Add(from{host: "127.0.0.9"}, "b"); excess != nil {
 			t.Errorf("%s: another owner takes room", name)
@@ -46,7 +46,7 @@ func TestWhichConnectionMakesRoom(t *testing.T) {
 			t.Errorf("%s: connection %d stays", name, c.want)
 		}
 		_ = open[(c.want+1)%len(open)].Close()
-		if conns, _ := table.Open("a"); conns != len(c.hosts)-1 {
+		if conns, _ := table.CountConnsAndCalls("a"); conns != len(c.hosts)-1 {
 			t.Errorf("%s: %d connections after one was closed", name, conns)
 		}
 	}

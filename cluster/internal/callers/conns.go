@@ -8,11 +8,12 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/peer"
 )
 
-// MaxNonMembers bounds the connections of callers that are no members, and apart from
-// these their connections for Raft. Where there are few descriptors it is less.
+// MaxNonMembers limits the gRPC connections of callers that are not members, and separately their Raft
+// connections. With few file descriptors the limit is lower, down to minNonMembers.
 const MaxNonMembers, minNonMembers = 32, 4
 
-// NonMembersLimit is MaxNonMembers where so many connections may be before their hello.
+// NonMembersLimit returns the connection limit for non-members, given the limit on concurrent
+// handshakes (0: the default).
 func NonMembersLimit(handshakes int) int {
 	if handshakes == 0 {
 		return MaxNonMembers
@@ -20,56 +21,57 @@ func NonMembersLimit(handshakes int) int {
 	return max(minNonMembers, min(MaxNonMembers, handshakes/2))
 }
 
-// Table bounds the connections that somebody has open.
+// Table tracks open connections, and limits their number per owner. An owner is one replica, or all
+// non-members together.
 type Table struct {
-	limit int // of each owner
+	perOwnerLimit int
 
-	mu   sync.Mutex
-	open map[string][]*Conn // by owner, the oldest first
+	mu           sync.Mutex
+	connsByOwner map[string][]*Conn // by owner, the oldest first
 }
 
 // Conn is a connection in a Table, until it is closed.
 type Conn struct {
 	net.Conn
-	of    *Table
-	owner string
-	host  string
-	calls int // under way; guarded by of.mu
+	table       *Table
+	owner       string
+	host        string
+	activeCalls int // guarded by table.mu
 }
 
 // NewTable returns a table with a limit for each owner.
 func NewTable(limit int) *Table {
-	return &Table{limit: limit, open: map[string][]*Conn{}}
+	return &Table{perOwnerLimit: limit, connsByOwner: map[string][]*Conn{}}
 }
 
-// Add counts a connection. If its owner has too many it takes one out, which has to be
-// closed: the oldest without a call, or the oldest if all have one, of the host that
-// has most.
+// Add tracks a connection. If its owner is at the limit, Add evicts another connection and returns it
+// as excess, which the caller must close. It prefers to evict a connection without a call in flight.
+// Among the candidates it picks the oldest one from the host that has the most of them.
 func (t *Table) Add(conn net.Conn, owner string) (added *Conn, excess net.Conn) {
-	added = &Conn{Conn: conn, of: t, owner: owner, host: peer.HostOf(conn.RemoteAddr().String())}
+	added = &Conn{Conn: conn, table: t, owner: owner, host: peer.HostOf(conn.RemoteAddr().String())}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if open := t.open[owner]; len(open) >= t.limit {
-		victim := toMakeRoom(open)
+	if open := t.connsByOwner[owner]; len(open) >= t.perOwnerLimit {
+		victim := pickConnToEvict(open)
 		t.remove(victim)
 		excess = victim
 	}
-	t.open[owner] = append(t.open[owner], added)
+	t.connsByOwner[owner] = append(t.connsByOwner[owner], added)
 	return added, excess
 }
 
-// Open returns how many connections an owner has, and how many calls are under way on them.
-func (t *Table) Open(owner string) (conns, calls int) {
+// CountConnsAndCalls returns how many connections an owner has, and how many calls are in flight on them.
+func (t *Table) CountConnsAndCalls(owner string) (conns, calls int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for _, conn := range t.open[owner] {
-		calls += conn.calls
+	for _, conn := range t.connsByOwner[owner] {
+		calls += conn.activeCalls
 	}
-	return len(t.open[owner]), calls
+	return len(t.connsByOwner[owner]), calls
 }
 
-func toMakeRoom(open []*Conn) *Conn {
-	idle := slices.DeleteFunc(slices.Clone(open), func(c *Conn) bool { return c.calls > 0 })
+func pickConnToEvict(open []*Conn) *Conn {
+	idle := slices.DeleteFunc(slices.Clone(open), func(c *Conn) bool { return c.activeCalls > 0 })
 	if len(idle) == 0 {
 		idle = open
 	}
@@ -80,27 +82,27 @@ func toMakeRoom(open []*Conn) *Conn {
 	return slices.MaxFunc(idle, func(a, b *Conn) int { return hosts[a.host] - hosts[b.host] })
 }
 
-// remove ends the counting of a connection. t.mu is held.
+// remove stops tracking a connection. t.mu is held.
 func (t *Table) remove(conn *Conn) {
-	open := slices.DeleteFunc(t.open[conn.owner], func(other *Conn) bool { return other == conn })
+	open := slices.DeleteFunc(t.connsByOwner[conn.owner], func(other *Conn) bool { return other == conn })
 	if len(open) == 0 {
-		delete(t.open, conn.owner)
+		delete(t.connsByOwner, conn.owner)
 		return
 	}
-	t.open[conn.owner] = open
+	t.connsByOwner[conn.owner] = open
 }
 
-// CountCall adds to the number of calls under way on a connection.
-func (c *Conn) CountCall(calls int) {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	c.calls += calls
+// AddActiveCalls adjusts the number of calls in flight on a connection.
+func (c *Conn) AddActiveCalls(calls int) {
+	c.table.mu.Lock()
+	defer c.table.mu.Unlock()
+	c.activeCalls += calls
 }
 
 // Close implements net.Conn.
 func (c *Conn) Close() error {
-	c.of.mu.Lock()
-	c.of.remove(c)
-	c.of.mu.Unlock()
+	c.table.mu.Lock()
+	c.table.remove(c)
+	c.table.mu.Unlock()
 	return c.Conn.Close()
 }

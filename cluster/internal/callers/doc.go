@@ -1,3 +1,3 @@
-// Package callers bounds what callers of the cluster port can make a replica hold:
-// their connections, and what is remembered by their ids.
+// Package callers limits the resources that callers of the cluster port can use on a replica: their
+// connections, and the data that is stored per replica id.
 package callers

@@ -22,40 +22,39 @@ import (
 const (
 	// committedFile holds the index up to which the log is known to be committed.
 	committedFile = "committed"
-	// committedBytes are the index and a checksum: one write, within one sector.
+	// committedBytes is the size of the file: the index and a checksum, written in one write within one sector.
 	committedBytes = 16
-	// committedSync is how often the file is synced: a power failure costs that much
-	// knowledge, and nothing else.
-	committedSync = time.Second
+	// committedSyncInterval is how often the file is synced. After a power failure the stored index may
+	// be that much out of date; nothing else is lost.
+	committedSyncInterval = time.Second
 )
 
-// Position is a place in a log.
+// Position identifies a log entry by its index and term.
 type Position struct{ Index, Term uint64 }
 
-// committed remembers up to where this replica's log is known to be committed. Raft
-// keeps that in memory only, so after a start it would let a leader that lacks such
-// entries overwrite them. All entries up to there were applied here, so they never
-// change again.
-type committed struct {
+// commitTracker persists the index up to which this replica's log is known to be committed. Raft keeps
+// that index only in memory, so after a restart it would let a leader that lacks committed entries
+// overwrite them. All entries up to the index were applied here, so they never change again.
+type commitTracker struct {
 	logger hclog.Logger
 	file   *os.File // nil: in memory only
-	known  atomic.Pointer[Position]
+	latest atomic.Pointer[Position]
 
-	changed chan struct{} // holds a token when known is newer than the file
-	closing chan struct{}
-	ended   chan struct{}
+	changed    chan struct{} // signalled when latest is newer than the index in the file
+	closing    chan struct{}
+	writerDone chan struct{}
 }
 
-func newCommitted() *committed {
-	c := &committed{changed: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{})}
-	c.known.Store(&Position{})
+func newCommitTracker() *commitTracker {
+	c := &commitTracker{changed: make(chan struct{}, 1), closing: make(chan struct{}), writerDone: make(chan struct{})}
+	c.latest.Store(&Position{})
 	return c
 }
 
-// openCommitted reads the file of a data directory, and keeps it until close. A
-// directory of an older version has none, which says nothing.
-func openCommitted(dir string, logger hclog.Logger) (*committed, error) {
-	c := newCommitted()
+// openCommitTracker reads the "committed" file of a data directory, and keeps it up to date until
+// close. A directory of an older version has no such file, and then no entry is known to be committed.
+func openCommitTracker(dir string, logger hclog.Logger) (*commitTracker, error) {
+	c := newCommitTracker()
 	c.logger = logger
 	path := filepath.Join(dir, committedFile)
 	index, err := readCommitted(path)
@@ -64,17 +63,17 @@ func openCommitted(dir string, logger hclog.Logger) (*committed, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	c.known.Store(&Position{Index: index})
+	c.latest.Store(&Position{Index: index})
 	if c.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	go c.keep()
+	go c.runWriter()
 	return c, nil
 }
 
 var errCommittedDamaged = errors.New("damaged")
 
-// readCommitted returns 0 if there is no file.
+// readCommitted returns the index in the file, or 0 if there is no file.
 func readCommitted(path string) (uint64, error) {
 	file, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -87,7 +86,7 @@ func readCommitted(path string) (uint64, error) {
 	if err := errors.Join(err, file.Close()); err != nil {
 		return 0, err
 	}
-	if len(content) == 0 { // made, and not written yet
+	if len(content) == 0 { // the file was created, but not written yet
 		return 0, nil
 	}
 	if len(content) != committedBytes || binary.BigEndian.Uint64(content[8:]) != xxhash.Sum64(content[:8]) {
@@ -101,30 +100,30 @@ func encodeCommitted(index uint64) []byte {
 	return binary.BigEndian.AppendUint64(content, xxhash.Sum64(content))
 }
 
-func (c *committed) position() Position { return *c.known.Load() }
+func (c *commitTracker) position() Position { return *c.latest.Load() }
 
-// Committed returns the last entry that is known to be committed. The term is 0 if it
+// LastCommitted returns the last entry that is known to be committed. The term is 0 if it
 // has to be looked up in the log.
-func (d *Dir) Committed() Position { return d.committed.position() }
+func (d *Dir) LastCommitted() Position { return d.committed.position() }
 
-// Applied notes that an entry was applied. It is called by the goroutine that applies,
-// and never blocks.
-func (d *Dir) Applied(index, term uint64) {
+// RecordApplied records that an entry was applied, and is therefore committed. The goroutine that
+// applies the log calls it. It never blocks.
+func (d *Dir) RecordApplied(index, term uint64) {
 	c := d.committed
 	if index <= c.position().Index {
 		return
 	}
-	c.known.Store(&Position{Index: index, Term: term})
+	c.latest.Store(&Position{Index: index, Term: term})
 	sleep.Wake(c.changed)
 }
 
-// lower forgets what is behind an index, durably: entries that are given up on purpose.
-// It is called before anything is applied.
-func (c *committed) lower(index uint64) error {
+// lowerTo durably lowers the committed index, for entries that are dropped on purpose. It is called
+// before anything is applied.
+func (c *commitTracker) lowerTo(index uint64) error {
 	if c.position().Index <= index {
 		return nil
 	}
-	c.known.Store(&Position{Index: index})
+	c.latest.Store(&Position{Index: index})
 	if c.file == nil {
 		return nil
 	}
@@ -132,10 +131,10 @@ func (c *committed) lower(index uint64) error {
 	return errors.Join(err, c.file.Sync())
 }
 
-// keep writes to the file beside Apply: at once, for the case that the process dies,
-// and synced from time to time, for the case that the machine does.
-func (c *committed) keep() {
-	defer close(c.ended)
+// runWriter writes the committed index to the file, concurrently with Apply. It writes at once, in case
+// the process dies, and syncs periodically, in case the machine does.
+func (c *commitTracker) runWriter() {
+	defer close(c.writerDone)
 	var unsynced <-chan time.Time
 	failed := false
 	for {
@@ -144,7 +143,7 @@ func (c *committed) keep() {
 		case <-c.changed:
 			_, err = c.file.WriteAt(encodeCommitted(c.position().Index), 0)
 			if unsynced == nil {
-				unsynced = time.After(committedSync)
+				unsynced = time.After(committedSyncInterval)
 			}
 		case <-unsynced:
 			unsynced = nil
@@ -160,15 +159,14 @@ func (c *committed) keep() {
 }
 
 // close writes the file for the last time.
-func (c *committed) close() error {
+func (c *commitTracker) close() error {
 	close(c.closing)
-	<-c.ended
+	<-c.writerDone
 	_, err := c.file.WriteAt(encodeCommitted(c.position().Index), 0)
 	return errors.Join(err, c.file.Sync(), c.file.Close())
 }
 
-// lastIndex is the index of the last entry, or of the newest snapshot if there is none
-// behind it.
+// lastIndex returns the index of the last log entry, or of the newest snapshot if that is higher.
 func (d *Dir) lastIndex() (uint64, error) {
 	last, err := d.Log.Logs.LastIndex()
 	if err != nil {
@@ -178,7 +176,7 @@ func (d *Dir) lastIndex() (uint64, error) {
 	return max(last, snapshot), err
 }
 
-// snapshotIndex is the index of the newest snapshot, 0 if there is none.
+// snapshotIndex returns the index of the newest snapshot, or 0 if there is none.
 func (d *Dir) snapshotIndex() (uint64, error) {
 	snapshots, err := d.Snapshots.List()
 	if err != nil || len(snapshots) == 0 {
@@ -187,15 +185,15 @@ func (d *Dir) snapshotIndex() (uint64, error) {
 	return snapshots[0].Index, nil
 }
 
-// checkCommitted refuses a data directory whose log ends before what is known to be
-// committed: a part of it is older than the rest.
-func (d *Dir) checkCommitted() (err error) {
+// checkLogReachesCommitted refuses a data directory whose log ends before the stored committed index. That means
+// that part of the directory is older than the rest.
+func (d *Dir) checkLogReachesCommitted() (err error) {
 	if d.StartIndex, err = d.lastIndex(); err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
-	if known := d.Committed().Index; known > d.StartIndex {
+	if known := d.LastCommitted().Index; known > d.StartIndex {
 		return fmt.Errorf("%w: the log in %s ends at index %d, and entries up to index %d were committed: it has lost them, or is older than the rest of the directory; "+
-			SetAside, raftlog.ErrFailed, d.files, d.StartIndex, known)
+			SetAsideAdvice, raftlog.ErrFailed, d.root, d.StartIndex, known)
 	}
 	return nil
 }
@@ -203,24 +201,25 @@ func (d *Dir) checkCommitted() (err error) {
 // ErrDropsCommitted means that a leader lacks entries that are committed here.
 var ErrDropsCommitted = errors.New("committed entries would be lost")
 
-// Guard makes a log store keep committed entries, if there is a disk. The gate refuses
-// what would drop them before the library sees it; this is for what the gate has missed.
-func (d *Dir) Guard(logs raft.LogStore) raft.LogStore {
-	if d.files == "" {
+// ProtectCommitted wraps a log store so that it refuses to drop committed entries; an in-memory log is
+// returned unchanged. raftnet.Gate already refuses a leader's requests that would drop them, before the
+// Raft library sees them. This is a second line of defence.
+func (d *Dir) ProtectCommitted(logs raft.LogStore) raft.LogStore {
+	if d.root == "" {
 		return logs
 	}
-	return &guardedLogs{LogStore: logs, dir: d}
+	return &committedGuardLogs{LogStore: logs, dir: d}
 }
 
-type guardedLogs struct {
+type committedGuardLogs struct {
 	raft.LogStore
 	dir *Dir
 }
 
-// DeleteRange refuses to cut off committed entries at the end of the log. The
-// beginning, which a snapshot has, may go.
-func (s *guardedLogs) DeleteRange(first, last uint64) error {
-	known := s.dir.Committed()
+// DeleteRange fences the replica instead of truncating committed entries at the end of the log. Entries
+// that a snapshot covers may be deleted.
+func (s *committedGuardLogs) DeleteRange(first, last uint64) error {
+	known := s.dir.LastCommitted()
 	if first > known.Index {
 		return s.LogStore.DeleteRange(first, last)
 	}

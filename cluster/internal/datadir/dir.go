@@ -15,51 +15,54 @@ import (
 	"github.com/slim-cp/slim-cp/internal/leftovers"
 )
 
-// SetAside is what to do about a data directory that cannot be used any more.
-const SetAside = "set the data directory aside and let the replica join anew"
+// SetAsideAdvice is the advice in error messages about a data directory that cannot be used any more:
+// move it away, and join again.
+const SetAsideAdvice = "set the data directory aside and let the replica join anew"
 
-// retainedSnapshots are kept in the data directory.
+// retainedSnapshots is how many of Raft's snapshots the data directory keeps.
 const retainedSnapshots = 2
 
 // keyCurrentTerm is raft's key of the current term in its stable store.
 var keyCurrentTerm = []byte("CurrentTerm")
 
-// Options say which directory to open.
+// Options configure Open.
 type Options struct {
 	Path string // empty: everything is in memory
-	Name string // of the replica, if the directory is new
-	// Judged is called when Corruption may have changed. It must not block.
-	Judged             func()
+	Name string // the replica's name, used if the directory is new
+	// OnCorruptionChange is called when the result of Dir.CorruptionReason may have changed, as when
+	// the replica is fenced. It must not block.
+	OnCorruptionChange func()
 	Logger, RaftLogger hclog.Logger
 }
 
-// Dir is what a replica keeps. All methods but Close may be called by any goroutine.
+// Dir is an open data directory, with everything that a replica persists. All methods but Close are
+// safe for concurrent use.
 type Dir struct {
 	*Identity
 	Log       *raftlog.Store
 	Snapshots raft.SnapshotStore
-	// StartIndex is that of the log's last entry when the directory was opened.
+	// StartIndex is the index of the log's last entry when the directory was opened.
 	StartIndex uint64
 
-	files                       files
-	logger                      hclog.Logger
-	judged                      func()
-	committed                   *committed
-	fenced, distrusted, removed marker
-	closers                     []func() error
+	root                      dirPath
+	logger                    hclog.Logger
+	onCorruptionChange        func()
+	committed                 *commitTracker
+	fenced, diverged, removed marker
+	closers                   []func() error
 }
 
-// Open opens a data directory, or makes one. It settles a restore that was open, and
+// Open opens a data directory, or creates one. It keeps or drops a restore that was interrupted, and
 // refuses a directory that has lost committed entries.
 func Open(options Options) (*Dir, error) {
-	d := &Dir{files: files(options.Path), logger: options.Logger, judged: options.Judged}
+	d := &Dir{root: dirPath(options.Path), logger: options.Logger, onCorruptionChange: options.OnCorruptionChange}
 	if options.Path == "" {
-		d.Identity, d.committed = newIdentity("", options.Name), newCommitted()
+		d.Identity, d.committed = newIdentity("", options.Name), newCommitTracker()
 		d.Log, d.Snapshots = raftlog.NewMemory(), &raftlog.MemorySnapshots{}
 		return d, nil
 	}
 	err := d.open(options)
-	for _, step := range []func() error{d.settleRestore, d.checkCommitted, d.loadMarkers} {
+	for _, step := range []func() error{d.resolvePendingRestore, d.checkLogReachesCommitted, d.loadMarkers} {
 		if err == nil {
 			err = step()
 		}
@@ -74,7 +77,7 @@ func (d *Dir) open(options Options) error {
 	if err := makeDir(options.Path); err != nil {
 		return err
 	}
-	if err := keepPrivate(options.Path, d.logger); err != nil {
+	if err := restrictPermissions(options.Path, d.logger); err != nil {
 		return err
 	}
 	lock, err := lockDir(options.Path)
@@ -88,11 +91,11 @@ func (d *Dir) open(options Options) error {
 	if err != nil {
 		return err
 	}
-	// The library passes over a snapshot that was not finished, and never removes it.
+	// Remove unfinished snapshots: the library skips them, but never deletes them.
 	if err := leftovers.Remove(filepath.Join(options.Path, snapshotsDir), "*.tmp"); err != nil {
 		d.logger.Warn("cannot remove an unfinished snapshot", "error", err)
 	}
-	if err := leftovers.Remove(options.Path, temporaryFiles); err != nil {
+	if err := leftovers.Remove(options.Path, stagedFilePattern); err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	if d.Log, err = raftlog.Open(path, size, d.logger); err != nil {
@@ -102,7 +105,7 @@ func (d *Dir) open(options Options) error {
 	if err := d.openSnapshots(options.RaftLogger); err != nil {
 		return err
 	}
-	if d.committed, err = openCommitted(options.Path, d.logger); err != nil {
+	if d.committed, err = openCommitTracker(options.Path, d.logger); err != nil {
 		return err
 	}
 	d.closers = append(d.closers, d.committed.close)
@@ -110,42 +113,42 @@ func (d *Dir) open(options Options) error {
 }
 
 func (d *Dir) openSnapshots(logger hclog.Logger) error {
-	store, err := raft.NewFileSnapshotStoreWithLogger(string(d.files), retainedSnapshots, logger)
+	store, err := raft.NewFileSnapshotStoreWithLogger(string(d.root), retainedSnapshots, logger)
 	if err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	d.Snapshots = d.Log.Snapshots(privateSnapshots{store, d.files.path(snapshotsDir)})
+	d.Snapshots = d.Log.Snapshots(privateSnapshots{store, d.root.path(snapshotsDir)})
 	return nil
 }
 
 // snapshotsDir is where the library keeps snapshots in the data directory.
 const snapshotsDir = "snapshots"
 
-// openIdentity loads the identity, or draws one if the directory is new.
+// openIdentity loads the identity, or generates one if the directory is new, and counts this start.
 func (d *Dir) openIdentity(options Options) error {
 	hasState, err := raft.HasExistingState(d.Log.Logs, d.Log.Stable, d.Snapshots)
 	if err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	d.Identity, err = loadIdentity(d.files)
+	d.Identity, err = loadIdentity(d.root)
 	switch {
 	case err == nil && d.ClusterID() != "" && !hasState:
-		// The disk was emptied. Under its old id this replica could vote twice.
+		// The log was lost. Under its old id this replica could vote twice.
 		return fmt.Errorf("%w: %s belongs to cluster %s but holds neither log nor snapshot; %s",
-			raftlog.ErrOpen, options.Path, d.ClusterID(), SetAside)
+			raftlog.ErrOpen, options.Path, d.ClusterID(), SetAsideAdvice)
 	case err == nil:
 		if id := d.ReplicaID(); options.Name != "" && fsm.ReplicaName(id) != options.Name {
 			d.logger.Warn("ignoring the configured name: the data directory keeps the name that it was created with",
 				"configured", options.Name, "replica", id)
 		}
-		return d.begin()
+		return d.countBoot()
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case hasState:
-		return fmt.Errorf("%w: %s holds a log but no %s; %s", raftlog.ErrOpen, options.Path, identityFile, SetAside)
+		return fmt.Errorf("%w: %s holds a log but no %s; %s", raftlog.ErrOpen, options.Path, identityFile, SetAsideAdvice)
 	}
-	d.Identity = newIdentity(d.files, options.Name)
-	return d.begin()
+	d.Identity = newIdentity(d.root, options.Name)
+	return d.countBoot()
 }
 
 // Bootstrap makes a new replica the only voter of a new cluster. It does
@@ -167,7 +170,8 @@ func (d *Dir) Bootstrap(config *raft.Config, transport raft.Transport) error {
 	}}}
 	hasState, err := raft.HasExistingState(d.Log.Logs, d.Log.Stable, d.Snapshots)
 	if err == nil && hasState {
-		// The process died between the two writes of a bootstrap.
+		// The process died during an earlier bootstrap, after it wrote the term and before it wrote the
+		// first entry.
 		err = d.finishBootstrap(configuration)
 	} else if err == nil {
 		err = raft.BootstrapCluster(config, d.Log.Logs, d.Log.Stable, d.Snapshots, transport, configuration)
@@ -193,7 +197,7 @@ func (d *Dir) finishBootstrap(configuration raft.Configuration) error {
 	})
 }
 
-// Close closes in the reverse order of opening.
+// Close closes the directory's files in the reverse order of opening.
 func (d *Dir) Close() error {
 	var failures []error
 	for _, closer := range slices.Backward(d.closers) {

@@ -17,7 +17,7 @@ import (
 func open(t *testing.T, path string) (dir *Dir, judged *int, err error) {
 	t.Helper()
 	judged = new(0)
-	dir, err = Open(Options{Path: path, Name: "a", Judged: func() { *judged++ }, Logger: hclog.NewNullLogger(), RaftLogger: hclog.NewNullLogger()})
+	dir, err = Open(Options{Path: path, Name: "a", OnCorruptionChange: func() { *judged++ }, Logger: hclog.NewNullLogger(), RaftLogger: hclog.NewNullLogger()})
 	if err == nil {
 		t.Cleanup(func() { _ = dir.Close() })
 	}
@@ -49,7 +49,7 @@ func TestVerdictsStay(t *testing.T) {
 		give   func(*Dir, string)
 		reason string
 	}
-	fence, distrust := (*Dir).Fence, (*Dir).Distrust
+	fence, distrust := (*Dir).Fence, (*Dir).MarkCorrupt
 	for name, c := range map[string]struct {
 		steps              []step
 		fenced, corruption string
@@ -72,8 +72,8 @@ func TestVerdictsStay(t *testing.T) {
 		must(t, dir.Close())
 		again, _ := filled(t, path, 0)
 		for when, d := range map[string]*Dir{"before": dir, "after": again} {
-			if d.Fenced() != c.fenced || d.Corruption() != c.corruption {
-				t.Errorf("%s, %s a restart: fenced %q, corruption %q", name, when, d.Fenced(), d.Corruption())
+			if d.FenceReason() != c.fenced || d.CorruptionReason() != c.corruption {
+				t.Errorf("%s, %s a restart: fenced %q, corruption %q", name, when, d.FenceReason(), d.CorruptionReason())
 			}
 		}
 	}
@@ -84,12 +84,12 @@ func TestVerdictsStay(t *testing.T) {
 func TestAVerdictIsShownWhenItIsKept(t *testing.T) {
 	d := &Dir{}
 	d.fenced.set("why", func(content []byte) {
-		if string(content) != "why\n" || d.Fenced() != "why" || d.Corruption() != "" {
-			t.Errorf("while %q is written: fenced %q, corruption %q", content, d.Fenced(), d.Corruption())
+		if string(content) != "why\n" || d.FenceReason() != "why" || d.CorruptionReason() != "" {
+			t.Errorf("while %q is written: fenced %q, corruption %q", content, d.FenceReason(), d.CorruptionReason())
 		}
 	})
-	if d.Corruption() != "why" {
-		t.Errorf("afterwards: %q", d.Corruption())
+	if d.CorruptionReason() != "why" {
+		t.Errorf("afterwards: %q", d.CorruptionReason())
 	}
 }
 
@@ -97,7 +97,7 @@ func TestAnEmptyMarkerCounts(t *testing.T) {
 	for _, name := range []string{fencedFile, distrustedFile} {
 		path := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(path, name), nil, 0o600))
-		if dir, _ := filled(t, path, 0); dir.Corruption() == "" {
+		if dir, _ := filled(t, path, 0); dir.CorruptionReason() == "" {
 			t.Errorf("%s says nothing", name)
 		}
 	}
@@ -106,17 +106,17 @@ func TestAnEmptyMarkerCounts(t *testing.T) {
 func TestAnIdentityKeepsItsCluster(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 1)
-	must(t, dir.Join("x"))
-	if err := dir.Adopt("y"); !errors.Is(err, errs.ErrWrongCluster) || dir.OwnCluster() != "x" || dir.ClusterID() != "" {
-		t.Errorf("another state while it joins: %v, cluster %q", err, dir.OwnCluster())
+	must(t, dir.SetJoiningClusterID("x"))
+	if err := dir.AdoptClusterID("y"); !errors.Is(err, errs.ErrWrongCluster) || dir.OwnOrJoiningClusterID() != "x" || dir.ClusterID() != "" {
+		t.Errorf("another state while it joins: %v, cluster %q", err, dir.OwnOrJoiningClusterID())
 	}
-	must(t, dir.Adopt("x"))
+	must(t, dir.AdoptClusterID("x"))
 	must(t, dir.Close())
 	again, _ := filled(t, path, 0)
-	if again.ReplicaID() != dir.ReplicaID() || again.Boots() != 2 || again.ClusterID() != "x" || again.Joining() != "" {
+	if again.ReplicaID() != dir.ReplicaID() || again.BootCount() != 2 || again.ClusterID() != "x" || again.JoiningClusterID() != "" {
 		t.Errorf("after a restart: %+v", again.get())
 	}
-	if err := again.Adopt("y"); !errors.Is(err, errs.ErrWrongCluster) {
+	if err := again.AdoptClusterID("y"); !errors.Is(err, errs.ErrWrongCluster) {
 		t.Errorf("another state later: %v", err)
 	}
 }
@@ -125,23 +125,23 @@ func TestAnIdentityKeepsItsCluster(t *testing.T) {
 func TestCommittedEntriesAreGivenUpOnlyByARecovery(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 5)
-	dir.Applied(4, 1)
-	must(t, dir.Guard(dir.Log.Logs).DeleteRange(5, 5))
-	if err := dir.Guard(dir.Log.Logs).DeleteRange(4, 4); !errors.Is(err, ErrDropsCommitted) || dir.Fenced() == "" {
-		t.Errorf("cutting off a committed entry: %v, fenced %q", err, dir.Fenced())
+	dir.RecordApplied(4, 1)
+	must(t, dir.ProtectCommitted(dir.Log.Logs).DeleteRange(5, 5))
+	if err := dir.ProtectCommitted(dir.Log.Logs).DeleteRange(4, 4); !errors.Is(err, ErrDropsCommitted) || dir.FenceReason() == "" {
+		t.Errorf("cutting off a committed entry: %v, fenced %q", err, dir.FenceReason())
 	}
-	if _, err := Take(path); !errors.Is(err, raftlog.ErrOpen) {
+	if _, err := LockStopped(path); !errors.Is(err, raftlog.ErrOpen) {
 		t.Errorf("taken while it is open: %v", err)
 	}
 	must(t, errors.Join(dir.Log.Logs.DeleteRange(4, 4), dir.Close()))
 	if _, _, err := open(t, path); !errors.Is(err, raftlog.ErrFailed) {
 		t.Errorf("a log that has lost it: %v", err)
 	}
-	stopped, err := Take(path)
+	stopped, err := LockStopped(path)
 	must(t, err)
-	must(t, errors.Join(stopped.Accept(3), stopped.Release()))
-	if again, _ := filled(t, path, 0); again.StartIndex != 3 || again.Committed().Index != 3 || again.Fenced() != "" {
-		t.Errorf("accepted: the log ends at %d, committed is %d, fenced %q", again.StartIndex, again.Committed().Index, again.Fenced())
+	must(t, errors.Join(stopped.AcceptLogUpTo(3), stopped.Release()))
+	if again, _ := filled(t, path, 0); again.StartIndex != 3 || again.LastCommitted().Index != 3 || again.FenceReason() != "" {
+		t.Errorf("accepted: the log ends at %d, committed is %d, fenced %q", again.StartIndex, again.LastCommitted().Index, again.FenceReason())
 	}
 }
 
@@ -149,10 +149,10 @@ func TestCommittedEntriesAreGivenUpOnlyByARecovery(t *testing.T) {
 func TestMemoryLeavesNoFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	dir, _ := filled(t, "", 1)
-	dir.Distrust("1")
+	dir.MarkCorrupt("1")
 	dir.Fence("2")
-	must(t, errors.Join(dir.Adopt("x"), dir.MarkRemoved("3"), dir.BeginRestore(1, 1), dir.TrialWrite()))
-	_, err := dir.Stage()
+	must(t, errors.Join(dir.AdoptClusterID("x"), dir.RecordRemoval("3"), dir.BeginRestore(1, 1), dir.TrialWrite()))
+	_, err := dir.NewStagedFile()
 	must(t, err)
 	if entries, err := os.ReadDir("."); err != nil || len(entries) > 0 {
 		t.Errorf("files: %v, %v", entries, err)
@@ -173,13 +173,13 @@ func TestAnUnreadableMarkerStopsTheStart(t *testing.T) {
 // A change that did not reach the disk is not seen, and is written by the next try.
 func TestAnIdentityChangesOnlyOnTheDisk(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "missing")
-	identity := newIdentity(files(path), "a")
-	if err := identity.Adopt("x"); !errors.Is(err, raftlog.ErrFailed) || identity.ClusterID() != "" {
+	identity := newIdentity(dirPath(path), "a")
+	if err := identity.AdoptClusterID("x"); !errors.Is(err, raftlog.ErrFailed) || identity.ClusterID() != "" {
 		t.Errorf("without a disk: %v, cluster %q", err, identity.ClusterID())
 	}
 	must(t, os.Mkdir(path, 0o700))
-	must(t, identity.Adopt("x"))
-	if again, err := loadIdentity(files(path)); err != nil || again.ClusterID() != "x" {
+	must(t, identity.AdoptClusterID("x"))
+	if again, err := loadIdentity(dirPath(path)); err != nil || again.ClusterID() != "x" {
 		t.Errorf("the next try is not on the disk: %v", err)
 	}
 }
@@ -188,10 +188,10 @@ func TestARecoveryMendsTheCommittedIndex(t *testing.T) {
 	path := t.TempDir()
 	dir, _ := filled(t, path, 3)
 	must(t, errors.Join(dir.Close(), os.WriteFile(filepath.Join(path, committedFile), []byte("damaged"), 0o600)))
-	stopped, err := Take(path)
+	stopped, err := LockStopped(path)
 	must(t, err)
-	must(t, errors.Join(stopped.Accept(3), stopped.Release()))
-	if again, _ := filled(t, path, 0); again.Committed().Index != 3 {
-		t.Errorf("committed is %d", again.Committed().Index)
+	must(t, errors.Join(stopped.AcceptLogUpTo(3), stopped.Release()))
+	if again, _ := filled(t, path, 0); again.LastCommitted().Index != 3 {
+		t.Errorf("committed is %d", again.LastCommitted().Index)
 	}
 }

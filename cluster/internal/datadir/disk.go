@@ -19,24 +19,23 @@ import (
 
 const (
 	lockFile = "lock"
-	// trialBytes are written to find out whether the disk takes something again.
+	// trialBytes is the size of the test write that checks whether the disk works again.
 	trialBytes = 256 << 10
 	trialFile  = "write-test.tmp"
 )
 
-// files is the path of a data directory. If it is empty there is no disk, and writes and
-// removals do nothing.
-type files string
+// dirPath is the path of a data directory. If it is empty there is no disk, and writes and removals do nothing.
+type dirPath string
 
-func (f files) path(name string) string { return filepath.Join(string(f), name) }
+func (f dirPath) path(name string) string { return filepath.Join(string(f), name) }
 
-func (f files) has(name string) bool {
+func (f dirPath) exists(name string) bool {
 	_, err := os.Stat(f.path(name))
 	return err == nil
 }
 
 // write replaces a file, durably.
-func (f files) write(name string, content []byte) error {
+func (f dirPath) write(name string, content []byte) error {
 	if f == "" {
 		return nil
 	}
@@ -44,7 +43,7 @@ func (f files) write(name string, content []byte) error {
 }
 
 // remove removes a file if it is there, durably.
-func (f files) remove(name string) error {
+func (f dirPath) remove(name string) error {
 	if f == "" {
 		return nil
 	}
@@ -55,12 +54,12 @@ func (f files) remove(name string) error {
 	return errors.Join(err, durable.SyncDir(string(f)))
 }
 
-// TrialWrite reports whether the disk takes something.
+// TrialWrite writes and syncs a temporary file, and returns an error if the disk does not accept it.
 func (d *Dir) TrialWrite() error {
-	if d.files == "" {
+	if d.root == "" {
 		return nil
 	}
-	path := d.files.path(trialFile)
+	path := d.root.path(trialFile)
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
@@ -99,7 +98,7 @@ func lockDir(dir string) (*os.File, error) {
 	return file, nil
 }
 
-// makeDir creates the data directory and makes its entry durable.
+// makeDir creates the data directory if it is missing, and syncs its parent.
 func makeDir(dir string) error {
 	info, err := os.Stat(dir)
 	if err == nil && !info.IsDir() {
@@ -116,8 +115,8 @@ func makeDir(dir string) error {
 	return nil
 }
 
-// privateSnapshots gives the library's files the modes 0700 and 0600, which a copy of
-// them keeps.
+// privateSnapshots is a snapshot store that sets the modes 0700 and 0600 on each snapshot's directory
+// and files, so that copies of them stay private too.
 type privateSnapshots struct {
 	raft.SnapshotStore
 	dir string
@@ -132,15 +131,15 @@ func (p privateSnapshots) Create(
 		return nil, err
 	}
 	for name, mode := range map[string]os.FileMode{".": 0o700, "meta.json": 0o600, "state.bin": 0o600} {
-		_ = os.Chmod(filepath.Join(p.dir, sink.ID()+".tmp", name), mode) // keepPrivate warns of a file system without modes
+		_ = os.Chmod(filepath.Join(p.dir, sink.ID()+".tmp", name), mode) // Ignore the error: restrictPermissions warns about a file system without modes.
 	}
 	return sink, nil
 }
 
-// keepPrivate keeps other users of the machine from reading the state, the groups'
-// secrets among it. The library would let everybody read the snapshots. The mode of
-// the data directory itself is the operator's, who may have made it.
-func keepPrivate(dataDir string, logger hclog.Logger) error {
+// restrictPermissions keeps other users of the machine from reading the state, which includes the
+// groups' secrets. The library would make the snapshots world-readable. For the data directory itself
+// it only warns, since the operator may have created it and chosen its mode.
+func restrictPermissions(dataDir string, logger hclog.Logger) error {
 	const others = 0o077
 	info, err := os.Stat(dataDir)
 	if err != nil {
@@ -157,7 +156,7 @@ func keepPrivate(dataDir string, logger hclog.Logger) error {
 	if info, err = os.Stat(dir); err == nil && info.Mode().Perm()&others != 0 {
 		err = os.Chmod(dir, 0o700)
 	}
-	if err != nil { // it is somebody else's
+	if err != nil { // the directory belongs to another user
 		logger.Warn("other users of this machine may read the snapshots: the mode of their directory should be 0700",
 			"path", dir, "error", err)
 	}

@@ -1,17 +1,17 @@
-// Package datadir is a replica's data directory:
+// Package datadir manages a replica's data directory:
 //
-//	identity.json     who the replica is (Identity)
-//	membership.json   the membership keys (Keys)
+//	identity.json     the replica's id, cluster id and number of starts (Identity)
+//	membership.json   the keys with which replicas prove their membership (Keys)
 //	lock              held by the process that uses the directory
 //	raft.db           log, term and vote (package raftlog)
 //	snapshots/        Raft's snapshots
-//	committed         up to where the log is known to be committed
-//	fenced, distrusted, removed   verdicts on the replica (marker)
-//	restoring.json    a restore whose outcome the next start settles
-//	*.tmp             a snapshot on its way in (Staged), a test of the disk
+//	committed         the index up to which the log is known to be committed
+//	fenced, distrusted, removed   why the replica is out of service (marker)
+//	restoring.json    an unfinished restore, which the next start keeps or drops
+//	*.tmp             an uploaded snapshot (StagedFile), or a test write to the disk
 //
 // Package server adds saved/, denials.log and import.tmp/.
 //
-// A Dir without a path keeps all of it in memory. Stopped is the directory of a replica
-// that does not run.
+// A Dir without a path keeps everything in memory. The type Stopped is the directory of a replica that
+// is not running.
 package datadir

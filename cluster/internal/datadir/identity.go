@@ -15,10 +15,11 @@ import (
 
 const identityFile = "identity.json"
 
-// Identity is who a replica is. It is drawn with the data directory and never
-// changes, whatever the replica is called later.
+// Identity is a replica's persistent identity: its replica id, its cluster and its number of starts.
+// The replica id is generated with the data directory and never changes, even if the replica is
+// renamed.
 type Identity struct {
-	dir files
+	dir dirPath
 
 	mu     sync.Mutex
 	record identityRecord
@@ -28,16 +29,15 @@ type identityRecord struct {
 	ReplicaID string `json:"replica_id"`
 	// ClusterID is empty until the cluster was initialised.
 	ClusterID string `json:"cluster_id,omitempty"`
-	// Joining is the id of a cluster that the replica is joining: none of its
-	// state is here yet.
+	// Joining is the id of the cluster that the replica is joining, until that cluster's state has arrived.
 	Joining string `json:"joining_cluster_id,omitempty"`
-	// Boots is the number of the present start. It is written before it is used, so
-	// that no two starts have the same one unless the directory was copied, or put back
-	// from an older image.
+	// Boots counts the starts of the replica, including the current one. It is written before it is
+	// used, so no two starts have the same number unless the directory was copied, or restored from an
+	// older image.
 	Boots uint64 `json:"boots,omitempty"`
 }
 
-func newIdentity(dir files, name string) *Identity {
+func newIdentity(dir dirPath, name string) *Identity {
 	id := uuid.New()
 	return &Identity{dir: dir, record: identityRecord{
 		ReplicaID: fmt.Sprintf("%s-%x", name, id[:4]),
@@ -46,7 +46,7 @@ func newIdentity(dir files, name string) *Identity {
 
 // loadIdentity returns an error that is fs.ErrNotExist if the directory has no
 // identity yet.
-func loadIdentity(dir files) (*Identity, error) {
+func loadIdentity(dir dirPath) (*Identity, error) {
 	path := dir.path(identityFile)
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -54,10 +54,10 @@ func loadIdentity(dir files) (*Identity, error) {
 	}
 	i := &Identity{dir: dir}
 	if err := json.Unmarshal(content, &i.record); err != nil {
-		return nil, fmt.Errorf("%w: %s is damaged: %w; %s", raftlog.ErrOpen, path, err, SetAside)
+		return nil, fmt.Errorf("%w: %s is damaged: %w; %s", raftlog.ErrOpen, path, err, SetAsideAdvice)
 	}
 	if i.record.ReplicaID == "" {
-		return nil, fmt.Errorf("%w: %s is damaged: replica_id is missing; %s", raftlog.ErrOpen, path, SetAside)
+		return nil, fmt.Errorf("%w: %s is damaged: replica_id is missing; %s", raftlog.ErrOpen, path, SetAsideAdvice)
 	}
 	return i, nil
 }
@@ -68,28 +68,29 @@ func (i *Identity) get() identityRecord {
 	return i.record
 }
 
-// ReplicaID returns the name and eight hexadecimal digits.
+// ReplicaID returns the replica's id: its name and eight hexadecimal digits.
 func (i *Identity) ReplicaID() string { return i.get().ReplicaID }
 
 // ClusterID returns the id of the cluster whose state the replica has, empty if there is none.
 func (i *Identity) ClusterID() string { return i.get().ClusterID }
 
-// Joining returns the id of the cluster that the replica is joining, empty if there
+// JoiningClusterID returns the id of the cluster that the replica is joining, empty if there
 // is none.
-func (i *Identity) Joining() string { return i.get().Joining }
+func (i *Identity) JoiningClusterID() string { return i.get().Joining }
 
-// OwnCluster returns the id of the cluster that the replica is a member of or is
+// OwnOrJoiningClusterID returns the id of the cluster that the replica is a member of or is
 // joining, empty if there is none.
-func (i *Identity) OwnCluster() string {
+func (i *Identity) OwnOrJoiningClusterID() string {
 	record := i.get()
 	return cmp.Or(record.ClusterID, record.Joining)
 }
 
-// Boots returns the number of the present start.
-func (i *Identity) Boots() uint64 { return i.get().Boots }
+// BootCount returns how often the replica has been started, including the current start.
+func (i *Identity) BootCount() uint64 { return i.get().Boots }
 
-// Join notes, durably, which cluster the replica is joining; empty: none. A member joins no more.
-func (i *Identity) Join(clusterID string) error {
+// SetJoiningClusterID durably records which cluster the replica is joining; "" means none. It does nothing if
+// the replica is already a member.
+func (i *Identity) SetJoiningClusterID(clusterID string) error {
 	return i.update(func(record *identityRecord) error {
 		if record.ClusterID == "" {
 			record.Joining = clusterID
@@ -98,27 +99,27 @@ func (i *Identity) Join(clusterID string) error {
 	})
 }
 
-// begin counts a start, durably.
-func (i *Identity) begin() error {
+// countBoot durably increments the number of starts.
+func (i *Identity) countBoot() error {
 	return i.update(func(record *identityRecord) error {
 		record.Boots++
 		return nil
 	})
 }
 
-// Adopt compares the cluster id of the state with the data directory's. The
-// first one that is seen is kept. Two clusters' logs look alike to Raft, which
-// would merge them silently.
-func (i *Identity) Adopt(clusterID string) error {
+// AdoptClusterID stores the state's cluster id if the directory has none yet, and returns an error if
+// the directory belongs to another cluster. Raft cannot distinguish the logs of two clusters, and would
+// merge them silently.
+func (i *Identity) AdoptClusterID(clusterID string) error {
 	return i.update(func(record *identityRecord) error {
 		switch {
 		case record.ClusterID == clusterID:
 		case record.ClusterID != "":
 			return fmt.Errorf("%w: the data directory belongs to cluster %s, its state to cluster %q; %s",
-				errs.ErrWrongCluster, record.ClusterID, clusterID, SetAside)
+				errs.ErrWrongCluster, record.ClusterID, clusterID, SetAsideAdvice)
 		case record.Joining != "" && record.Joining != clusterID:
 			return fmt.Errorf("%w: the replica is joining cluster %s, its state is that of cluster %q; %s",
-				errs.ErrWrongCluster, record.Joining, clusterID, SetAside)
+				errs.ErrWrongCluster, record.Joining, clusterID, SetAsideAdvice)
 		default:
 			record.ClusterID, record.Joining = clusterID, ""
 		}
@@ -126,7 +127,7 @@ func (i *Identity) Adopt(clusterID string) error {
 	})
 }
 
-// update changes the record. Nobody sees the change before it is on the disk.
+// update changes the stored identity. The change becomes visible only after it is on the disk.
 func (i *Identity) update(change func(*identityRecord) error) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()

@@ -13,30 +13,34 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// keysFile holds the membership keys. The state has them too, but a replica that has just
-// started applies nothing before it has a leader, and it needs the keys to elect one.
+// keysFile stores the membership keys, the shared secrets with which replicas prove that they are
+// members. The state has them too, but a replica that has just started applies nothing before it has a
+// leader, and it needs the keys to elect one.
 const keysFile = "membership.json"
 
-// keysRecord is the content of keysFile. It is replaced, never changed.
+// keysRecord is the content of keysFile. A record is immutable: an update replaces it.
 type keysRecord struct {
-	// Index is that of the state from which it was taken.
+	// Index is the log index of the state from which the keys were copied.
 	Index  uint64            `json:"index"`
 	Newest uint64            `json:"newest"`
 	Keys   map[uint64][]byte `json:"keys"`
-	// Reported is the newest key that each replica has on its disk.
+	// Reported has, by replica id, the index of the newest key that each replica has reported to have
+	// on its disk.
 	Reported map[string]uint64 `json:"reported"`
 }
 
-// Keys implements peer.Keys.
+// Keys are a replica's persisted membership keys, the shared secrets with which replicas prove that
+// they are members. Keys implements peer.Keys.
 type Keys struct {
 	path     string
 	isMember func(replicaID string) bool
-	record   atomic.Pointer[keysRecord]
+	current  atomic.Pointer[keysRecord]
 }
 
-// LoadKeys reads the membership keys. isMember is asked about replicas that have reported none.
+// LoadKeys reads the membership keys from the disk. isMember reports whether a replica is in Raft's
+// configuration; Keys.Required needs that for a replica that has not reported which key it has.
 func (d *Dir) LoadKeys(isMember func(replicaID string) bool) (*Keys, error) {
-	k, record := &Keys{path: d.files.path(keysFile), isMember: isMember}, &keysRecord{}
+	k, record := &Keys{path: d.root.path(keysFile), isMember: isMember}, &keysRecord{}
 	content, err := os.ReadFile(k.path)
 	if err == nil {
 		err = json.Unmarshal(content, record)
@@ -44,37 +48,37 @@ func (d *Dir) LoadKeys(isMember func(replicaID string) bool) (*Keys, error) {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s is damaged: %w; replace it with the file of another member", raftlog.ErrOpen, k.path, err)
 	}
-	k.record.Store(record)
+	k.current.Store(record)
 	return k, nil
 }
 
 // Newest implements peer.Keys.
-func (k *Keys) Newest() uint64 { return k.record.Load().Newest }
+func (k *Keys) Newest() uint64 { return k.current.Load().Newest }
 
 // Key implements peer.Keys.
-func (k *Keys) Key(index uint64) []byte { return k.record.Load().Keys[index] }
+func (k *Keys) Key(index uint64) []byte { return k.current.Load().Keys[index] }
 
-// Required implements peer.Keys. A member needs the key that it has reported, not the
-// newest one: the replica with the longest log may not have applied a removal yet, and
-// nobody else could win the election. A replica that is unknown here joined later, so it
-// has every key that this one has.
+// Required implements peer.Keys. Each removal makes a new key, but a member need only prove the key
+// that it has reported to have. Otherwise the replica with the longest log could be refused because it
+// has not applied a removal yet, and no other replica could win the election. A replica that is unknown
+// here joined later, so it must have this replica's newest key.
 func (k *Keys) Required(replicaID string) uint64 {
-	record := k.record.Load()
+	record := k.current.Load()
 	if reported, ok := record.Reported[replicaID]; ok {
 		return reported
 	}
 	if k.isMember(replicaID) {
-		return 0 // it has just been added, and gets the keys with the log
+		return 0 // a member that was just added gets the keys only with the log
 	}
 	return record.Newest
 }
 
-// Follow takes the keys from a newer state. It writes the file if anything has changed,
+// UpdateFrom copies the membership keys from a newer state. It writes the file if anything has changed,
 // which is rare. Only the goroutine that applies the log calls it.
-func (k *Keys) Follow(view *fsm.View) error {
-	keys, stored := view.MembershipKeys(), k.record.Load()
+func (k *Keys) UpdateFrom(view *fsm.View) error {
+	keys, stored := view.MembershipKeys(), k.current.Load()
 	if len(keys) == 0 || view.Index() <= stored.Index {
-		return nil // at a start the log is applied again
+		return nil // no keys yet, or old entries are being applied again after a restart
 	}
 	newest := keys[len(keys)-1].GetIndex()
 	same := newest == stored.Newest
@@ -100,6 +104,6 @@ func (k *Keys) Follow(view *fsm.View) error {
 	if err != nil {
 		return err
 	}
-	k.record.Store(record)
+	k.current.Store(record)
 	return nil
 }

@@ -13,43 +13,41 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
-// The markers' files.
+// The names of the marker files.
 const (
-	// fencedFile keeps a replica out of Raft: it neither answers nor asks, follows nobody
-	// and votes for nobody. Its process goes on, to say why and to keep its log and its
-	// state for the operator.
+	// fencedFile marks a replica as fenced: it sends and answers no Raft requests, follows no leader
+	// and casts no vote. Its process keeps running, to report why, and to keep its log and state for
+	// the operator.
 	fencedFile = "fenced"
-	// distrustedFile says that a majority has another state: a restart does not make a
-	// state right.
+	// distrustedFile marks a replica whose state differs from the majority's. It is a file because a
+	// restart does not repair the state.
 	distrustedFile = "distrusted"
-	// removedFile says that the replica was removed: its log need not hold the entry
-	// that did it.
+	// removedFile marks a replica that was removed, since its log may lack the entry that removed it.
 	removedFile = "removed"
 )
 
 const fencedMessage = "this replica is fenced: it keeps its log and takes no part in Raft until an operator removes or recovers it"
 
-// marker is a verdict on a replica that holds for as long as it has its data directory.
-// Its file holds the reason, and the first reason counts.
+// marker is a flag on a replica, such as "fenced", that is stored in a file and so survives restarts.
+// The file contains the reason; only the first reason is kept.
 type marker struct {
 	once sync.Once
-	// given is set first, and kept when the file was written: whoever is shown a
-	// verdict may restart the replica.
-	given, kept atomic.Pointer[string]
+	// reason is set at once. persistedReason is the same text, set only after the file was written. The
+	// status shows that one, since an operator who sees the reason may restart the replica.
+	reason, persistedReason atomic.Pointer[string]
 }
 
-// set gives the verdict, and calls write unless it was given before. It returns when
-// the verdict is kept.
+// set sets the marker and calls write, unless it was set before. It returns only after that write has finished.
 func (m *marker) set(reason string, write func(content []byte)) {
 	m.once.Do(func() {
-		m.given.Store(&reason)
+		m.reason.Store(&reason)
 		write([]byte(reason + "\n"))
-		m.kept.Store(&reason)
+		m.persistedReason.Store(&reason)
 	})
 }
 
-// load takes the verdict from its file, if there is one. lost stands for an empty reason.
-func (m *marker) load(path, lost string) error {
+// load sets the marker from its file, if the file exists. If the file is empty, fallback is used as the reason.
+func (m *marker) load(path, fallback string) error {
 	content, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -57,67 +55,68 @@ func (m *marker) load(path, lost string) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	m.set(cmp.Or(strings.TrimSpace(string(content)), lost), func([]byte) {})
+	m.set(cmp.Or(strings.TrimSpace(string(content)), fallback), func([]byte) {})
 	return nil
 }
 
-func reasonOf(verdict *atomic.Pointer[string]) string {
-	if reason := verdict.Load(); reason != nil {
+func reasonOf(stored *atomic.Pointer[string]) string {
+	if reason := stored.Load(); reason != nil {
 		return *reason
 	}
 	return ""
 }
 
-// loadMarkers reads the verdicts that a running replica heeds. Of its removal the other
-// replicas tell it again.
+// loadMarkers reads the marker files that take a running replica out of service. It skips the marker of
+// a removal, since the other replicas notify a removed replica again.
 func (d *Dir) loadMarkers() error {
 	err := errors.Join(
-		d.distrusted.load(d.files.path(distrustedFile), "its verdict is empty"),
-		d.fenced.load(d.files.path(fencedFile), "it was fenced before, and the reason is lost"))
-	if reason := d.Fenced(); reason != "" {
+		d.diverged.load(d.root.path(distrustedFile), "its verdict is empty"),
+		d.fenced.load(d.root.path(fencedFile), "it was fenced before, and the reason is lost"))
+	if reason := d.FenceReason(); reason != "" {
 		d.logger.Error(fencedMessage, "reason", reason)
 	}
 	return err
 }
 
-// Fenced says why the replica takes no part in Raft any more, "" if it does.
-func (d *Dir) Fenced() string { return reasonOf(&d.fenced.given) }
+// FenceReason returns why the replica takes no part in Raft any more, or "" if it is not fenced.
+func (d *Dir) FenceReason() string { return reasonOf(&d.fenced.reason) }
 
-// Corruption says why the replica's state must not be served, "" if it may.
-func (d *Dir) Corruption() string {
-	return cmp.Or(reasonOf(&d.fenced.kept), reasonOf(&d.distrusted.kept))
+// CorruptionReason returns why the replica's state must not be served, or "" if it may be.
+func (d *Dir) CorruptionReason() string {
+	return cmp.Or(reasonOf(&d.fenced.persistedReason), reasonOf(&d.diverged.persistedReason))
 }
 
-// Fence takes the replica out of Raft. It may be called from inside the library.
+// Fence takes the replica out of Raft, also after restarts, until an operator removes or recovers it.
+// It may be called from a callback of the Raft library.
 func (d *Dir) Fence(reason string) {
-	if d.Fenced() != "" {
+	if d.FenceReason() != "" {
 		return
 	}
 	d.fenced.set(reason, func(content []byte) {
 		d.logger.Error(fencedMessage, "reason", reason)
-		if err := d.files.write(fencedFile, content); err != nil {
+		if err := d.root.write(fencedFile, content); err != nil {
 			d.logger.Error("could not persist that this replica is fenced: do not restart it, remove it", "error", err)
 		}
 	})
-	d.judged()
+	d.onCorruptionChange()
 }
 
-// Distrust takes the replica's state out of service.
-func (d *Dir) Distrust(reason string) {
-	if d.Corruption() != "" {
+// MarkCorrupt permanently marks the replica's state as corrupt, so that it is not served.
+func (d *Dir) MarkCorrupt(reason string) {
+	if d.CorruptionReason() != "" {
 		return
 	}
-	d.distrusted.set(reason, func(content []byte) {
+	d.diverged.set(reason, func(content []byte) {
 		d.logger.Error("this replica is out of service: remove it, set its data directory aside and let it join anew", "reason", reason)
-		if err := d.files.write(distrustedFile, content); err != nil {
+		if err := d.root.write(distrustedFile, content); err != nil {
 			d.logger.Error("could not persist that this replica is out of service: do not restart it, remove it", "error", err)
 		}
 	})
-	d.judged()
+	d.onCorruptionChange()
 }
 
-// MarkRemoved notes that the replica was removed from its cluster.
-func (d *Dir) MarkRemoved(reason string) (err error) {
-	d.removed.set(reason, func(content []byte) { err = d.files.write(removedFile, content) })
+// RecordRemoval writes the marker that the replica was removed from its cluster.
+func (d *Dir) RecordRemoval(reason string) (err error) {
+	d.removed.set(reason, func(content []byte) { err = d.root.write(removedFile, content) })
 	return err
 }

@@ -14,25 +14,24 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
-// restoreFile stands in the data directory while it is not known whether a restore
-// becomes the cluster's state.
+// restoreFile exists in the data directory while it is not known whether a restore becomes the cluster's state.
 const restoreFile = "restoring.json"
 
-// openRestore is a restore that this replica has begun as the leader. The library
-// makes the snapshot this replica's state before anybody else has it, and the log
-// behind it begins with a hole. A leader that is cut off in that moment could never
-// follow its successor: no entry of the successor's fits into the hole.
-type openRestore struct {
+// pendingRestore is the content of restoreFile: a restore that this replica has begun as the leader.
+// The Raft library installs the snapshot here before any other replica has it, and leaves a gap in the
+// log. If this replica loses the leadership at that moment, the restore must be undone: none of the
+// next leader's entries fits into the gap, so this replica could never follow it.
+type pendingRestore struct {
 	Term uint64 `json:"term"`
-	// LastIndex of the log before the restore.
+	// LastIndex is the last index of the log before the restore.
 	LastIndex uint64 `json:"last_index"`
 }
 
-// BeginRestore notes on the disk that a restore begins, in a term and behind an index.
+// BeginRestore records on the disk that a restore begins, with the current term and the log's last index.
 func (d *Dir) BeginRestore(term, lastIndex uint64) error {
-	content, err := json.Marshal(openRestore{Term: term, LastIndex: lastIndex})
+	content, err := json.Marshal(pendingRestore{Term: term, LastIndex: lastIndex})
 	if err == nil {
-		err = d.files.write(restoreFile, content)
+		err = d.root.write(restoreFile, content)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
@@ -40,23 +39,24 @@ func (d *Dir) BeginRestore(term, lastIndex uint64) error {
 	return nil
 }
 
-// EndRestore notes that a restore is over, for good or ill.
+// EndRestore records that a restore is over, whether it succeeded or failed.
 func (d *Dir) EndRestore() error {
-	if err := d.files.remove(restoreFile); err != nil {
+	if err := d.root.remove(restoreFile); err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
 	return nil
 }
 
-// settleRestore drops the snapshot of a restore that was open when this replica
-// stopped, and what it wrote behind it: nobody was told that it is the state. One
-// that a later leader has written behind stays: that leader has it too.
-func (d *Dir) settleRestore() error {
-	content, err := os.ReadFile(d.files.path(restoreFile))
+// resolvePendingRestore handles a restore that was unfinished when this replica stopped. It drops the
+// restored snapshot and the entries after it, since no client was told that the restore succeeded. But
+// it keeps the snapshot if a later leader has appended entries after it, since that leader has the
+// snapshot too.
+func (d *Dir) resolvePendingRestore() error {
+	content, err := os.ReadFile(d.root.path(restoreFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	var begun openRestore
+	var begun pendingRestore
 	if err == nil {
 		err = json.Unmarshal(content, &begun)
 	}
@@ -71,10 +71,10 @@ func (d *Dir) settleRestore() error {
 		if snapshot.Term != begun.Term || snapshot.Index <= begun.LastIndex {
 			continue
 		}
-		followed, err := d.followedByTerm(snapshot.Index, begun.Term)
+		followed, err := d.hasLaterTermAfter(snapshot.Index, begun.Term)
 		if err == nil && !followed {
 			d.logger.Warn("dropping a restore that did not reach the other replicas", "index", snapshot.Index, "term", snapshot.Term)
-			err = errors.Join(d.committed.lower(begun.LastIndex), d.dropSnapshot(snapshot))
+			err = errors.Join(d.committed.lowerTo(begun.LastIndex), d.dropSnapshot(snapshot))
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
@@ -83,9 +83,8 @@ func (d *Dir) settleRestore() error {
 	return d.EndRestore()
 }
 
-// followedByTerm reports whether the log holds an entry of a later term behind an
-// index.
-func (d *Dir) followedByTerm(index, term uint64) (bool, error) {
+// hasLaterTermAfter reports whether the log has an entry after index whose term is later than term.
+func (d *Dir) hasLaterTermAfter(index, term uint64) (bool, error) {
 	last, err := d.Log.Logs.LastIndex()
 	if err != nil || last <= index {
 		return false, err
@@ -104,7 +103,7 @@ func (d *Dir) dropSnapshot(snapshot *raft.SnapshotMeta) error {
 	if err != nil {
 		return err
 	}
-	dir := d.files.path(snapshotsDir)
+	dir := d.root.path(snapshotsDir)
 	if err := os.RemoveAll(filepath.Join(dir, snapshot.ID)); err != nil {
 		return err
 	}

@@ -6,32 +6,32 @@ import (
 	"os"
 )
 
-// temporaryFiles are those of a restore, left behind by one that was cut off.
-const temporaryFiles = "restore-*.tmp"
+// stagedFilePattern matches the temporary files of a restore, which an interrupted restore leaves behind.
+const stagedFilePattern = "restore-*.tmp"
 
-// Staged holds a snapshot on its way into the state: a file in the data
-// directory, or memory for a replica that has none.
-type Staged interface {
+// StagedFile is temporary storage for a snapshot that is being restored: a file in the data directory, or
+// memory for a replica that has no directory.
+type StagedFile interface {
 	io.ReadWriteSeeker
 }
 
-// Stage returns an empty file, which its caller discards.
-func (d *Dir) Stage() (Staged, error) {
-	if d.files == "" {
+// NewStagedFile returns an empty temporary file. The caller must remove it with DiscardStaged.
+func (d *Dir) NewStagedFile() (StagedFile, error) {
+	if d.root == "" {
 		return &memoryFile{}, nil
 	}
-	return os.CreateTemp(string(d.files), temporaryFiles)
+	return os.CreateTemp(string(d.root), stagedFilePattern)
 }
 
-// Discard removes a staged file.
-func Discard(staged Staged) {
+// DiscardStaged removes a staged file.
+func DiscardStaged(staged StagedFile) {
 	if file, ok := staged.(*os.File); ok {
 		_ = file.Close()
 		_ = os.Remove(file.Name())
 	}
 }
 
-// memoryFile is a file that is written at its end only.
+// memoryFile is an in-memory file whose writes always append.
 type memoryFile struct {
 	bytes.Reader
 	content []byte

@@ -16,17 +16,17 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
-// Stopped is the data directory of a replica that does not run, taken for a recovery.
+// Stopped is the data directory of a replica that is not running, locked for a recovery.
 type Stopped struct {
-	files files
+	root  dirPath
 	lock  *os.File
 	owner fs.FileInfo
 }
 
-// Take locks a data directory that holds a log, until Release.
-func Take(path string) (*Stopped, error) {
-	s := &Stopped{files: files(path)}
-	info, err := os.Stat(s.files.path(raftlog.FileName))
+// LockStopped locks a data directory that contains a log, until Release.
+func LockStopped(path string) (*Stopped, error) {
+	s := &Stopped{root: dirPath(path)}
+	info, err := os.Stat(s.root.path(raftlog.FileName))
 	if errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
 		return nil, fmt.Errorf("%w: %s holds no log", raftlog.ErrOpen, path)
 	}
@@ -37,53 +37,54 @@ func Take(path string) (*Stopped, error) {
 		_ = s.lock.Close()
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	if _, err := raftlog.Check(s.files.path(raftlog.FileName)); err != nil {
+	if _, err := raftlog.Check(s.root.path(raftlog.FileName)); err != nil {
 		return nil, errors.Join(err, s.Release())
 	}
 	return s, nil
 }
 
-// Release leaves everything to the owner of the directory, and unlocks it.
+// Release unlocks the directory. If this process runs as root, it first hands the files that it has
+// created to the directory's owner.
 func (s *Stopped) Release() error {
 	defer func() { _ = s.lock.Close() }()
-	return chownTo(string(s.files), s.owner)
+	return chownTo(string(s.root), s.owner)
 }
 
-// Identity reads whose directory it is.
+// Identity reads the identity of the directory's replica.
 func (s *Stopped) Identity() (*Identity, error) {
-	identity, err := loadIdentity(s.files)
+	identity, err := loadIdentity(s.root)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s holds no %s", raftlog.ErrOpen, s.files, identityFile)
+		return nil, fmt.Errorf("%w: %s holds no %s", raftlog.ErrOpen, s.root, identityFile)
 	}
 	return identity, err
 }
 
-// Removed reports whether the replica has noted that it was removed.
-func (s *Stopped) Removed() bool { return s.files.has(removedFile) }
+// WasRemoved reports whether the directory has the marker of a removed replica.
+func (s *Stopped) WasRemoved() bool { return s.root.exists(removedFile) }
 
-// CheckState says why the state in the directory cannot be relied on, nil if it can.
+// CheckState returns why the state in the directory cannot be relied on, or nil if it can.
 func (s *Stopped) CheckState() error {
 	for file, reason := range map[string]string{
 		distrustedFile: "its state differs from that of a majority: recover from another replica, or remove the file to use this state all the same",
 		restoreFile:    "a restore was under way: start the replica once, which settles it, and stop it again",
 	} {
-		if s.files.has(file) {
-			return fmt.Errorf("%w: %s: %s", raftlog.ErrOpen, s.files.path(file), reason)
+		if s.root.exists(file) {
+			return fmt.Errorf("%w: %s: %s", raftlog.ErrOpen, s.root.path(file), reason)
 		}
 	}
 	return nil
 }
 
-// Open opens the log and the snapshots as they are: nothing is compacted, and no identity
-// drawn. Of the Dir only these two and Close may be used.
+// Open opens the log and the snapshots as they are: it compacts nothing and generates no identity. Only
+// Log, Snapshots and Close of the returned Dir may be used.
 func (s *Stopped) Open(readOnly bool, logger hclog.Logger) (*Dir, error) {
-	log, err := raftlog.OpenChecked(s.files.path(raftlog.FileName), readOnly)
+	log, err := raftlog.OpenChecked(s.root.path(raftlog.FileName), readOnly)
 	if err != nil {
 		return nil, err
 	}
-	d := &Dir{files: s.files, Log: log, Snapshots: raft.NewDiscardSnapshotStore(), closers: []func() error{log.Close}}
-	if _, err := os.Stat(s.files.path(snapshotsDir)); readOnly && errors.Is(err, fs.ErrNotExist) {
-		return d, nil // opening them would make the directory
+	d := &Dir{root: s.root, Log: log, Snapshots: raft.NewDiscardSnapshotStore(), closers: []func() error{log.Close}}
+	if _, err := os.Stat(s.root.path(snapshotsDir)); readOnly && errors.Is(err, fs.ErrNotExist) {
+		return d, nil // Skip the snapshot store, since opening it would create its directory.
 	}
 	if err := d.openSnapshots(logger); err != nil {
 		return nil, errors.Join(err, d.Close())
@@ -91,28 +92,28 @@ func (s *Stopped) Open(readOnly bool, logger hclog.Logger) (*Dir, error) {
 	return d, nil
 }
 
-// Copy copies the directory, for the same owner.
+// Copy copies the directory, and gives the copy the same owner.
 func (s *Stopped) Copy(to string) error {
-	return errors.Join(copyDir(to, string(s.files)), chownTo(to, s.owner))
+	return errors.Join(copyDir(to, string(s.root)), chownTo(to, s.owner))
 }
 
-// Accept is for an operator who decided that this log, up to an index, is the right one:
-// nothing behind it counts as committed, and the replica is not fenced any more.
-func (s *Stopped) Accept(index uint64) error {
-	known, err := readCommitted(s.files.path(committedFile))
+// AcceptLogUpTo applies an operator's decision that this log, up to an index, is the right one. No
+// later entry counts as committed, and the replica is not fenced any more.
+func (s *Stopped) AcceptLogUpTo(index uint64) error {
+	known, err := readCommitted(s.root.path(committedFile))
 	if known > index || errors.Is(err, errCommittedDamaged) {
-		err = s.files.write(committedFile, encodeCommitted(index))
+		err = s.root.write(committedFile, encodeCommitted(index))
 	}
-	return errors.Join(err, s.files.remove(fencedFile))
+	return errors.Join(err, s.root.remove(fencedFile))
 }
 
-// ForgetKeys has the next start take the membership keys from the state.
-func (s *Stopped) ForgetKeys() error { return os.RemoveAll(s.files.path(keysFile)) }
+// DeleteKeysFile deletes the file of membership keys, so that the next start takes them from the state.
+func (s *Stopped) DeleteKeysFile() error { return os.RemoveAll(s.root.path(keysFile)) }
 
-// chownTo gives what root made below dir to an owner. A replica that runs as another
-// user could otherwise not remove it: a snapshot that stays counts as a failed one,
-// and the log is not compacted any more. That user may write in dir, so nothing is
-// followed out of it, and a file with a second name stays as it is.
+// chownTo gives the files that root has created below dir to owner. Otherwise a replica that runs as
+// another user could not delete them; a snapshot that cannot be deleted counts as failed, and the log
+// is not compacted any more. Since that user can write in dir, chownTo follows no link out of it, and
+// skips files with several hard links.
 func chownTo(dir string, owner fs.FileInfo) (err error) {
 	to, ok := owner.Sys().(*syscall.Stat_t)
 	if !ok || os.Geteuid() != 0 || to.Uid == 0 {

@@ -1,10 +1,10 @@
 // Package election replaces a leader whose process has ended, without the wait for Raft's
 // timeouts.
 //
-// When a process dies and its machine lives, the kernel ends its connections and refuses new
-// ones. A follower that sees both asks every other voter whether it may stand. A voter agrees
-// if it sees both too, and is no better candidate itself. With the agreement of all, the
-// follower stands as if the leader had handed over to it.
+// When a process dies and its machine lives, the kernel ends its connections and refuses new ones. A
+// follower that sees both signs from its leader asks every other voter whether it may stand for
+// election. A voter agrees if it sees both signs too, and is no better candidate itself. With the
+// agreement of all, the follower stands as if the leader had handed over to it.
 //
 // For example, a leads b, c, d and e, and is killed when entry 8 has reached only c and d:
 //
@@ -14,11 +14,11 @@
 //	d      8           c              among equal logs the smallest id stands
 //	e      7           b, c, d
 //
-// So c stands, and wins with the first vote. Had a firewall refused only c, the others would
-// still have reached a, and a would have kept its place.
+// So c stands, and wins with the first vote. Had a firewall refused only c, the others would still have
+// reached a, and a would have stayed the leader.
 //
-// All of this is a guess, which only decides when an election begins. The election is Raft's,
-// with its terms, its votes and its comparison of logs, so a wrong guess costs one change of
-// leader and never an entry. In every case of doubt nothing happens here, and the timeouts
-// apply: if the leader is merely silent, or a voter is down or of an older version.
+// All of this is a guess, which only decides when an election begins. The election is Raft's, with its
+// terms, its votes and its comparison of logs, so a wrong guess costs one change of leader and never an
+// entry. In every unclear case this package does nothing, and the timeouts apply: if the leader is
+// merely silent, or a voter is down or of an older version.
 package election

@@ -14,40 +14,45 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A follower tries more than once, since a dying process closes its sockets one after the other,
-// and a busy voter notices late. The pause between two tries doubles from the first to the longest.
+// A follower tries more than once to begin an early election, since a dying leader closes its sockets
+// one after the other, and a busy voter notices that late. The delay between two tries doubles from
+// minRetryDelay up to maxRetryDelay.
 const (
-	firstPause   = time.Millisecond
-	longestPause = 16 * time.Millisecond
+	minRetryDelay = time.Millisecond
+	maxRetryDelay = 16 * time.Millisecond
 )
 
-// State is a replica's place in Raft at one moment.
+// State is a replica's Raft state at one moment.
 type State struct {
 	Term                uint64
-	Leader              string // It is empty if the replica knows none.
-	LastTerm, LastIndex uint64 // They describe the last entry of its log.
+	Leader              string // empty if the replica knows no leader
+	LastTerm, LastIndex uint64 // the term and the index of the replica's last log entry
 	Voters              []string
-	// Fit says that the replica would make a good leader: it can write, and is not about to stop.
-	Fit bool
+	// FitToLead is true if the replica would make a good leader: it can write its log, is in service,
+	// and is not shutting down.
+	FitToLead bool
 }
 
-// Raft is this replica's own part in Raft.
+// Raft is what early elections need from this replica's Raft node and transport.
 type Raft interface {
 	State() State
 	// Connected reports whether a replica has a Raft connection to this one.
 	Connected(id string) bool
-	// Disconnected gets a token when the last Raft connection of any replica has ended.
+	// Disconnected returns a channel that is signalled whenever some replica's last Raft connection to
+	// this one has ended.
 	Disconnected() <-chan struct{}
-	// Stand begins an election, unless the leader of that term has returned or been replaced.
+	// Stand begins an election, and reports whether it did. It does not if the given leader of that
+	// term has reconnected or been replaced.
 	Stand(ctx context.Context, leader string, term uint64) bool
 }
 
-// Peers are the other replicas.
+// Peers is how early elections reach the other replicas.
 type Peers interface {
-	// Refuses reports whether a replica's port refuses connections. Silence is no refusal.
-	Refuses(ctx context.Context, id string) bool
-	// MayStand reports whether a voter agrees. One that cannot be asked does not.
-	MayStand(ctx context.Context, voter string, request *slimcppb.MayStandRequest) bool
+	// RefusesConnections reports whether a replica's port refuses connections. A timeout does not count as a refusal.
+	RefusesConnections(ctx context.Context, id string) bool
+	// VoterAgrees reports whether a voter agrees that this replica stands for election. An unreachable
+	// voter does not agree.
+	VoterAgrees(ctx context.Context, voter string, request *slimcppb.MayStandRequest) bool
 }
 
 // Options are what early elections need of their replica.
@@ -55,38 +60,43 @@ type Options struct {
 	ID    string
 	Raft  Raft
 	Peers Peers
-	// Patience is how long a follower tries. It is Raft's heartbeat timeout, after which Raft acts itself.
-	Patience time.Duration
-	Logger   hclog.Logger
+	// Timeout is how long a follower tries to begin an early election. It equals Raft's heartbeat
+	// timeout, after which Raft begins an election itself.
+	Timeout time.Duration
+	Logger  hclog.Logger
 }
 
-// Early begins elections before their time, and answers the voters that want to.
+// Early begins elections before Raft's timeouts expire, and answers other voters that want to begin one.
 type Early struct {
 	Options
-	begun atomic.Uint64
+	startedCount atomic.Uint64
 
 	mu sync.Mutex
-	// A replica either stands or agrees to others, never both. Since a candidate needs the
-	// agreement of all, no two stand against each other and split the vote.
-	choice choice
+	// lastDecision ensures that a replica either stands for election or agrees to another candidate,
+	// never both. Since a candidate needs the agreement of all voters, no two stand against each other
+	// and split the vote.
+	lastDecision standDecision
 }
 
-// choice is what a voter has decided about the leader of a term.
-type choice struct {
+// standDecision is a voter's choice in one term: to stand itself, or to agree to another candidate.
+type standDecision struct {
 	stands bool
 	term   uint64
-	// until is when all who were told have given up. After a false alarm the leader goes on in
-	// the same term, and at its real end another voter may have the best log.
-	until time.Time
+	// expiresAt is when every candidate that this decision affects has given up. A decision must
+	// expire: after a false alarm the leader continues in the same term, and when it really dies
+	// another voter may have the best log.
+	expiresAt time.Time
 }
 
-// New returns a replica's part in early elections. It answers at once, and stands during Run.
+// New returns a replica's side of early elections. It answers other voters at once, but stands only
+// while Run is running.
 func New(options Options) *Early { return &Early{Options: options} }
 
-// Begun returns how many early elections this replica has begun.
-func (e *Early) Begun() uint64 { return e.begun.Load() }
+// StartedCount returns how many early elections this replica has begun.
+func (e *Early) StartedCount() uint64 { return e.startedCount.Load() }
 
-// Run watches the leader's connections until the context ends.
+// Run tries to begin an early election whenever the leader's last connection to this replica ends. It
+// returns when the context ends.
 func (e *Early) Run(ctx context.Context) {
 	for {
 		select {
@@ -98,37 +108,39 @@ func (e *Early) Run(ctx context.Context) {
 	}
 }
 
-// replaceLeader tries to stand for as long as this replica follows a leader without a connection.
+// replaceLeader tries to stand for election, for as long as this replica follows a leader that has no
+// connection to it, and for Timeout at most.
 func (e *Early) replaceLeader(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, e.Patience)
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	for pause := firstPause; ; pause = min(2*pause, longestPause) {
+	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
 		state := e.Raft.State()
-		if !e.isCandidate(state) || e.Raft.Connected(state.Leader) {
+		if !e.canStand(state) || e.Raft.Connected(state.Leader) {
 			return
 		}
-		if e.Peers.Refuses(ctx, state.Leader) && e.allAgree(ctx, state) && e.choose(state.Term, true) {
+		if e.Peers.RefusesConnections(ctx, state.Leader) && e.allVotersAgree(ctx, state) && e.tryRecordDecision(state.Term, true) {
 			if e.Raft.Stand(ctx, state.Leader, state.Term) {
-				e.begun.Add(1)
+				e.startedCount.Add(1)
 				e.Logger.Warn("the leader's port refuses every voter: standing for election at once", "leader", state.Leader, "term", state.Term)
 			}
 			return
 		}
-		if !sleep.For(ctx, pause) {
+		if !sleep.For(ctx, delay) {
 			return
 		}
 	}
 }
 
-// isCandidate reports whether this replica is a fit voter that follows a leader, and could be
-// elected without that leader's vote.
-func (e *Early) isCandidate(state State) bool {
+// canStand reports whether this replica is a voter that is fit to lead and follows a leader, in a
+// cluster that could elect it without that leader's vote.
+func (e *Early) canStand(state State) bool {
 	follows := state.Leader != "" && state.Leader != e.ID
-	return follows && state.Fit && slices.Contains(state.Voters, e.ID) && len(state.Voters) > 2
+	return follows && state.FitToLead && slices.Contains(state.Voters, e.ID) && len(state.Voters) > 2
 }
 
-// allAgree asks all voters but the leader at the same time.
-func (e *Early) allAgree(ctx context.Context, state State) bool {
+// allVotersAgree reports whether all other voters but the leader agree that this replica stands. It calls
+// them concurrently.
+func (e *Early) allVotersAgree(ctx context.Context, state State) bool {
 	request := &slimcppb.MayStandRequest{LeaderId: state.Leader, Term: state.Term, LastIndex: state.LastIndex, LastTerm: state.LastTerm}
 	ctx, refuse := context.WithCancel(ctx)
 	defer refuse()
@@ -138,7 +150,7 @@ func (e *Early) allAgree(ctx context.Context, state State) bool {
 			continue
 		}
 		asking.Go(func() {
-			if !e.Peers.MayStand(ctx, voter, request) {
+			if !e.Peers.VoterAgrees(ctx, voter, request) {
 				refuse()
 			}
 		})
@@ -147,19 +159,20 @@ func (e *Early) allAgree(ctx context.Context, state State) bool {
 	return ctx.Err() == nil
 }
 
-// Agrees answers a voter that asks whether it may stand.
-func (e *Early) Agrees(ctx context.Context, candidate string, request *slimcppb.MayStandRequest) bool {
-	ctx, cancel := context.WithTimeout(ctx, e.Patience)
+// AgreesToCandidate reports whether this replica agrees that the candidate stands for election.
+func (e *Early) AgreesToCandidate(ctx context.Context, candidate string, request *slimcppb.MayStandRequest) bool {
+	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
-	// The port is dialled anew for each question, and the leader may connect meanwhile.
-	return e.mayAgree(candidate, request) && e.Peers.Refuses(ctx, request.GetLeaderId()) &&
-		e.mayAgree(candidate, request) && e.choose(request.GetTerm(), false)
+	// Repeat the local checks after the dial of the leader's port, since the leader may connect meanwhile.
+	return e.passesLocalChecks(candidate, request) && e.Peers.RefusesConnections(ctx, request.GetLeaderId()) &&
+		e.passesLocalChecks(candidate, request) && e.tryRecordDecision(request.GetTerm(), false)
 }
 
-// mayAgree checks all that this replica knows without a dial.
-func (e *Early) mayAgree(candidate string, request *slimcppb.MayStandRequest) bool {
+// passesLocalChecks reports whether this replica could agree to the candidate, by all checks that need no dial.
+func (e *Early) passesLocalChecks(candidate string, request *slimcppb.MayStandRequest) bool {
 	leader := request.GetLeaderId()
-	// The connections come first: once they have ended, the log grows no more.
+	// Check the leader's connections before reading this replica's last log entry: once they have
+	// ended, the log cannot grow.
 	if leader == e.ID || e.Raft.Connected(leader) {
 		return false
 	}
@@ -173,18 +186,18 @@ func (e *Early) mayAgree(candidate string, request *slimcppb.MayStandRequest) bo
 	if order := cmp.Or(cmp.Compare(request.GetLastTerm(), state.LastTerm), cmp.Compare(request.GetLastIndex(), state.LastIndex)); order != 0 {
 		return order > 0
 	}
-	return candidate < e.ID || !e.isCandidate(state)
+	return candidate < e.ID || !e.canStand(state)
 }
 
-// choose decides to stand, or to leave that to others. It returns false if this replica has
-// just decided the opposite.
-func (e *Early) choose(term uint64, stands bool) bool {
+// tryRecordDecision records the decision to stand, or to let another voter stand. It returns false if the
+// opposite decision for this term has not expired yet.
+func (e *Early) tryRecordDecision(term uint64, stands bool) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	now := time.Now()
-	if last := e.choice; last.term == term && last.stands != stands && now.Before(last.until) {
+	if last := e.lastDecision; last.term == term && last.stands != stands && now.Before(last.expiresAt) {
 		return false
 	}
-	e.choice = choice{stands: stands, term: term, until: now.Add(e.Patience)}
+	e.lastDecision = standDecision{stands: stands, term: term, expiresAt: now.Add(e.Timeout)}
 	return true
 }

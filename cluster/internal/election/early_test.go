@@ -25,22 +25,22 @@ type voter struct {
 
 func newVoter() (*voter, *election.Early) {
 	v := &voter{
-		state:        election.State{Term: 3, Leader: "a", LastTerm: 3, LastIndex: 8, Voters: []string{"a", "b", "c", "d", "e"}, Fit: true},
+		state:        election.State{Term: 3, Leader: "a", LastTerm: 3, LastIndex: 8, Voters: []string{"a", "b", "c", "d", "e"}, FitToLead: true},
 		disconnected: make(chan struct{}), stood: make(chan struct{}, 8),
 	}
-	return v, election.New(election.Options{ID: "c", Raft: v, Peers: v, Patience: patience, Logger: hclog.NewNullLogger()})
+	return v, election.New(election.Options{ID: "c", Raft: v, Peers: v, Timeout: patience, Logger: hclog.NewNullLogger()})
 }
 
 func (v *voter) State() election.State         { return v.state }
 func (v *voter) Connected(string) bool         { return v.connected }
 func (v *voter) Disconnected() <-chan struct{} { return v.disconnected }
 
-func (v *voter) Refuses(context.Context, string) bool {
+func (v *voter) RefusesConnections(context.Context, string) bool {
 	v.connected = v.connected || v.connectsDuringDial
 	return !v.listens
 }
 
-func (v *voter) MayStand(context.Context, string, *slimcppb.MayStandRequest) bool { return true }
+func (v *voter) VoterAgrees(context.Context, string, *slimcppb.MayStandRequest) bool { return true }
 
 func (v *voter) Stand(context.Context, string, uint64) bool {
 	v.stood <- struct{}{}
@@ -67,7 +67,7 @@ func TestWhomAVoterAgreesTo(t *testing.T) {
 	}{
 		{"an equal log with a smaller id", "b", func(*voter) {}, true},
 		{"an equal log with a larger id", "d", func(*voter) {}, false},
-		{"a larger id, if the voter is unfit", "d", func(v *voter) { v.state.Fit = false }, true},
+		{"a larger id, if the voter is unfit", "d", func(v *voter) { v.state.FitToLead = false }, true},
 		{"a larger id, if the voter has timed out", "d", func(v *voter) { v.state.Leader = "" }, true},
 		{"a longer log", "d", func(v *voter) { v.state.LastIndex = 7 }, true},
 		{"a shorter log", "b", func(v *voter) { v.state.LastIndex = 9 }, false},
@@ -81,7 +81,7 @@ func TestWhomAVoterAgreesTo(t *testing.T) {
 	} {
 		v, early := newVoter()
 		test.change(v)
-		if got := early.Agrees(t.Context(), test.candidate, question()); got != test.want {
+		if got := early.AgreesToCandidate(t.Context(), test.candidate, question()); got != test.want {
 			t.Errorf("%s: agreed is %v", test.name, got)
 		}
 	}
@@ -91,7 +91,7 @@ func TestAVoterThatHasAgreedDoesNotStand(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, early := newVoter()
 		go early.Run(t.Context())
-		if !early.Agrees(t.Context(), "b", question()) {
+		if !early.AgreesToCandidate(t.Context(), "b", question()) {
 			t.Fatal("it does not agree")
 		}
 		if v.stands() {
@@ -111,7 +111,7 @@ func TestAVoterThatStandsAgreesToNobody(t *testing.T) {
 		if !v.stands() {
 			t.Fatal("it does not stand")
 		}
-		if early.Agrees(t.Context(), "b", question()) {
+		if early.AgreesToCandidate(t.Context(), "b", question()) {
 			t.Error("it agrees to a rival")
 		}
 	})

@@ -19,8 +19,8 @@ var (
 	ErrDuplicate      = errors.New("another process runs with a copy of this data directory")
 )
 
-// UnknownOutcomeError says why the outcome of a command is not known. It is an
-// ErrUnknownOutcome and wraps the cause.
+// UnknownOutcomeError reports why the outcome of a command is not known. It matches ErrUnknownOutcome
+// and wraps the cause.
 type UnknownOutcomeError struct {
 	Cause error
 }
@@ -35,15 +35,16 @@ func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknow
 // Unwrap returns the cause, for instance a context's error.
 func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
 
-// Remote returns an error that another replica told: it has that replica's text, and
-// its kind for errors.Is.
-func Remote(text string, kind error) error { return fmt.Errorf("%s%.0w", text, kind) }
+// FromRemote returns an error for a failure that another replica has reported. It has that replica's text,
+// and matches kind in errors.Is.
+func FromRemote(text string, kind error) error { return fmt.Errorf("%s%.0w", text, kind) }
 
-// StillOpen returns the error of a proposal: that an attempt surely had no effect
-// says nothing about one before it.
-func StillOpen(open, err error) error {
-	if err == nil || open == nil {
+// PreferUnknownOutcome returns the final error of a proposal that was retried. If the last attempt
+// failed with err and an earlier attempt had an unknown outcome, it returns that earlier error, since
+// the command may still take effect.
+func PreferUnknownOutcome(unknownOutcome, err error) error {
+	if err == nil || unknownOutcome == nil {
 		return err
 	}
-	return open
+	return unknownOutcome
 }

@@ -17,35 +17,34 @@ import (
 )
 
 const (
-	// forwardTimeout bounds one batch on its way to the leader and back.
+	// forwardTimeout is the timeout of one call that forwards a batch to the leader.
 	forwardTimeout = 10 * time.Second
-	// maxForwards batches are with the leader at a time; what comes meanwhile
-	// gathers for the next one.
-	maxForwards = 2
+	// maxBatchesInFlight is how many forwarded batches may be in flight at a time. Proposals that
+	// arrive meanwhile are collected for the next batch.
+	maxBatchesInFlight = 2
 )
 
-// forwarder sends proposals of a replica that does not lead to the leader, those
-// that wait together in one call. Each is sent at most once: whether a call that
-// failed on the way had its effect is not known (rqlite/rqlite#1624).
+// forwarder sends a follower's proposals to the leader, in batches. Each proposal is sent at most once,
+// since a call that failed in transit may have taken effect (rqlite/rqlite#1624).
 type forwarder struct {
-	withLeader func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error // Leader.Call
+	callLeader func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error // runs call with a connection to the leader: see Leader.Call
 
-	slots   chan struct{}
-	queue   *queue
-	ctx     context.Context // ends with stop
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	batchPermits chan struct{}
+	queue        *queue
+	ctx          context.Context // cancelled by stop
+	cancel       context.CancelFunc
+	running      sync.WaitGroup
 }
 
-func newForwarder(withLeader func(context.Context, func(context.Context, *grpc.ClientConn) error) error) *forwarder {
-	f := &forwarder{withLeader: withLeader, slots: make(chan struct{}, maxForwards), queue: newQueue()}
+func newForwarder(callLeader func(context.Context, func(context.Context, *grpc.ClientConn) error) error) *forwarder {
+	f := &forwarder{callLeader: callLeader, batchPermits: make(chan struct{}, maxBatchesInFlight), queue: newQueue()}
 	f.ctx, f.cancel = context.WithCancel(context.Background())
 	f.running.Go(f.run)
 	return f
 }
 
-// await sends a proposal and waits for its outcome.
-func (f *forwarder) await(ctx context.Context, waiting *proposal) outcome {
+// forwardAndWait sends a proposal and waits for its outcome.
+func (f *forwarder) forwardAndWait(ctx context.Context, waiting *proposal) outcome {
 	if err := f.queue.add(waiting); err != nil {
 		return outcome{err: err}
 	}
@@ -53,13 +52,13 @@ func (f *forwarder) await(ctx context.Context, waiting *proposal) outcome {
 	case out := <-waiting.done:
 		return out
 	case <-ctx.Done():
-		out, _ := f.queue.giveUp(waiting, fmt.Errorf("no answer in time: %w", ctx.Err()))
+		out, _ := f.queue.stopWaiting(waiting, fmt.Errorf("no answer in time: %w", ctx.Err()))
 		return out
 	}
 }
 
-// stop refuses further proposals and all those in the queue. Calls under way are cut
-// off: their outcome is unknown.
+// stop refuses further proposals and all queued ones. It cancels the calls in flight, whose outcome is
+// then unknown.
 func (f *forwarder) stop(cause error) {
 	f.queue.close(cause)
 	f.cancel()
@@ -69,23 +68,23 @@ func (f *forwarder) stop(cause error) {
 func (f *forwarder) run() {
 	for {
 		select {
-		case f.slots <- struct{}{}:
+		case f.batchPermits <- struct{}{}:
 		case <-f.ctx.Done():
 			return
 		}
-		batch := f.queue.next()
+		batch := f.queue.nextBatch()
 		if batch == nil {
 			return
 		}
 		f.running.Go(func() {
-			f.send(batch)
-			<-f.slots
+			f.sendBatch(batch)
+			<-f.batchPermits
 		})
 	}
 }
 
-// send hands a batch to the leader and its outcomes to those who wait.
-func (f *forwarder) send(batch []*proposal) {
+// sendBatch forwards a batch to the leader, and delivers each proposal's outcome.
+func (f *forwarder) sendBatch(batch []*proposal) {
 	ctx, cancel := context.WithTimeout(f.ctx, forwardTimeout)
 	defer cancel()
 	request := &slimcppb.ProposeRequest{Commands: make([][]byte, len(batch))}
@@ -93,7 +92,7 @@ func (f *forwarder) send(batch []*proposal) {
 		request.Commands[i] = waiting.encoded
 	}
 	var response *slimcppb.ProposeResponse
-	err := f.withLeader(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
+	err := f.callLeader(ctx, func(ctx context.Context, conn *grpc.ClientConn) (err error) {
 		response, err = slimcppb.NewReplicaServiceClient(conn).Propose(ctx, request)
 		if err == nil && len(response.GetOutcomes()) != len(batch) {
 			err = errors.New("the leader answered in part")
@@ -112,37 +111,37 @@ func (f *forwarder) send(batch []*proposal) {
 	}
 }
 
-// Answer puts forwarded commands into the log. Only a leader does it: a command
-// travels one hop at most.
-func (p *Proposer) Answer(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
+// HandleForwarded proposes the commands that a follower has forwarded. A replica that does not lead
+// refuses them, so a command travels one hop at most.
+func (p *Proposer) HandleForwarded(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
 	outcomes := make([]*slimcppb.Outcome, len(request.GetCommands()))
 	if len(outcomes) > MaxEntryCommands {
 		return nil, status.Errorf(codes.InvalidArgument, "%d commands, at most %d are accepted", len(outcomes), MaxEntryCommands)
 	}
 	waiting := make([]*proposal, len(outcomes))
 	for i, encoded := range request.GetCommands() {
-		err := p.leads()
+		err := p.checkLeading()
 		if err == nil {
 			err = p.checkForwarded(encoded)
 		}
 		if err == nil {
-			waiting[i], err = p.admit(ctx, encoded)
+			waiting[i], err = p.enqueueForwarded(ctx, encoded)
 		}
 		if err != nil {
-			outcomes[i] = outcome{err: err}.proto()
+			outcomes[i] = outcome{err: err}.toProto()
 		}
 	}
 	for i := range outcomes {
 		if outcomes[i] == nil {
-			result, err := p.outcomeOf(ctx, waiting[i])
-			outcomes[i] = outcome{result: result, err: err}.proto()
+			result, err := p.waitForOutcome(ctx, waiting[i])
+			outcomes[i] = outcome{result: result, err: err}.toProto()
 		}
 	}
 	return &slimcppb.ProposeResponse{Outcomes: outcomes}, nil
 }
 
-// checkForwarded is checkCommand for what another replica has encoded. What only a
-// leader proposes is never forwarded (protocol X1).
+// checkForwarded decodes and validates a forwarded command. It refuses a command that is bound to a
+// term: only a leader sets one, on its own commands, and those are never forwarded (protocol X1).
 func (p *Proposer) checkForwarded(encoded []byte) error {
 	command := &slimcppb.Command{}
 	if err := proto.Unmarshal(encoded, command); err != nil {
@@ -154,9 +153,9 @@ func (p *Proposer) checkForwarded(encoded []byte) error {
 	return p.checkCommand(command)
 }
 
-// admit puts an encoded command into the queue, when there is room.
-func (p *Proposer) admit(ctx context.Context, encoded []byte) (*proposal, error) {
-	if len(encoded) > MaxCommandBytes+MaxFillBytes {
+// enqueueForwarded waits for capacity in the limiter, and then queues an encoded command.
+func (p *Proposer) enqueueForwarded(ctx context.Context, encoded []byte) (*proposal, error) {
+	if len(encoded) > MaxCommandBytes+MaxFilledInBytes {
 		return nil, fmt.Errorf("%w: %d bytes", errs.ErrTooLarge, len(encoded))
 	}
 	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {

@@ -20,10 +20,12 @@ func TestForwarderAnswersAllWhenItStops(t *testing.T) {
 			<-ctx.Done()
 			return &errs.UnknownOutcomeError{Cause: ctx.Err()}
 		})
-		const waiting = (maxForwards + 2) * MaxEntryCommands
+		const waiting = (maxBatchesInFlight + 2) * MaxEntryCommands
 		outcomes := make(chan outcome, waiting)
 		for range waiting {
-			go func() { outcomes <- forwarder.await(context.Background(), &proposal{encoded: []byte("command")}) }()
+			go func() {
+				outcomes <- forwarder.forwardAndWait(context.Background(), &proposal{encoded: []byte("command")})
+			}()
 		}
 		synctest.Wait()
 		began := time.Now()
@@ -41,8 +43,8 @@ func TestForwarderAnswersAllWhenItStops(t *testing.T) {
 				t.Fatalf("told %v", out.err)
 			}
 		}
-		if sent > maxForwards*MaxEntryCommands {
-			t.Errorf("the outcome of %d is called unknown, at most %d were sent", sent, maxForwards*MaxEntryCommands)
+		if sent > maxBatchesInFlight*MaxEntryCommands {
+			t.Errorf("the outcome of %d is called unknown, at most %d were sent", sent, maxBatchesInFlight*MaxEntryCommands)
 		}
 	})
 }

@@ -10,37 +10,36 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
-// Bounds of what is in flight on one replica (protocol X1).
+// The limits for the number and the bytes of proposals in flight on one replica (protocol X1).
 const (
 	MaxProposals     = 1024
 	MaxProposalBytes = 8 << 20
 )
 
-// limiter bounds the number and the bytes of proposals in flight, first come first
-// served. A proposal is in flight until its outcome is known, also when its caller has
-// given up: else a hanging disk would let them pile up.
+// limiter bounds the number and the bytes of proposals in flight, first come first served. A proposal
+// is in flight until its outcome is known, even if its caller has given up. Otherwise proposals would
+// pile up while the disk hangs.
 type limiter struct {
-	number, size     *semaphore.Weighted
-	proposals, bytes atomic.Int64 // admitted; the semaphores do not tell
-	closed           context.Context
-	close            context.CancelCauseFunc // refuses everything from now on with the cause, callers that wait included
+	countSem, bytesSem *semaphore.Weighted
+	proposals, bytes   atomic.Int64 // what is in flight; counted here, since the semaphores do not expose it
+	closedCtx          context.Context
+	close              context.CancelCauseFunc // fails all waiting and later calls with the cause
 }
 
 func newLimiter() *limiter {
-	a := &limiter{number: semaphore.NewWeighted(MaxProposals), size: semaphore.NewWeighted(MaxProposalBytes)}
-	a.closed, a.close = context.WithCancelCause(context.Background())
+	a := &limiter{countSem: semaphore.NewWeighted(MaxProposals), bytesSem: semaphore.NewWeighted(MaxProposalBytes)}
+	a.closedCtx, a.close = context.WithCancelCause(context.Background())
 	return a
 }
 
-// acquire admits a proposal of the given size. If there is no room it waits for
-// it, or returns ErrOverloaded when told not to wait. It admits nothing whose context
-// has ended. The number of callers that wait is not bounded here: each is a goroutine of
-// its caller.
+// acquire admits a proposal of the given size. If there is no capacity, it waits if wait is true, and
+// otherwise returns ErrOverloaded. It admits nothing whose context has ended. The number of waiters is
+// not limited here, since each is a goroutine of its caller.
 func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
-	if a.closed.Err() != nil {
-		return context.Cause(a.closed)
+	if a.closedCtx.Err() != nil {
+		return context.Cause(a.closedCtx)
 	}
-	if err := ctx.Err(); err != nil { // once queued, its outcome could be unknown
+	if err := ctx.Err(); err != nil { // do not queue it: the caller would give up at once, perhaps with an unknown outcome
 		return fmt.Errorf("not proposed: %w", err)
 	}
 	if !a.tryAcquire(size) {
@@ -57,13 +56,13 @@ func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
 	return nil
 }
 
-// tryAcquire fails while others wait.
+// tryAcquire acquires capacity for a proposal without blocking. It fails while other callers are waiting.
 func (a *limiter) tryAcquire(size int) bool {
-	if !a.number.TryAcquire(1) {
+	if !a.countSem.TryAcquire(1) {
 		return false
 	}
-	if !a.size.TryAcquire(int64(size)) {
-		a.number.Release(1)
+	if !a.bytesSem.TryAcquire(int64(size)) {
+		a.countSem.Release(1)
 		return false
 	}
 	return true
@@ -72,29 +71,29 @@ func (a *limiter) tryAcquire(size int) bool {
 func (a *limiter) wait(ctx context.Context, size int) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(a.closed, cancel)()
-	err := a.number.Acquire(waiting, 1)
+	defer context.AfterFunc(a.closedCtx, cancel)()
+	err := a.countSem.Acquire(waiting, 1)
 	if err == nil {
-		if err = a.size.Acquire(waiting, int64(size)); err != nil {
-			a.number.Release(1)
+		if err = a.bytesSem.Acquire(waiting, int64(size)); err != nil {
+			a.countSem.Release(1)
 		}
 	}
 	switch {
 	case err == nil:
 		return nil
-	case a.closed.Err() != nil:
-		return context.Cause(a.closed)
+	case a.closedCtx.Err() != nil:
+		return context.Cause(a.closedCtx)
 	default:
 		return fmt.Errorf("%w: waited for room: %w", errs.ErrOverloaded, ctx.Err())
 	}
 }
 
-// release ends a proposal's flight.
+// release returns the capacity of a proposal whose outcome is known.
 func (a *limiter) release(size int) {
 	a.proposals.Add(-1)
 	a.bytes.Add(-int64(size))
-	a.size.Release(int64(size))
-	a.number.Release(1)
+	a.bytesSem.Release(int64(size))
+	a.countSem.Release(1)
 }
 
 // inFlight returns how many proposals were admitted and have no outcome yet, and their

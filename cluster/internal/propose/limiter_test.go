@@ -56,7 +56,7 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 		if proposals, bytes := a.inFlight(); proposals != 0 || bytes != 0 {
 			rt.Fatalf("%d proposals and %d bytes are left", proposals, bytes)
 		}
-		if !a.number.TryAcquire(MaxProposals) || !a.size.TryAcquire(MaxProposalBytes) {
+		if !a.countSem.TryAcquire(MaxProposals) || !a.bytesSem.TryAcquire(MaxProposalBytes) {
 			rt.Fatal("room is lost")
 		}
 	})

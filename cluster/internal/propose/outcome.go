@@ -9,8 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// proposalErrors maps the errors of a proposal to the wire, one to one. The first
-// match counts.
+// proposalErrors maps the errors of a proposal to their protobuf codes, one to one. The first match is used.
 var proposalErrors = []struct {
 	err  error
 	code slimcppb.ProposalError
@@ -24,7 +23,7 @@ var proposalErrors = []struct {
 	{errs.ErrShutdown, slimcppb.ProposalError_PROPOSAL_ERROR_SHUTDOWN},
 }
 
-func (o outcome) proto() *slimcppb.Outcome {
+func (o outcome) toProto() *slimcppb.Outcome {
 	if o.err == nil {
 		message := &slimcppb.Outcome{
 			Index: o.result.Index, NodeId: o.result.NodeID, Epoch: o.result.Epoch, LinkId: o.result.LinkID,
@@ -57,7 +56,7 @@ func outcomeFromProto(message *slimcppb.Outcome) outcome {
 	}
 	for _, known := range proposalErrors {
 		if known.code == message.GetError() && known.code != slimcppb.ProposalError_PROPOSAL_ERROR_UNKNOWN {
-			return outcome{err: errs.Remote(text, known.err)}
+			return outcome{err: errs.FromRemote(text, known.err)}
 		}
 	}
 	return outcome{err: &errs.UnknownOutcomeError{Cause: errors.New(text)}}

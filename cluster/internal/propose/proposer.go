@@ -19,79 +19,82 @@ import (
 )
 
 const (
-	// MaxCommandBytes bounds an encoded command. Raft holds up heartbeats while
-	// it sends an entry, so entries must stay small; longer lists are proposed
-	// in pieces.
+	// MaxCommandBytes is the maximum size of an encoded command. Raft delays heartbeats while it sends
+	// an entry, so entries must stay small; longer lists are proposed in pieces.
 	MaxCommandBytes = 512 << 10
-	// MaxEntryCommands may share one log entry.
+	// MaxEntryCommands is the maximum number of commands in one log entry.
 	MaxEntryCommands = 256
-	// MaxEntryBytes bounds them together. An entry of one command may be longer by its stamp.
+	// MaxEntryBytes limits the total size of the commands in one log entry. An entry with a single
+	// command may exceed it by the fields that the proposer adds, such as the timestamp.
 	MaxEntryBytes = MaxCommandBytes
-	// MaxFillBytes is what encode may add to a command.
-	MaxFillBytes = 32
-	// MaxEntriesInFlight entries are with Raft at a time; what comes meanwhile
-	// gathers for the next one. More of them are smaller, and each costs a write to
-	// three disks: with 64 callers on one machine two were 9 % slower.
+	// MaxFilledInBytes is how many bytes a command may grow by when the proposer fills in its
+	// generation and schema.
+	MaxFilledInBytes = 32
+	// MaxEntriesInFlight is how many entries are submitted to Raft at a time. Proposals that arrive
+	// meanwhile are collected for the next entry. With a higher limit the entries would be smaller, and
+	// each entry costs a write to three disks: with 64 callers on one machine, a limit of two was 9 %
+	// slower.
 	MaxEntriesInFlight = 1
-	// EnqueueTimeout bounds the hand-over to Raft. Its queue holds more than
-	// MaxEntriesInFlight, so it is never reached.
+	// EnqueueTimeout is the timeout for submitting an entry to Raft. It never expires, since Raft's
+	// queue is longer than MaxEntriesInFlight.
 	EnqueueTimeout = 5 * time.Second
 
-	// entryCommands is the field of slimcp.v1.Entry that holds its commands.
-	entryCommands protowire.Number = 1
+	// entryCommandsField is the field number of the commands in slimcp.v1.Entry.
+	entryCommandsField protowire.Number = 1
 )
 
-// outcome is what became of a proposal.
+// outcome is the result of a proposal, or its error.
 type outcome struct {
 	result fsm.Result
 	err    error
 }
 
-// proposal is a command on its way into the log.
+// proposal is an encoded command whose outcome is pending.
 type proposal struct {
 	encoded []byte
-	// leaderStart proposals open a leadership; all others wait for them.
-	leaderStart bool
-	element     *list.Element // in the queue; nil once handed over
-	done        chan outcome  // holds one value
+	// startsLeadership is true for a command that a new leader proposes first, such as LeaderStarted.
+	// All other commands are refused until the leadership has started.
+	startsLeadership bool
+	element          *list.Element // in the queue; nil once it has left the queue
+	done             chan outcome  // receives exactly one outcome
 }
 
-// Proposer puts commands that wait together into one log entry. One goroutine,
-// run, stamps them and hands them to Raft.
+// Proposer batches queued commands into log entries. One goroutine adds a timestamp and a random seed
+// to each command, and submits the entries to Raft.
 type Proposer struct {
 	raft  *raft.Raft
 	store *fsm.Store
 	now   func() time.Time
-	// leads returns nil while this replica's leadership has started its work.
-	leads func() error
+	// checkLeading returns nil if this replica leads and its LeaderStarted command is applied.
+	checkLeading func() error
 
-	limiter   *limiter
-	slots     chan struct{} // one token for each entry with Raft
-	queue     *queue
-	abandoned chan struct{} // closed by Abandon
-	running   sync.WaitGroup
+	limiter      *limiter
+	entryPermits chan struct{} // one for each entry in flight
+	queue        *queue
+	abandoned    chan struct{} // closed by Abandon
+	running      sync.WaitGroup
 
-	// handing is held from the check that this replica leads to the hand-over to Raft.
-	handing sync.Mutex
+	// submitMu is held from the check that this replica leads until the entry is submitted to Raft.
+	submitMu sync.Mutex
 
 	abandonCause error // set before abandoned is closed
 }
 
 // NewProposer starts a proposer, which runs until Stop.
-func NewProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads func() error) *Proposer {
+func NewProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, checkLeading func() error) *Proposer {
 	p := &Proposer{
-		raft: r, store: store, now: now, leads: leads,
-		slots:     make(chan struct{}, MaxEntriesInFlight),
-		limiter:   newLimiter(),
-		queue:     newQueue(),
-		abandoned: make(chan struct{}),
+		raft: r, store: store, now: now, checkLeading: checkLeading,
+		entryPermits: make(chan struct{}, MaxEntriesInFlight),
+		limiter:      newLimiter(),
+		queue:        newQueue(),
+		abandoned:    make(chan struct{}),
 	}
 	p.running.Go(p.run)
 	return p
 }
 
-// Propose puts a command into this replica's log and waits for its outcome. With wait it
-// waits for room, too.
+// Propose appends a command to this replica's log and waits for its outcome. If wait is true, it also
+// waits for capacity, instead of returning ErrOverloaded.
 func (p *Proposer) Propose(ctx context.Context, command *slimcppb.Command, wait bool) (fsm.Result, error) {
 	encoded, err := p.encode(command)
 	if err == nil {
@@ -100,7 +103,7 @@ func (p *Proposer) Propose(ctx context.Context, command *slimcppb.Command, wait 
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	return p.await(ctx, &proposal{encoded: encoded})
+	return p.enqueueAndWait(ctx, &proposal{encoded: encoded})
 }
 
 // InFlight returns how many proposals have no outcome yet, and their bytes.
@@ -109,23 +112,24 @@ func (p *Proposer) InFlight() (proposals, bytes int) { return p.limiter.inFlight
 func (p *Proposer) enqueue(waiting *proposal) error {
 	err := p.queue.add(waiting)
 	if err != nil {
-		p.release(waiting)
+		p.releaseCapacity(waiting)
 	}
 	return err
 }
 
-// Start proposes a command that opens a leadership: past the queue's bounds,
-// which what waits for a leader may have filled.
-func (p *Proposer) Start(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+// ProposeAtLeaderStart proposes a command that a new leader needs before all others, such as
+// LeaderStarted. It bypasses the limit on proposals in flight, which proposals that wait for a leader
+// may have used up.
+func (p *Proposer) ProposeAtLeaderStart(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 	encoded, err := p.encode(command)
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	return p.await(ctx, &proposal{encoded: encoded, leaderStart: true})
+	return p.enqueueAndWait(ctx, &proposal{encoded: encoded, startsLeadership: true})
 }
 
-// checkCommand refuses what must not enter the log: applied, it would stop every
-// replica that does not know it, at each start again.
+// checkCommand refuses a command that must not enter the log, since it would stop every replica that
+// cannot apply it, again after each restart.
 func (p *Proposer) checkCommand(command *slimcppb.Command) error {
 	if command.GetPayload() == nil {
 		return fmt.Errorf("%w: it has no payload that this version knows", errs.ErrInvalidCommand)
@@ -159,23 +163,22 @@ func (p *Proposer) encode(command *slimcppb.Command) ([]byte, error) {
 	return appendFields(encoded, missing)
 }
 
-// appendFields sets further scalar fields of an encoded command: encodings of
-// one message type merge when they are put one after the other, and the last
-// value of a scalar field counts.
+// appendFields sets further scalar fields of an encoded command: encodings of one message type merge
+// when they are put one after the other, and the last value of a scalar field wins.
 func appendFields(encoded []byte, fields *slimcppb.Command) ([]byte, error) {
 	return proto.MarshalOptions{}.MarshalAppend(encoded, fields)
 }
 
-// await queues a proposal and waits for its outcome.
-func (p *Proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, error) {
+// enqueueAndWait queues a proposal and waits for its outcome.
+func (p *Proposer) enqueueAndWait(ctx context.Context, waiting *proposal) (fsm.Result, error) {
 	if err := p.enqueue(waiting); err != nil {
 		return fsm.Result{}, err
 	}
-	return p.outcomeOf(ctx, waiting)
+	return p.waitForOutcome(ctx, waiting)
 }
 
-// outcomeOf waits for the outcome of a proposal that is queued.
-func (p *Proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result, error) {
+// waitForOutcome waits for the outcome of a proposal that is queued.
+func (p *Proposer) waitForOutcome(ctx context.Context, waiting *proposal) (fsm.Result, error) {
 	var cause error
 	select {
 	case out := <-waiting.done:
@@ -185,106 +188,107 @@ func (p *Proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result
 	case <-p.abandoned:
 		cause = p.abandonCause
 	}
-	out, unsent := p.queue.giveUp(waiting, cause)
+	out, unsent := p.queue.stopWaiting(waiting, cause)
 	if unsent {
-		p.release(waiting)
+		p.releaseCapacity(waiting)
 	}
 	return out.result, out.err
 }
 
-func (p *Proposer) release(done *proposal) {
-	if !done.leaderStart {
+func (p *Proposer) releaseCapacity(done *proposal) {
+	if !done.startsLeadership {
 		p.limiter.release(len(done.encoded))
 	}
 }
 
-// Stop refuses further proposals and those in the queue, with the cause. Entries
-// that are with Raft are answered; Drain waits for them.
+// Stop refuses further proposals and the queued ones, with the cause. Entries that were already
+// submitted to Raft still get their outcome; Drain waits for them.
 func (p *Proposer) Stop(cause error) {
 	p.limiter.close(cause)
 	for _, waiting := range p.queue.close(cause) {
-		p.release(waiting)
+		p.releaseCapacity(waiting)
 	}
 }
 
-// Abandon is Stop for a Raft that will not answer: whoever waits for an entry
-// learns that its outcome is unknown. It is called at most once.
+// Abandon is like Stop, for when Raft will not answer any more: callers that wait for a submitted entry
+// get an unknown outcome. It may be called at most once.
 func (p *Proposer) Abandon(cause error) {
 	p.Stop(cause)
 	p.abandonCause = cause
 	close(p.abandoned)
 }
 
-// Drain waits for the entries that are with Raft. The proposer was stopped.
+// Drain waits for the entries that were submitted to Raft. Stop must have been called.
 func (p *Proposer) Drain() { p.running.Wait() }
 
 func (p *Proposer) run() {
 	for {
 		select {
-		case p.slots <- struct{}{}:
+		case p.entryPermits <- struct{}{}:
 		case <-p.queue.closed:
 			return
 		}
-		batch := p.queue.next()
+		batch := p.queue.nextBatch()
 		if batch == nil {
 			return
 		}
-		p.handOver(batch)
+		p.submitBatch(batch)
 	}
 }
 
-// handOver gives a batch to Raft as one entry. The slot is freed when the
-// outcome is known.
-func (p *Proposer) handOver(batch []*proposal) {
-	p.handing.Lock()
-	defer p.handing.Unlock()
-	batch = p.refuseEarly(batch)
-	entry, err := p.stamp(batch)
+// submitBatch submits a batch to Raft as one entry. The batch's permit in entryPermits is released when
+// the outcome is known.
+func (p *Proposer) submitBatch(batch []*proposal) {
+	p.submitMu.Lock()
+	defer p.submitMu.Unlock()
+	batch = p.refuseUnlessLeading(batch)
+	entry, err := p.encodeEntry(batch)
 	if err != nil || len(batch) == 0 {
-		p.finish(batch, nil, err)
+		p.finishBatch(batch, nil, err)
 		return
 	}
 	future := p.raft.ApplyLog(raft.Log{Data: entry}, EnqueueTimeout)
 	p.running.Go(func() {
 		err := future.Error()
 		if err != nil {
-			p.finish(batch, nil, p.classify(err))
+			p.finishBatch(batch, nil, p.classifyRaftError(err))
 			return
 		}
 		results, _ := future.Response().([]fsm.Result)
-		p.finish(batch, results, nil)
+		p.finishBatch(batch, results, nil)
 	})
 }
 
-// Settle returns when every proposal that was found to be of a leadership before the
-// call is with Raft, so that a barrier behind it is behind them all.
-func (p *Proposer) Settle() {
-	p.handing.Lock()
-	defer p.handing.Unlock()
+// WaitSubmitted returns when every proposal that passed the leadership check before the call has been
+// submitted to Raft. A barrier issued afterwards then follows all of them.
+func (p *Proposer) WaitSubmitted() {
+	p.submitMu.Lock()
+	defer p.submitMu.Unlock()
 }
 
-// refuseEarly refuses what comes while no leadership has started its work:
-// LeaderStarted is the first command of a leadership (protocol X2).
-func (p *Proposer) refuseEarly(batch []*proposal) []*proposal {
-	err := p.leads()
+// refuseUnlessLeading returns the proposals of a batch that may be submitted. Until this replica's
+// leadership has started, it fails every proposal except those that start it, since LeaderStarted must
+// be a leadership's first command (protocol X2).
+func (p *Proposer) refuseUnlessLeading(batch []*proposal) []*proposal {
+	err := p.checkLeading()
 	if err == nil {
 		return batch
 	}
 	var starts []*proposal
 	for _, waiting := range batch {
-		if waiting.leaderStart {
+		if waiting.startsLeadership {
 			starts = append(starts, waiting)
 			continue
 		}
 		waiting.done <- outcome{err: err}
-		p.release(waiting)
+		p.releaseCapacity(waiting)
 	}
 	return starts
 }
 
-// stamp encodes the log entry: each command with the leader's time and a seed
-// (protocol D6).
-func (p *Proposer) stamp(batch []*proposal) ([]byte, error) {
+// encodeEntry encodes a batch as a log entry, and stamps each command with the leader's time and a
+// random seed (protocol D6).
+func (p *Proposer) encodeEntry(batch []*proposal) ([]byte, error) {
 	now := p.now()
 	var entry []byte
 	for _, waiting := range batch {
@@ -295,16 +299,16 @@ func (p *Proposer) stamp(batch []*proposal) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("%w: %w", errs.ErrInvalidCommand, err)
 		}
-		entry = protowire.AppendTag(entry, entryCommands, protowire.BytesType)
+		entry = protowire.AppendTag(entry, entryCommandsField, protowire.BytesType)
 		entry = protowire.AppendBytes(entry, command)
 	}
 	return entry, nil
 }
 
-// finish hands out the outcome of a batch and frees its slot. Without an error
-// there is a result for each proposal, or the entry was not applied here.
-func (p *Proposer) finish(batch []*proposal, results []fsm.Result, err error) {
-	<-p.slots
+// finishBatch delivers the outcomes of a batch, and lets the next entry be submitted. If there is no
+// error but results are missing, the entry was not applied here, and the outcome is unknown.
+func (p *Proposer) finishBatch(batch []*proposal, results []fsm.Result, err error) {
+	<-p.entryPermits
 	if err == nil && len(results) != len(batch) {
 		err = &errs.UnknownOutcomeError{Cause: errors.New("the entry was not applied by this replica")}
 	}
@@ -314,22 +318,23 @@ func (p *Proposer) finish(batch []*proposal, results []fsm.Result, err error) {
 			out.result = results[i]
 		}
 		waiting.done <- out
-		p.release(waiting)
+		p.releaseCapacity(waiting)
 	}
 }
 
-// classify tells what surely did not enter the log from what may have.
-func (p *Proposer) classify(err error) error {
+// classifyRaftError converts an error of Raft into one that shows whether the entry certainly did not
+// enter the log, or may have.
+func (p *Proposer) classifyRaftError(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
-		if err := p.leads(); err != nil {
+		if err := p.checkLeading(); err != nil {
 			return err
 		}
 		return errs.ErrNoLeader
 	case errors.Is(err, raft.ErrEnqueueTimeout):
 		return errs.ErrOverloaded
 	default:
-		// Leadership lost, shut down, or the disk failed in the middle.
+		// The leadership was lost, Raft shut down, or the disk failed while the entry was in flight.
 		return &errs.UnknownOutcomeError{Cause: err}
 	}
 }

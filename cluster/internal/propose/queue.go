@@ -11,32 +11,33 @@ import (
 
 // queue holds the proposals that wait to be sent, and hands them out in batches.
 type queue struct {
-	wake   chan struct{} // holds a token while a proposal may wait
+	wake   chan struct{} // signalled when a proposal is added
 	closed chan struct{}
 
-	mu      sync.Mutex
-	waiting list.List // of *proposal
-	cause   error     // why it was closed
+	mu         sync.Mutex
+	waiting    list.List // of *proposal
+	closeCause error
 }
 
 func newQueue() *queue {
 	return &queue{wake: make(chan struct{}, 1), closed: make(chan struct{})}
 }
 
-// add returns the cause if the queue was closed. The outcome comes on the proposal's done.
+// add queues a proposal, whose outcome will arrive on its done channel. If the queue is closed, it
+// returns the cause.
 func (q *queue) add(waiting *proposal) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.cause != nil {
-		return q.cause
+	if q.closeCause != nil {
+		return q.closeCause
 	}
 	waiting.element, waiting.done = q.waiting.PushBack(waiting), make(chan outcome, 1)
 	sleep.Wake(q.wake)
 	return nil
 }
 
-// remove reports whether a proposal was still in the queue, so that it is surely
-// not sent.
+// remove takes a proposal out of the queue. It reports whether the proposal was still queued, and so
+// was certainly not sent.
 func (q *queue) remove(waiting *proposal) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -48,9 +49,9 @@ func (q *queue) remove(waiting *proposal) bool {
 	return true
 }
 
-// giveUp ends the wait for a proposal. One that is still in the queue is taken out, so
-// that it is surely not proposed.
-func (q *queue) giveUp(waiting *proposal, cause error) (out outcome, unsent bool) {
+// stopWaiting returns the outcome for a caller that stops waiting. A proposal that is still queued is
+// removed, and so certainly not proposed. Otherwise the outcome is unknown, unless it has just arrived.
+func (q *queue) stopWaiting(waiting *proposal, cause error) (out outcome, unsent bool) {
 	if q.remove(waiting) {
 		return outcome{err: fmt.Errorf("not proposed: %w", cause)}, true
 	}
@@ -62,11 +63,11 @@ func (q *queue) giveUp(waiting *proposal, cause error) (out outcome, unsent bool
 	}
 }
 
-// next waits for proposals and takes out as many as fit into one entry; nil once the
-// queue was closed.
-func (q *queue) next() []*proposal {
+// nextBatch waits for proposals, and removes as many as fit into one entry. It returns nil once the
+// queue is closed.
+func (q *queue) nextBatch() []*proposal {
 	for {
-		if batch := q.take(); len(batch) > 0 {
+		if batch := q.popBatch(); len(batch) > 0 {
 			return batch
 		}
 		select {
@@ -77,7 +78,7 @@ func (q *queue) next() []*proposal {
 	}
 }
 
-func (q *queue) take() []*proposal {
+func (q *queue) popBatch() []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	var batch []*proposal
@@ -94,23 +95,23 @@ func (q *queue) take() []*proposal {
 	return batch
 }
 
-// close refuses further proposals and those that were left, which it returns. Only the
-// first cause counts. Who gives up waiting meanwhile learns from it that his proposal was
-// surely not sent.
+// close fails the queued proposals with the cause, returns them, and refuses further ones. Only the
+// first call has an effect. The failures are delivered under the lock, so a caller that stops waiting
+// at the same time still learns that its proposal was certainly not sent.
 func (q *queue) close(cause error) []*proposal {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.cause != nil {
+	if q.closeCause != nil {
 		return nil
 	}
-	q.cause = cause
+	q.closeCause = cause
 	close(q.closed)
 	var left []*proposal
 	for e := q.waiting.Front(); e != nil; e = q.waiting.Front() {
 		waiting := e.Value.(*proposal)
 		q.waiting.Remove(e)
 		waiting.element = nil
-		waiting.done <- outcome{err: cause} // never blocks: it is the only outcome
+		waiting.done <- outcome{err: cause} // never blocks: this is the proposal's only outcome
 		left = append(left, waiting)
 	}
 	return left

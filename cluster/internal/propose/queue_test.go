@@ -32,7 +32,7 @@ func TestBatchesOfTheQueue(t *testing.T) {
 		q := newQueue()
 		all := queued(t, q, test.sizes...)
 		for i, want := range test.batches {
-			batch := q.take()
+			batch := q.popBatch()
 			if len(batch) != want {
 				t.Errorf("%s: batch %d has %d proposals, want %d", name, i, len(batch), want)
 			}
@@ -56,7 +56,7 @@ func TestProposalsLeaveTheQueueOnce(t *testing.T) {
 	if !q.remove(all[1]) || q.remove(all[1]) {
 		t.Error("one that waits is not removed once")
 	}
-	if batch := q.take(); len(batch) != MaxEntryCommands || batch[1] != all[2] || q.remove(batch[0]) {
+	if batch := q.popBatch(); len(batch) != MaxEntryCommands || batch[1] != all[2] || q.remove(batch[0]) {
 		t.Error("one that was removed is sent, or one that was sent is removed")
 	}
 	left := q.close(errs.ErrShutdown)
@@ -69,7 +69,7 @@ func TestProposalsLeaveTheQueueOnce(t *testing.T) {
 	if err := q.add(&proposal{}); !errors.Is(err, errs.ErrShutdown) {
 		t.Errorf("one that comes later: %v", err)
 	}
-	if batch := q.next(); batch != nil {
+	if batch := q.nextBatch(); batch != nil {
 		t.Errorf("%d are sent after the end", len(batch))
 	}
 }
@@ -80,7 +80,7 @@ func TestQueueWakesItsSender(t *testing.T) {
 		q, batches := newQueue(), make(chan int, 10)
 		go func() {
 			defer close(batches)
-			for batch := q.next(); batch != nil; batch = q.next() {
+			for batch := q.nextBatch(); batch != nil; batch = q.nextBatch() {
 				batches <- len(batch)
 			}
 		}()

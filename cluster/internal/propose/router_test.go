@@ -19,15 +19,15 @@ type elsewhere struct {
 	calls   int
 }
 
-func (*elsewhere) Elsewhere() bool { return true }
-func (*elsewhere) Missing() error  { return errs.ErrNoLeader }
+func (*elsewhere) LeadsElsewhere() bool { return true }
+func (*elsewhere) NoStateError() error  { return errs.ErrNoLeader }
 
 func (l *elsewhere) Call(context.Context, func(context.Context, *grpc.ClientConn) error) error {
 	l.calls++
 	return l.answers[l.calls-1]
 }
 
-func (l *elsewhere) Until(_ context.Context, done func() bool) bool {
+func (l *elsewhere) RetryUntil(_ context.Context, done func() bool) bool {
 	for !done() {
 		if l.calls == len(l.answers) {
 			return false

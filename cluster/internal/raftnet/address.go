@@ -6,16 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// addressMark separates the id from the HOST:PORT in an address that Raft's
-// configuration has twice otherwise: it takes no two members with one address, but a
-// member may be down whose address another one has now.
-const addressMark = "@"
+// addressSeparator separates the id from the HOST:PORT in an address of the form ID@HOST:PORT. Raft
+// rejects two members with the same address, but a member may be down while another one has taken over
+// its address.
+const addressSeparator = "@"
 
-// Address is a replica's address as Raft's configuration may hold it.
-func Address(id, advertise string, servers []raft.Server) raft.ServerAddress {
+// AddressForConfig returns the address to store for a replica in Raft's configuration: its HOST:PORT, or
+// ID@HOST:PORT if another member has the same HOST:PORT.
+func AddressForConfig(id, advertise string, servers []raft.Server) raft.ServerAddress {
 	for _, server := range servers {
 		if string(server.ID) != id && HostPort(server.Address) == advertise {
-			return raft.ServerAddress(id + addressMark + advertise)
+			return raft.ServerAddress(id + addressSeparator + advertise)
 		}
 	}
 	return raft.ServerAddress(advertise)
@@ -23,7 +24,7 @@ func Address(id, advertise string, servers []raft.Server) raft.ServerAddress {
 
 // HostPort returns the HOST:PORT in an address of Raft's configuration.
 func HostPort(address raft.ServerAddress) string {
-	if _, after, found := strings.Cut(string(address), addressMark); found {
+	if _, after, found := strings.Cut(string(address), addressSeparator); found {
 		return after
 	}
 	return string(address)

@@ -15,44 +15,44 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
-// The library's decoder believes what a message says of its own size: an empty entry
-// has one byte on the wire and a hundred in memory. So each message of Raft is measured
-// on its way to the decoder, which gets only what is within these bounds.
+// The Raft library's decoder trusts the sizes that a message declares, and an empty log entry has one
+// byte on the wire but a hundred in memory. So each Raft message is scanned before it is decoded, and
+// the decoder gets only messages within these limits.
 const (
-	// maxStampBytes is what the proposer adds to a command: time and seed, and its
-	// length in the entry.
+	// maxStampBytes is how many bytes the proposer adds to a command: the time, the seed, and the
+	// command's length in the entry.
 	maxStampBytes = 64
-	// maxEntryData is the longest data of an entry of the log.
-	maxEntryData = propose.MaxEntryBytes + propose.MaxFillBytes + propose.MaxEntryCommands*maxStampBytes
-	// maxAppendBytes bounds a request to append entries. Replicas send at most
-	// sentAppendBytes and one entry; earlier versions sent MaxAppendEntries of any
+	// maxEntryDataBytes is the maximum size of a log entry's data.
+	maxEntryDataBytes = propose.MaxEntryBytes + propose.MaxFilledInBytes + propose.MaxEntryCommands*maxStampBytes
+	// maxAppendBytes limits the size of an AppendEntries request. Replicas send at most
+	// maxSentAppendBytes plus one entry; earlier versions sent up to MaxAppendEntries entries of any
 	// length.
-	maxAppendBytes = MaxAppendEntries*(maxEntryData+raftlog.EntryOverheadBytes) + maxRaftBytes
-	// maxNonMemberAppendBytes bounds one of a caller that was no member when it connected.
-	// Each of its connections may hold so much, and it may give itself any number of ids.
+	maxAppendBytes = MaxAppendEntries*(maxEntryDataBytes+raftlog.EntryOverheadBytes) + maxRaftBytes
+	// maxNonMemberAppendBytes limits an AppendEntries request from a caller that was not a member when
+	// it connected. Each of its connections may buffer that much, and it can claim any number of ids.
 	maxNonMemberAppendBytes = 16 << 20
-	// maxAppendValues bounds its values: an entry is a map of six fields.
+	// maxAppendValues limits the MessagePack values in an AppendEntries request. Each entry is a map of
+	// six fields.
 	maxAppendValues = MaxAppendEntries*16 + maxRaftValues
-	// maxRaftBytes and maxRaftValues bound all other requests: what is long in them
-	// is the list of members.
+	// maxRaftBytes and maxRaftValues limit the bytes and the MessagePack values of all other requests.
+	// Their only long field is the list of members.
 	maxRaftBytes  = 1 << 20
 	maxRaftValues = 64
-	// maxAnswerBytes bounds an error, and an answer: neither holds a list.
+	// maxAnswerBytes limits the size of a response or an error. Neither contains a list.
 	maxAnswerBytes = 64 << 10
-	// maxRaftDepth bounds maps and lists in each other. A field of an entry of a
-	// request is in the third.
+	// maxRaftDepth limits the nesting of maps and lists. The fields of an entry in a request are at depth 3.
 	maxRaftDepth = 8
-	// maxCallerBytes bounds the requests of one caller that are not answered yet, over
-	// all of its connections. A leader sends one at a time to each follower; of an
-	// earlier one its end may not be known yet.
-	maxCallerBytes = 2 * maxAppendBytes
+	// maxUnansweredBytes limits the bytes of one caller's unanswered requests, over all its
+	// connections. A leader sends one request at a time to each follower, but the receiver may not have
+	// noticed yet that an earlier one has ended.
+	maxUnansweredBytes = 2 * maxAppendBytes
 
-	// sentAppendBytes of entries are sent in one request, or one entry: a request has
-	// to be sent, stored and answered within Timeout.
-	sentAppendBytes = 4 << 20
+	// maxSentAppendBytes limits the entries that this replica sends in one request, though one entry is
+	// always sent. A request has to be sent, stored and answered within Timeout.
+	maxSentAppendBytes = 4 << 20
 )
 
-// The library's requests, as it numbers them.
+// The request types, with the numbers that the library uses on the wire.
 const (
 	requestAppendEntries byte = iota
 	requestVote
@@ -61,75 +61,76 @@ const (
 	requestPreVote
 )
 
-// errTooLong: a message of Raft that no replica sends.
-var errTooLong = errors.New("message out of bounds")
+// errOutOfBounds is the error for a Raft message that no replica would send.
+var errOutOfBounds = errors.New("message out of bounds")
 
-// raftMessages follows the messages on a connection of Raft: MessagePack, a request
-// behind a byte that names it, a snapshot behind the request that announces it.
-type raftMessages struct {
-	answers   bool // there are answers on the connection, instead of requests
-	nonMember bool // the caller is no member
-	// counted are the bytes of all messages so far, without snapshots.
-	counted int
+// messageScanner checks the sizes of the messages on a Raft connection without decoding them. Messages
+// are MessagePack. A request follows a type byte, and a snapshot's data follows its InstallSnapshot
+// request.
+type messageScanner struct {
+	scansAnswers  bool // the connection carries responses, not requests
+	fromNonMember bool
+	// totalBytes is the size of all messages so far, without snapshot data.
+	totalBytes int
 
-	request     byte
-	inMessage   bool
-	last        bool // a snapshot was announced: nothing follows it
-	bytes, most int  // of this message
-	values      int  // that it may still have
-	snapshot    uint64
+	requestType                   byte
+	inMessage                     bool
+	snapshotAnnounced             bool // an InstallSnapshot request was scanned; no message may follow its data
+	messageBytes, maxMessageBytes int  // the current message's size so far, and its limit
+	valuesLeftInMessage           int  // how many more values the current message may have
+	snapshotBytesLeft             uint64
 
-	// The containers around the next value, by how many values each still holds.
-	left  [maxRaftDepth]uint64
-	depth int
+	// valuesLeftByDepth has, for each open map or list, how many of its values are still to come.
+	valuesLeftByDepth [maxRaftDepth]uint64
+	depth             int
 
-	header     [9]byte // of a value
-	headerLen  int
-	headerWant int
-	body       uint64 // bytes of the value that are left
-	capture    bool   // the body is a key of a request for a snapshot
-	key        []byte
-	isSize     bool // the next value is the size of the snapshot
-	sized      bool
+	valueHeader     [9]byte // the MessagePack header of the current value
+	headerLen       int
+	fullHeaderLen   int
+	bodyBytesLeft   uint64 // how much of the current value's body is still to come
+	capturingKey    bool   // the current value is a key of an InstallSnapshot request
+	capturedKey     []byte
+	isSnapshotSize  bool // the current value is the size of the snapshot
+	sawSnapshotSize bool
 }
 
-// next measures what was read, up to the end of a request that announces a snapshot,
-// and says how much that was. An error means that nothing of it may be decoded.
-func (m *raftMessages) next(p []byte) (measured int, err error) {
-	all, announced := len(p), m.last
-	for len(p) > 0 && m.last == announced {
+// scan checks bytes that were read, and returns how many it has consumed. It stops after a request that
+// announces a snapshot. After an error none of the bytes may be decoded.
+func (m *messageScanner) scan(p []byte) (consumed int, err error) {
+	all, announced := len(p), m.snapshotAnnounced
+	for len(p) > 0 && m.snapshotAnnounced == announced {
 		switch {
-		case m.snapshot > 0 && !m.inMessage:
-			n := min(m.snapshot, uint64(len(p)))
-			m.snapshot -= n
+		case m.snapshotBytesLeft > 0 && !m.inMessage:
+			n := min(m.snapshotBytesLeft, uint64(len(p)))
+			m.snapshotBytesLeft -= n
 			p = p[n:]
 		case !m.inMessage:
-			n, err := m.begin(p[0])
+			n, err := m.beginMessage(p[0])
 			if err != nil {
 				return 0, err
 			}
 			p = p[n:]
-		case m.body > 0:
-			n := min(m.body, uint64(len(p)))
-			if m.capture {
-				m.key = append(m.key, p[:n]...)
+		case m.bodyBytesLeft > 0:
+			n := min(m.bodyBytesLeft, uint64(len(p)))
+			if m.capturingKey {
+				m.capturedKey = append(m.capturedKey, p[:n]...)
 			}
-			m.body -= n
+			m.bodyBytesLeft -= n
 			p = p[n:]
-			if err := m.count(int(n)); err != nil {
+			if err := m.countBytes(int(n)); err != nil {
 				return 0, err
 			}
-			if m.body == 0 {
+			if m.bodyBytesLeft == 0 {
 				m.endValue()
 			}
 		default:
-			m.header[m.headerLen] = p[0]
+			m.valueHeader[m.headerLen] = p[0]
 			m.headerLen++
 			p = p[1:]
-			if err := m.count(1); err != nil {
+			if err := m.countBytes(1); err != nil {
 				return 0, err
 			}
-			if err := m.inHeader(); err != nil {
+			if err := m.onHeaderByte(); err != nil {
 				return 0, err
 			}
 		}
@@ -137,93 +138,95 @@ func (m *raftMessages) next(p []byte) (measured int, err error) {
 	return all - len(p), nil
 }
 
-// begin starts a message, and says how many bytes name it.
-func (m *raftMessages) begin(first byte) (named int, err error) {
-	if m.last {
-		return 0, fmt.Errorf("%w: there is more behind a snapshot", errTooLong)
+// beginMessage starts a message, and returns how many bytes its type takes: 1 for a request, 0 for a response.
+func (m *messageScanner) beginMessage(first byte) (typeBytes int, err error) {
+	if m.snapshotAnnounced {
+		return 0, fmt.Errorf("%w: there is more behind a snapshot", errOutOfBounds)
 	}
-	m.inMessage, m.depth, m.bytes = true, 0, 0
-	m.most, m.values = maxAnswerBytes, maxRaftValues-1
-	if m.answers {
+	m.inMessage, m.depth, m.messageBytes = true, 0, 0
+	m.maxMessageBytes, m.valuesLeftInMessage = maxAnswerBytes, maxRaftValues-1
+	if m.scansAnswers {
 		return 0, nil
 	}
-	m.most = maxRaftBytes
-	switch m.request = first; first {
+	m.maxMessageBytes = maxRaftBytes
+	switch m.requestType = first; first {
 	case requestAppendEntries:
-		m.most, m.values = maxAppendBytes, maxAppendValues-1
-		if m.nonMember {
-			m.most = maxNonMemberAppendBytes
+		m.maxMessageBytes, m.valuesLeftInMessage = maxAppendBytes, maxAppendValues-1
+		if m.fromNonMember {
+			m.maxMessageBytes = maxNonMemberAppendBytes
 		}
 	case requestInstallSnapshot:
-		m.sized = false
+		m.sawSnapshotSize = false
 	case requestVote, requestTimeoutNow, requestPreVote:
 	default:
-		return 0, fmt.Errorf("%w: no request has number %d", errTooLong, first)
+		return 0, fmt.Errorf("%w: no request has number %d", errOutOfBounds, first)
 	}
 	return 1, nil
 }
 
-func (m *raftMessages) count(bytes int) error {
-	m.counted += bytes
-	if m.bytes += bytes; m.bytes > m.most {
-		return fmt.Errorf("%w: more than %d bytes", errTooLong, m.most)
+func (m *messageScanner) countBytes(bytes int) error {
+	m.totalBytes += bytes
+	if m.messageBytes += bytes; m.messageBytes > m.maxMessageBytes {
+		return fmt.Errorf("%w: more than %d bytes", errOutOfBounds, m.maxMessageBytes)
 	}
 	return nil
 }
 
-// inHeader looks at a header that has got another byte.
-func (m *raftMessages) inHeader() error {
-	b := m.header[0]
+// onHeaderByte is called after each byte of a MessagePack value's header. Once the header is complete,
+// it begins the value.
+func (m *messageScanner) onHeaderByte() error {
+	b := m.valueHeader[0]
 	if m.headerLen == 1 {
-		m.headerWant = 1 + headerMore(b)
-		if b == 0xc1 || !m.answers && m.depth == 0 && !isMap(b) {
-			return fmt.Errorf("%w: a value begins with %#x", errTooLong, b)
+		m.fullHeaderLen = 1 + extraHeaderBytes(b)
+		if b == 0xc1 || !m.scansAnswers && m.depth == 0 && !isMap(b) {
+			return fmt.Errorf("%w: a value begins with %#x", errOutOfBounds, b)
 		}
 	}
-	if m.headerLen < m.headerWant {
+	if m.headerLen < m.fullHeaderLen {
 		return nil
 	}
 	m.headerLen = 0
 	var number uint64
-	for _, more := range m.header[1:m.headerWant] { // big-endian
+	for _, more := range m.valueHeader[1:m.fullHeaderLen] { // big-endian
 		number = number<<8 | uint64(more)
 	}
-	if m.request == requestInstallSnapshot && !m.answers && m.depth == 1 {
-		if err := m.ofSnapshot(b, number); err != nil {
+	if m.requestType == requestInstallSnapshot && !m.scansAnswers && m.depth == 1 {
+		if err := m.scanSnapshotField(b, number); err != nil {
 			return err
 		}
 	}
-	return m.open(b, number)
+	return m.beginValue(b, number)
 }
 
-// ofSnapshot looks at a key or a value of a request to install a snapshot, for its size.
-func (m *raftMessages) ofSnapshot(b byte, number uint64) error {
-	if m.left[0]%2 == 0 {
-		if m.capture = isString(b); !m.capture {
-			return fmt.Errorf("%w: a key begins with %#x", errTooLong, b)
+// scanSnapshotField inspects a top-level key or value of an InstallSnapshot request, to find the snapshot's size.
+func (m *messageScanner) scanSnapshotField(b byte, number uint64) error {
+	if m.valuesLeftByDepth[0]%2 == 0 {
+		if m.capturingKey = isString(b); !m.capturingKey {
+			return fmt.Errorf("%w: a key begins with %#x", errOutOfBounds, b)
 		}
-		m.key = m.key[:0]
+		m.capturedKey = m.capturedKey[:0]
 		return nil
 	}
-	if m.isSize = string(m.key) == "Size"; !m.isSize {
+	if m.isSnapshotSize = string(m.capturedKey) == "Size"; !m.isSnapshotSize {
 		return nil
 	}
 	signed := b >= 0xd0 && b <= 0xd3
 	switch {
-	case m.sized:
-		return fmt.Errorf("%w: a snapshot has two sizes", errTooLong)
+	case m.sawSnapshotSize:
+		return fmt.Errorf("%w: a snapshot has two sizes", errOutOfBounds)
 	case b < 0x80:
 		number = uint64(b)
-	case b < 0xcc || b > 0xd3 || number > maxSnapshotBytes, // no integer, or one that the gate would refuse
-		signed && m.header[1] >= 0x80:
-		return fmt.Errorf("%w: the size of a snapshot", errTooLong)
+	case b < 0xcc || b > 0xd3 || number > maxSnapshotBytes, // not an integer, negative, or above the limit for a snapshot
+		signed && m.valueHeader[1] >= 0x80:
+		return fmt.Errorf("%w: the size of a snapshot", errOutOfBounds)
 	}
-	m.sized, m.snapshot = true, number
+	m.sawSnapshotSize, m.snapshotBytesLeft = true, number
 	return nil
 }
 
-// open takes a value's header in: its body and its own values have to follow.
-func (m *raftMessages) open(b byte, number uint64) error {
+// beginValue checks a value's complete header against the limits, and sets up the scan of its body or
+// its nested values.
+func (m *messageScanner) beginValue(b byte, number uint64) error {
 	values := uint64(0)
 	container := true
 	switch {
@@ -237,47 +240,47 @@ func (m *raftMessages) open(b byte, number uint64) error {
 		values = 2 * number
 	default:
 		container = false
-		m.body = bodyOf(b, number)
+		m.bodyBytesLeft = bodyLength(b, number)
 	}
-	if m.body > maxEntryData && m.request == requestAppendEntries && !m.answers {
-		return fmt.Errorf("%w: %d bytes in one piece, at most %d are accepted", errTooLong, m.body, maxEntryData)
+	if m.bodyBytesLeft > maxEntryDataBytes && m.requestType == requestAppendEntries && !m.scansAnswers {
+		return fmt.Errorf("%w: %d bytes in one piece, at most %d are accepted", errOutOfBounds, m.bodyBytesLeft, maxEntryDataBytes)
 	}
-	if m.body > uint64(m.most-m.bytes) {
-		return fmt.Errorf("%w: %d bytes in one piece", errTooLong, m.body)
+	if m.bodyBytesLeft > uint64(m.maxMessageBytes-m.messageBytes) {
+		return fmt.Errorf("%w: %d bytes in one piece", errOutOfBounds, m.bodyBytesLeft)
 	}
-	if values > uint64(m.values) {
-		return fmt.Errorf("%w: too many values", errTooLong)
+	if values > uint64(m.valuesLeftInMessage) {
+		return fmt.Errorf("%w: too many values", errOutOfBounds)
 	}
-	m.values -= int(values)
+	m.valuesLeftInMessage -= int(values)
 	if container && values > 0 {
 		if m.depth == maxRaftDepth {
-			return fmt.Errorf("%w: more than %d levels", errTooLong, maxRaftDepth)
+			return fmt.Errorf("%w: more than %d levels", errOutOfBounds, maxRaftDepth)
 		}
-		m.left[m.depth] = values
+		m.valuesLeftByDepth[m.depth] = values
 		m.depth++
 		return nil
 	}
-	if m.body == 0 {
+	if m.bodyBytesLeft == 0 {
 		m.endValue()
 	}
 	return nil
 }
 
-// endValue ends a value, and whatever it was the last one of.
-func (m *raftMessages) endValue() {
-	m.capture = false
+// endValue ends the current value, and every container or message of which it was the last value.
+func (m *messageScanner) endValue() {
+	m.capturingKey = false
 	for m.depth > 0 {
-		if m.left[m.depth-1]--; m.left[m.depth-1] > 0 {
+		if m.valuesLeftByDepth[m.depth-1]--; m.valuesLeftByDepth[m.depth-1] > 0 {
 			return
 		}
 		m.depth--
 	}
 	m.inMessage = false
-	m.last = !m.answers && m.request == requestInstallSnapshot
+	m.snapshotAnnounced = !m.scansAnswers && m.requestType == requestInstallSnapshot
 }
 
-// headerMore returns how many bytes of a header follow its first one.
-func headerMore(b byte) int {
+// extraHeaderBytes returns how many more bytes a MessagePack header has after its first byte, b.
+func extraHeaderBytes(b byte) int {
 	switch b {
 	case 0xc4, 0xc7, 0xcc, 0xd0, 0xd9:
 		return 1
@@ -291,14 +294,14 @@ func headerMore(b byte) int {
 	return 0
 }
 
-// bodyOf returns how many bytes follow the header of a value that is no container.
-func bodyOf(b byte, number uint64) uint64 {
+// bodyLength returns how many bytes follow the header of a MessagePack value that is not a map or a list.
+func bodyLength(b byte, number uint64) uint64 {
 	switch {
 	case b >= 0xa0 && b <= 0xbf:
 		return uint64(b & 0x1f)
 	case b >= 0xc4 && b <= 0xc6, b >= 0xd9 && b <= 0xdb:
 		return number
-	case b >= 0xc7 && b <= 0xc9: // with a byte for its type
+	case b >= 0xc7 && b <= 0xc9: // a MessagePack extension, with one more byte for its type
 		return number + 1
 	case b == 0xca:
 		return 4
@@ -314,109 +317,110 @@ func isMap(b byte) bool { return b >= 0x80 && b <= 0x8f || b == 0xde || b == 0xd
 
 func isString(b byte) bool { return b >= 0xa0 && b <= 0xbf || b >= 0xd9 && b <= 0xdb }
 
-// boundedConn is a connection of Raft over which no message goes to the library's
-// decoder that is out of bounds.
+// boundedConn is a Raft connection that lets only messages within the limits reach the library's decoder.
 type boundedConn struct {
 	net.Conn
-	messages raftMessages
-	refused  func(error)
-	held     *atomic.Int64 // of all of the caller's requests; nil: nothing is counted
-	err      error         // of an earlier message
-	rest     []byte        // read, and not measured yet
-	// ended makes the connection look closed to the library, which has a request whose
-	// snapshot nobody will read.
-	ended atomic.Bool
+	scanner               messageScanner
+	onViolation           func(error)
+	callerUnansweredBytes *atomic.Int64 // bytes of unanswered requests on all the caller's connections; nil: not counted
+	violation             error         // the first violation, which all later reads return
+	unscanned             []byte        // read, but not scanned yet
+	// forceEOF makes Read return io.EOF. It is set when an InstallSnapshot request was refused, since
+	// nobody will read the snapshot that follows it.
+	forceEOF atomic.Bool
 
-	mu      sync.Mutex
-	closed  bool
-	charged int
+	mu           sync.Mutex
+	closed       bool
+	chargedBytes int
 }
 
-// boundRequests bounds what a caller sends.
-func boundRequests(conn net.Conn, nonMember bool, held *atomic.Int64, refused func(error)) *boundedConn {
-	return &boundedConn{Conn: conn, held: held, refused: refused, messages: raftMessages{nonMember: nonMember}}
+// boundRequests wraps an accepted connection, and limits the caller's requests.
+func boundRequests(conn net.Conn, nonMember bool, callerBytes *atomic.Int64, refused func(error)) *boundedConn {
+	return &boundedConn{Conn: conn, callerUnansweredBytes: callerBytes, onViolation: refused, scanner: messageScanner{fromNonMember: nonMember}}
 }
 
-// boundAnswers bounds what is answered over a connection that this replica dialled.
+// boundAnswers wraps a connection that this replica has dialled, and limits the responses.
 func boundAnswers(conn net.Conn, refused func(error)) *boundedConn {
-	return &boundedConn{Conn: conn, refused: refused, messages: raftMessages{answers: true}}
+	return &boundedConn{Conn: conn, onViolation: refused, scanner: messageScanner{scansAnswers: true}}
 }
 
-// Read implements net.Conn. It never returns a snapshot together with the request that
-// announces it: when that is refused, the library has nothing that it could take for its
-// next request.
+// Read implements net.Conn. It never returns snapshot data together with the request that announces it.
+// If that request is refused, the library then has no buffered bytes that it could mistake for the next
+// request.
 func (c *boundedConn) Read(p []byte) (int, error) {
-	if c.err != nil {
-		return 0, c.err
+	if c.violation != nil {
+		return 0, c.violation
 	}
-	if c.ended.Load() {
+	if c.forceEOF.Load() {
 		return 0, io.EOF
 	}
-	n, err := copy(p, c.rest), error(nil)
+	n, err := copy(p, c.unscanned), error(nil)
 	if n > 0 {
-		c.rest = c.rest[n:]
+		c.unscanned = c.unscanned[n:]
 	} else {
 		n, err = c.Conn.Read(p)
 	}
-	before := c.messages.counted
-	measured, problem := c.messages.next(p[:n])
-	if c.err = problem; c.err == nil && !c.charge(c.messages.counted-before) {
-		c.err = fmt.Errorf("%w: more than %d bytes without an answer", errTooLong, maxCallerBytes)
+	before := c.scanner.totalBytes
+	measured, problem := c.scanner.scan(p[:n])
+	if c.violation = problem; c.violation == nil && !c.chargeUnanswered(c.scanner.totalBytes-before) {
+		c.violation = fmt.Errorf("%w: more than %d bytes without an answer", errOutOfBounds, maxUnansweredBytes)
 	}
-	if c.err != nil {
-		c.refused(c.err)
-		return 0, c.err
+	if c.violation != nil {
+		c.onViolation(c.violation)
+		return 0, c.violation
 	}
 	if measured < n {
-		c.rest = append(bytes.Clone(p[measured:n]), c.rest...)
-		err = nil // it comes again
+		c.unscanned = append(bytes.Clone(p[measured:n]), c.unscanned...)
+		err = nil // return the scanned bytes first; a later read gets the error again
 	}
 	return measured, err
 }
 
-// Write implements net.Conn. The library answers a request when it is done with it.
+// Write implements net.Conn. Writing a response subtracts the request from the caller's unanswered
+// bytes, since the Raft library answers a request only when it is done with it.
 func (c *boundedConn) Write(p []byte) (int, error) {
-	c.release(false)
+	c.releaseCharge(false)
 	return c.Conn.Write(p)
 }
 
 // Close implements net.Conn.
 func (c *boundedConn) Close() error {
-	c.release(true)
+	c.releaseCharge(true)
 	return c.Conn.Close()
 }
 
-// charge counts bytes that are held for the caller; false: there are too many.
-func (c *boundedConn) charge(bytes int) bool {
-	if c.held == nil {
+// chargeUnanswered adds bytes to the caller's unanswered total, and reports whether the total is within maxUnansweredBytes.
+func (c *boundedConn) chargeUnanswered(bytes int) bool {
+	if c.callerUnansweredBytes == nil {
 		return true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return true // nobody reads them
+		return true // do not count them: nobody decodes the bytes of a closed connection
 	}
-	c.charged += bytes
-	return c.held.Add(int64(bytes)) <= maxCallerBytes
+	c.chargedBytes += bytes
+	return c.callerUnansweredBytes.Add(int64(bytes)) <= maxUnansweredBytes
 }
 
-func (c *boundedConn) release(closed bool) {
-	if c.held == nil {
+func (c *boundedConn) releaseCharge(closed bool) {
+	if c.callerUnansweredBytes == nil {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = c.closed || closed
-	c.held.Add(-int64(c.charged))
-	c.charged = 0
+	c.callerUnansweredBytes.Add(-int64(c.chargedBytes))
+	c.chargedBytes = 0
 }
 
-// shorten leaves as many entries of a request as may be sent together, and one at
-// least: the library goes on behind the last one that it finds in an accepted request.
-func shorten(entries []*raft.Log) []*raft.Log {
+// limitEntries returns the leading entries that fit into maxSentAppendBytes, and at least one.
+// Truncating a request is safe, since the library continues after the last entry that it finds in the
+// accepted request.
+func limitEntries(entries []*raft.Log) []*raft.Log {
 	sum := 0
 	for i, entry := range entries {
-		if sum += len(entry.Data) + raftlog.EntryOverheadBytes; sum > sentAppendBytes && i > 0 {
+		if sum += len(entry.Data) + raftlog.EntryOverheadBytes; sum > maxSentAppendBytes && i > 0 {
 			return entries[:i]
 		}
 	}

@@ -20,9 +20,9 @@ import (
 )
 
 // all measures what was read as one who does not care where a request ends.
-func (m *raftMessages) all(p []byte) error {
+func (m *messageScanner) all(p []byte) error {
 	for len(p) > 0 {
-		n, err := m.next(p)
+		n, err := m.scan(p)
 		if err != nil {
 			return err
 		}
@@ -35,7 +35,7 @@ func (m *raftMessages) all(p []byte) error {
 // measured, as if it was read in pieces.
 type measured struct {
 	net.Conn
-	messages *raftMessages
+	messages *messageScanner
 	random   *rand.Rand // nil: in one piece
 	err      error
 	sent     bytes.Buffer
@@ -68,8 +68,8 @@ func (l measuredLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error)
 // sends has the library send a request, and returns what it was measured by.
 func sends(t testing.TB, far *measured, request any) {
 	t.Helper()
-	far.messages = &raftMessages{}
-	layer := measuredLayer{peer.NewQueue(t.Context(), advertised("a:1"), 0), far}
+	far.messages = &messageScanner{}
+	layer := measuredLayer{peer.NewQueue(t.Context(), advertisedAddr("a:1"), 0), far}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: layer, Timeout: time.Second, Logger: hclog.NewNullLogger()})
 	defer func() { _ = transport.Close() }()
 	var err error
@@ -88,7 +88,7 @@ func sends(t testing.TB, far *measured, request any) {
 	if !errors.Is(err, io.EOF) { // nobody answers
 		t.Errorf("%T: %v", request, err)
 	}
-	if far.messages.inMessage || far.messages.snapshot > 0 {
+	if far.messages.inMessage || far.messages.snapshotBytesLeft > 0 {
 		t.Errorf("%T: its end was not found", request)
 	}
 }
@@ -128,23 +128,23 @@ func TestRaftMessagesEndWhereTheLibraryEndsThem(t *testing.T) {
 
 // The longest request that a replica can send is accepted, and one entry more is not.
 func TestTheLongestRequestToAppendIsAccepted(t *testing.T) {
-	entry := &raft.Log{Index: 1 << 50, Term: 1 << 50, AppendedAt: time.Unix(1e9, 1), Data: make([]byte, maxEntryData)}
+	entry := &raft.Log{Index: 1 << 50, Term: 1 << 50, AppendedAt: time.Unix(1e9, 1), Data: make([]byte, maxEntryDataBytes)}
 	request := &raft.AppendEntriesRequest{Term: 1 << 50}
 	for range MaxAppendEntries {
 		request.Entries = append(request.Entries, entry)
 	}
 	sends(t, &measured{}, request)
-	if sent := shorten(request.Entries); len(sent) != sentAppendBytes/(maxEntryData+raftlog.EntryOverheadBytes) {
+	if sent := limitEntries(request.Entries); len(sent) != maxSentAppendBytes/(maxEntryDataBytes+raftlog.EntryOverheadBytes) {
 		t.Errorf("%d of the longest entries are sent together", len(sent))
 	}
-	if sent := shorten([]*raft.Log{{Data: make([]byte, 2*sentAppendBytes)}}); len(sent) != 1 {
+	if sent := limitEntries([]*raft.Log{{Data: make([]byte, 2*maxSentAppendBytes)}}); len(sent) != 1 {
 		t.Errorf("%d of one longer entry are sent", len(sent))
 	}
-	far := &measured{messages: &raftMessages{}}
+	far := &measured{messages: &messageScanner{}}
 	_, _ = far.Write([]byte{requestAppendEntries, 0x81, 0xa7})
 	_, _ = far.Write([]byte("Entries"))
 	_, err := far.Write([]byte{0xdd, 0, 0, 0xff, 0xff})
-	if !errors.Is(err, errTooLong) || !strings.Contains(err.Error(), "too many values") {
+	if !errors.Is(err, errOutOfBounds) || !strings.Contains(err.Error(), "too many values") {
 		t.Errorf("65,535 entries: %v", err)
 	}
 }
@@ -158,16 +158,16 @@ func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
 		_ = far.Close()
 		conns = append(conns, boundRequests(near, false, held, func(error) {}))
 	}
-	if !conns[0].charge(maxAppendBytes) || !conns[1].charge(maxAppendBytes) || conns[2].charge(1) {
+	if !conns[0].chargeUnanswered(maxAppendBytes) || !conns[1].chargeUnanswered(maxAppendBytes) || conns[2].chargeUnanswered(1) {
 		t.Errorf("two requests are held, not three: %d bytes", held.Load())
 	}
 	_, _ = conns[0].Write(nil)
-	if !conns[2].charge(maxAppendBytes - 1) {
+	if !conns[2].chargeUnanswered(maxAppendBytes - 1) {
 		t.Error("a request that was answered is still held")
 	}
 	for _, conn := range conns {
 		_ = conn.Close()
-		conn.charge(1)
+		conn.chargeUnanswered(1)
 	}
 	if held.Load() != 0 {
 		t.Errorf("%d bytes are held of closed connections", held.Load())
@@ -194,7 +194,7 @@ func TestNothingIsReadBehindARefusedSnapshot(t *testing.T) {
 		}
 		want := 100
 		if refused {
-			conn.ended.Store(true)
+			conn.forceEOF.Store(true)
 			want = 0
 		}
 		if snapshot, err := io.ReadAll(conn); err != nil || len(snapshot) != want {
@@ -207,10 +207,10 @@ func TestNothingIsReadBehindARefusedSnapshot(t *testing.T) {
 func TestSizesOfSnapshotsAreNotNegative(t *testing.T) {
 	for text, want := range map[string]error{
 		"\xd0\x7f": nil, "\xd2\x7f\xff\xff\xff": nil, "\xcc\xff": nil,
-		"\xd0\xff": errTooLong, "\xd1\xff\xff": errTooLong, "\xd2\xff\xff\xff\xff": errTooLong, "\xd3\xff\xff\xff\xff\xff\xff\xff\xff": errTooLong, "\xff": errTooLong,
+		"\xd0\xff": errOutOfBounds, "\xd1\xff\xff": errOutOfBounds, "\xd2\xff\xff\xff\xff": errOutOfBounds, "\xd3\xff\xff\xff\xff\xff\xff\xff\xff": errOutOfBounds, "\xff": errOutOfBounds,
 	} {
-		m := &raftMessages{}
-		if _, err := m.next([]byte("\x02\x81\xa4Size" + text)); !errors.Is(err, want) {
+		m := &messageScanner{}
+		if _, err := m.scan([]byte("\x02\x81\xa4Size" + text)); !errors.Is(err, want) {
 			t.Errorf("%x: %v, want %v", text, err, want)
 		}
 	}
@@ -228,7 +228,7 @@ func FuzzRaftMessages(f *testing.F) {
 	}
 	f.Add([]byte("\xa0\x83\xa4Term\x01\xa7Success\xc3\xa7LastLog\xcf\x00\x00\x00\x00\x00\x00\x00\x09"), true)
 	f.Fuzz(func(t *testing.T, sent []byte, answers bool) {
-		whole, pieces := raftMessages{answers: answers}, raftMessages{answers: answers}
+		whole, pieces := messageScanner{scansAnswers: answers}, messageScanner{scansAnswers: answers}
 		err := whole.all(sent)
 		for i := range sent {
 			if pieceErr := pieces.all(sent[i : i+1]); pieceErr != nil {
@@ -238,7 +238,7 @@ func FuzzRaftMessages(f *testing.F) {
 				return
 			}
 		}
-		if err != nil || whole.inMessage != pieces.inMessage || whole.counted != pieces.counted {
+		if err != nil || whole.inMessage != pieces.inMessage || whole.totalBytes != pieces.totalBytes {
 			t.Fatalf("at once: %v", err)
 		}
 	})

@@ -15,10 +15,10 @@ import (
 
 // What followers confirm to a leader counts in its term, and only grows there.
 func TestConfirmedLogsAreOfATerm(t *testing.T) {
-	logs := &confirmedLogs{}
+	logs := &confirmedIndexes{}
 	is := func(term, want uint64) {
 		t.Helper()
-		if got := logs.of("b", term); got != want {
+		if got := logs.get("b", term); got != want {
 			t.Errorf("in term %d the log reaches to index %d, want %d", term, got, want)
 		}
 		all := logs.all(term)
@@ -27,27 +27,27 @@ func TestConfirmedLogsAreOfATerm(t *testing.T) {
 		}
 	}
 	is(2, 0)
-	logs.note("b", 2, 10)
-	logs.note("b", 2, 9) // an answer that comes late
+	logs.record("b", 2, 10)
+	logs.record("b", 2, 9) // an answer that comes late
 	is(2, 10)
 	is(1, 0)
 	is(3, 0)
-	logs.note("b", 1, 20) // a leader of an earlier term
+	logs.record("b", 1, 20) // a leader of an earlier term
 	is(2, 10)
 	is(1, 0)
-	logs.note("b", 3, 5) // a later leader may have had it cut something off
+	logs.record("b", 3, 5) // a later leader may have had it cut something off
 	is(3, 5)
 	is(2, 0)
 }
 
 // A replica is told once in a while that it has lost entries.
 func TestWhoHasLostEntriesIsToldNowAndThen(t *testing.T) {
-	logs := &confirmedLogs{}
-	if !logs.mayTell("b") || logs.mayTell("b") || !logs.mayTell("c") {
+	logs := &confirmedIndexes{}
+	if !logs.lossNoticeDue("b") || logs.lossNoticeDue("b") || !logs.lossNoticeDue("c") {
 		t.Error("not told once")
 	}
-	logs.warned["b"] = time.Now().Add(-wentBackInterval)
-	if !logs.mayTell("b") {
+	logs.lossNotifiedAt["b"] = time.Now().Add(-lostEntriesNoticeInterval)
+	if !logs.lossNoticeDue("b") {
 		t.Error("not told again")
 	}
 }
@@ -67,11 +67,11 @@ func gateWith(t *testing.T, confirmed uint64) *Gate {
 			t.Fatal(result.Err)
 		}
 	}
-	dir, err := datadir.Open(datadir.Options{Name: "a", Judged: func() {}, Logger: hclog.NewNullLogger()})
+	dir, err := datadir.Open(datadir.Options{Name: "a", OnCorruptionChange: func() {}, Logger: hclog.NewNullLogger()})
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := NewGate(GateOptions{Store: store, Dir: dir, Logger: hclog.NewNullLogger(), TellWentBack: func(string, string, uint64) {}})
+	g := NewGate(GateOptions{Store: store, Dir: dir, Logger: hclog.NewNullLogger(), NotifyLostEntries: func(string, string, uint64) {}})
 	g.Start(nil)
 	return g
 }
@@ -80,17 +80,17 @@ func gateWith(t *testing.T, confirmed uint64) *Gate {
 func TestALogMustReachWhatWasConfirmed(t *testing.T) {
 	const known = 3
 	g := gateWith(t, known)
-	if got := g.mustHave("b", 2); got != known {
+	if got := g.requiredIndexInTerm("b", 2); got != known {
 		t.Errorf("by the state alone: index %d", got)
 	}
-	g.confirmed.note("b", 2, 7)
-	if got := g.mustHave("b", 2); got != 7 {
+	g.confirmed.record("b", 2, 7)
+	if got := g.requiredIndexInTerm("b", 2); got != 7 {
 		t.Errorf("by what was confirmed since: index %d", got)
 	}
-	if got := g.mustHave("b", 3); got != known {
+	if got := g.requiredIndexInTerm("b", 3); got != known {
 		t.Errorf("in the next term: index %d", got)
 	}
-	if got := g.mustHave("unknown", 2); got != 0 {
+	if got := g.requiredIndexInTerm("unknown", 2); got != 0 {
 		t.Errorf("of a replica that is not known: index %d", got)
 	}
 }
@@ -110,15 +110,15 @@ func TestWhatAnAnswerConfirms(t *testing.T) {
 		"taken":                     {appended, raft.AppendEntriesResponse{Term: 2, Success: true, LastLog: 5}, 4, nil, 5},
 		"refused":                   {appended, raft.AppendEntriesResponse{Term: 2, LastLog: 5}, 4, nil, 0},
 		"a heartbeat":               {heartbeat, raft.AppendEntriesResponse{Term: 2, Success: true, LastLog: 5}, 4, nil, 0},
-		"a log that is too short":   {appended, raft.AppendEntriesResponse{Term: 2, LastLog: 3}, 4, errWentBack, 0},
-		"the same, and a heartbeat": {heartbeat, raft.AppendEntriesResponse{Term: 2, Success: true, LastLog: 3}, 4, errWentBack, 0},
+		"a log that is too short":   {appended, raft.AppendEntriesResponse{Term: 2, LastLog: 3}, 4, errLostEntries, 0},
+		"the same, and a heartbeat": {heartbeat, raft.AppendEntriesResponse{Term: 2, Success: true, LastLog: 3}, 4, errLostEntries, 0},
 		"in a later term":           {appended, raft.AppendEntriesResponse{Term: 3, LastLog: 3}, 4, nil, 0},
 	} {
 		g := gateWith(t, 1)
-		if err := g.judgeLog("b", c.request, &c.response, c.must); !errors.Is(err, c.err) {
+		if err := g.checkFollowerLog("b", c.request, &c.response, c.must); !errors.Is(err, c.err) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if got := g.confirmed.of("b", 2); got != c.noted {
+		if got := g.confirmed.get("b", 2); got != c.noted {
 			t.Errorf("%s: noted index %d, want %d", name, got, c.noted)
 		}
 	}
@@ -127,15 +127,15 @@ func TestWhatAnAnswerConfirms(t *testing.T) {
 // A replica that is fenced neither answers nor asks.
 func TestAFencedReplicaTakesNoPart(t *testing.T) {
 	g := gateWith(t, 1)
-	if err := g.mayCall(); err != nil {
+	if err := g.checkNotFenced(); err != nil {
 		t.Errorf("before: %v", err)
 	}
 	g.Dir.Fence("a test")
-	if err := g.mayCall(); !errors.Is(err, errFenced) {
+	if err := g.checkNotFenced(); !errors.Is(err, errFenced) {
 		t.Errorf("it asks: %v", err)
 	}
 	for _, request := range []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}, &raft.AppendEntriesRequest{}, &raft.InstallSnapshotRequest{}, &raft.TimeoutNowRequest{}} {
-		if answer, err := g.judgeRequest("b", request); answer != nil || !errors.Is(err, errFenced) {
+		if answer, err := g.checkRequest("b", request); answer != nil || !errors.Is(err, errFenced) {
 			t.Errorf("%T is answered: %v, %v", request, answer, err)
 		}
 	}

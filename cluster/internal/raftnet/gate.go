@@ -17,83 +17,84 @@ import (
 )
 
 const (
-	// maxTermAhead is how far a term may be above this replica's own: at two elections
-	// a second it is reached in 68 years. The library believes any term, counts up from
-	// it, and has no larger one behind the largest.
+	// maxTermAhead is how far a received term may be above this replica's own. At two elections a
+	// second, so many terms take 68 years. The Raft library accepts any term and counts up from it, so
+	// the largest possible term would leave no term for the next election.
 	maxTermAhead = 1 << 32
-	// maxIndexAhead is how far an index may be above this replica's own last one.
+	// maxIndexAhead is how far a received index may be above this replica's last index.
 	maxIndexAhead = 1 << 40
-	// maxSnapshotBytes bounds what a leader may announce as a snapshot.
+	// maxSnapshotBytes is the largest snapshot size that a leader may announce.
 	maxSnapshotBytes = 64 << 30
-	// refusalShown is how long a refused request is shown in the cluster's status.
-	refusalShown = time.Hour
+	// alarmDuration is how long an alarm stays in the cluster's status.
+	alarmDuration = time.Hour
 )
 
 var (
 	// errFenced: this replica takes no part in Raft any more.
 	errFenced = errors.New("replica is fenced: it takes no part in Raft")
-	// errNotMember: who speaks Raft is no member, and this replica has a leader.
+	// errNotMember: a Raft request came from a non-member, and this replica has a leader.
 	errNotMember = errors.New("caller is not a member of this cluster")
-	// errOutOfRange: a term or an index that cannot be.
+	// errOutOfRange: a message has a term or an index that no replica can have.
 	errOutOfRange = errors.New("term or index out of range")
-	// errMisnamed: a request or an answer in the name of another replica.
-	errMisnamed = errors.New("replica speaks in the name of another one")
+	// errWrongSenderID: a request or a response has the id of another replica than its sender.
+	errWrongSenderID = errors.New("replica speaks in the name of another one")
 )
 
-// GateOptions are what a gate needs of its replica.
+// GateOptions configure a Gate, which filters a replica's Raft traffic.
 type GateOptions struct {
-	Advertise string
-	Heartbeat time.Duration // how long a leader counts as heard
-	Store     *fsm.Store
-	Dir       *datadir.Dir
-	Done      <-chan struct{} // closed when the replica stops
-	// TellWentBack has a replica that has lost entries leave Raft. It must not block.
-	TellWentBack func(id, reason string, must uint64)
-	Logger       hclog.Logger
+	Advertise        string
+	HeartbeatTimeout time.Duration // how long a contact with the leader counts as recent
+	Store            *fsm.Store
+	Dir              *datadir.Dir
+	Done             <-chan struct{} // closed when the replica stops
+	// NotifyLostEntries notifies a replica that it has lost entries, so that it fences itself. It must not block.
+	NotifyLostEntries func(id, reason string, must uint64)
+	Logger            hclog.Logger
 }
 
-// Gate stands between the port and the Raft library. It says which requests and
-// answers the library gets to see: the library itself believes whoever connects.
+// Gate filters the Raft traffic between the cluster port and the Raft library, which itself trusts
+// whoever connects.
 //
-// Every request of every caller passes judgeRequest, and every answer judgeAnswer, on
-// the goroutine of its connection, before the library has seen any of it. What else
-// has to be judged before that belongs there, too.
+// Every request passes checkRequest, and every response except TimeoutNow's passes checkAnswer, on the
+// goroutine of its connection, before the library sees it. Any further check that must precede the
+// library belongs in those two methods.
 type Gate struct {
 	GateOptions
-	// started is closed when the library runs: before that there is nothing to
-	// compare with.
+	// started is closed when the library runs. Before that, there is no term or configuration to check
+	// a message against.
 	started chan struct{}
 	raft    *raft.Raft // set before started is closed
 
-	confirmed confirmedLogs
-	leaderLog leaderLog
-	outdated  outdatedReplicas
+	confirmed        confirmedIndexes
+	leaderCommit     leaderCommitTracker
+	outdatedReplicas outdatedReplicas
 
-	mu      sync.Mutex
-	refused refusal
+	mu        sync.Mutex
+	lastAlarm alarm
 }
 
-// refusal is the last request that was out of range.
-type refusal struct {
+// alarm describes the last event that an operator must see in the status: a refused Raft message that
+// no member would send, or a replica that has lost log entries.
+type alarm struct {
 	text  string
 	at    time.Time
 	count uint64
 }
 
-// NewGate returns a gate that holds everything back until Start: the library is made with its transport.
+// NewGate returns a Gate that blocks all Raft messages until Start. The Gate is created before the Raft
+// library, since the library needs the transport, and the transport needs the Gate.
 func NewGate(options GateOptions) *Gate {
 	return &Gate{GateOptions: options, started: make(chan struct{})}
 }
 
-// Start says that the library runs.
+// Start passes the running Raft library to the Gate, which then begins to let messages through.
 func (g *Gate) Start(library *raft.Raft) {
 	g.raft = library
 	close(g.started)
 }
 
-// Started reports whether the library runs, so that there is a configuration and a
-// network to look into.
-func (g *Gate) Started() bool {
+// RaftStarted reports whether the Raft library runs, so that its configuration and the network can be used.
+func (g *Gate) RaftStarted() bool {
 	select {
 	case <-g.started:
 		return true
@@ -102,78 +103,79 @@ func (g *Gate) Started() bool {
 	}
 }
 
-// Servers returns Raft's latest configuration, nothing before the library runs.
+// Servers returns the servers of Raft's latest configuration, or nil before the library runs.
 func (g *Gate) Servers() []raft.Server {
-	if !g.Started() {
+	if !g.RaftStarted() {
 		return nil
 	}
 	return g.raft.GetConfiguration().Configuration().Servers
 }
 
-// InConfiguration reports whether the library runs and has a member of that id.
+// InConfiguration reports whether Raft's latest configuration has a member of that id. It is false
+// before the Raft library runs.
 func (g *Gate) InConfiguration(id string) bool {
-	_, ok := ServerOf(g.Servers(), id)
+	_, ok := FindServer(g.Servers(), id)
 	return ok
 }
 
 // LastIndex is the index of the last entry of this replica's log.
 func (g *Gate) LastIndex() uint64 {
-	if g.Started() {
+	if g.RaftStarted() {
 		return g.raft.LastIndex()
 	}
-	return g.Dir.StartIndex // nothing is appended before the gate is open
+	return g.Dir.StartIndex // nothing is appended before Start
 }
 
-// judgeRequest decides on a request by the id that its caller said in its hello. It
-// may change the request. An error refuses it; an answer that is not nil is sent
-// instead of the library's.
-func (g *Gate) judgeRequest(caller string, command any) (answer any, err error) {
+// checkRequest validates and authorizes a Raft request. caller is the replica id from the connection's
+// handshake. It may modify the request. An error refuses the request; a non-nil answer is sent instead
+// of the library's.
+func (g *Gate) checkRequest(caller string, command any) (answer any, err error) {
 	select {
 	case <-g.started:
 	case <-g.Done:
 		return nil, errs.ErrShutdown
 	}
-	if g.Dir.Fenced() != "" {
+	if g.Dir.FenceReason() != "" {
 		return nil, errFenced
 	}
 	if g.Store.View().ReplicaRemoved(caller) {
 		return nil, fmt.Errorf("%w: %s", peer.ErrRemoved, caller)
 	}
-	if err := named(caller, command); err != nil {
+	if err := checkSenderID(caller, command); err != nil {
 		return nil, err
 	}
-	if err := g.inRange(command); err != nil {
-		g.note(caller, err)
+	if err := g.checkRanges(command); err != nil {
+		g.reportViolation(caller, err)
 		return nil, err
 	}
-	answer, err = g.maySend(caller, command)
+	answer, err = g.authorizeRequest(caller, command)
 	if answer != nil || err != nil {
 		return answer, err
 	}
-	if err := g.keepsCommitted(caller, command); err != nil {
+	if err := g.fenceOnConflict(caller, command); err != nil {
 		return nil, err
 	}
 	if request, ok := command.(*raft.AppendEntriesRequest); ok && request.Term >= g.raft.CurrentTerm() {
-		g.leaderLog.note(caller, request.LeaderCommitIndex)
+		g.leaderCommit.recordCommit(caller, request.LeaderCommitIndex)
 	}
 	if request, ok := command.(*raft.InstallSnapshotRequest); ok && request.Term >= g.raft.CurrentTerm() {
-		g.leaderLog.noteSnapshot(request.LastLogIndex)
+		g.leaderCommit.recordSnapshot(request.LastLogIndex)
 	}
 	return nil, nil
 }
 
-// named checks that a request bears its caller's id, and puts the id in the place of
-// the address: by that the library remembers whom it voted for, and who leads.
-func named(caller string, command any) error {
+// checkSenderID checks that a request has its caller's id. It then replaces the sender's address by the
+// id, since the library remembers its vote and its leader by address.
+func checkSenderID(caller string, command any) error {
 	header := headerOf(command)
 	if header == nil || string(header.ID) != caller {
-		return fmt.Errorf("%w: a request of %s", errMisnamed, caller)
+		return fmt.Errorf("%w: a request of %s", errWrongSenderID, caller)
 	}
-	header.Addr = header.ID // the library looks at the older fields only where this is empty
+	header.Addr = header.ID // the library then ignores the request's deprecated address fields
 	return nil
 }
 
-// headerOf returns the header of a request, nil of anything else.
+// headerOf returns the header of a Raft request, or nil for any other value.
 func headerOf(command any) *raft.RPCHeader {
 	switch request := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -190,12 +192,12 @@ func headerOf(command any) *raft.RPCHeader {
 	return nil
 }
 
-// inRange refuses terms and indexes that no replica of this cluster can have.
-func (g *Gate) inRange(command any) error {
+// checkRanges refuses terms and indexes that no replica of this cluster can have.
+func (g *Gate) checkRanges(command any) error {
 	terms, indexes := []uint64{}, []uint64{}
 	switch request := command.(type) {
 	case *raft.AppendEntriesRequest:
-		if err := ordered(request); err != nil {
+		if err := checkEntryOrder(request); err != nil {
 			return err
 		}
 		terms = append(terms, request.Term, request.PrevLogTerm)
@@ -220,7 +222,7 @@ func (g *Gate) inRange(command any) error {
 		indexes = append(indexes, request.LastLogIndex, request.ConfigurationIndex)
 	}
 	for _, term := range terms {
-		if err := g.termInRange(term); err != nil {
+		if err := g.checkTermRange(term); err != nil {
 			return err
 		}
 	}
@@ -233,16 +235,17 @@ func (g *Gate) inRange(command any) error {
 	return nil
 }
 
-func (g *Gate) termInRange(term uint64) error {
+func (g *Gate) checkTermRange(term uint64) error {
 	if own := g.raft.CurrentTerm(); term > own+maxTermAhead {
 		return fmt.Errorf("%w: term %d, the one here is %d", errOutOfRange, term, own)
 	}
 	return nil
 }
 
-// ordered checks that entries follow each other. The library stores what it gets: an
-// entry behind a gap ends it when it is committed.
-func ordered(request *raft.AppendEntriesRequest) error {
+// checkEntryOrder checks that a request's entries have consecutive indexes and terms that do not
+// decrease. The library stores whatever it gets, and an entry after a gap crashes it when that entry is
+// committed.
+func checkEntryOrder(request *raft.AppendEntriesRequest) error {
 	term := request.PrevLogTerm
 	for i, entry := range request.Entries {
 		if entry == nil {
@@ -259,14 +262,14 @@ func ordered(request *raft.AppendEntriesRequest) error {
 	return nil
 }
 
-// maySend decides whether a caller may send a request. A member of the latest
-// configuration may; only the leader may have this replica stand for election. One
-// that is no member is followed, and voted for, by a replica that neither leads nor
-// hears a leader: it may have been away while the members changed. Raft's safety does
-// not rest on the receiver's configuration.
-func (g *Gate) maySend(caller string, command any) (answer any, err error) {
+// authorizeRequest decides whether a caller may send a Raft request. A member of the latest
+// configuration may, but only the leader may send TimeoutNow. The members may have changed while this
+// replica was away, so it also accepts entries and vote requests from a non-member, but only while it
+// neither leads nor has contact with a leader. Raft's safety does not depend on the receiver's
+// configuration.
+func (g *Gate) authorizeRequest(caller string, command any) (answer any, err error) {
 	servers := g.raft.GetConfiguration().Configuration().Servers
-	_, known := ServerOf(servers, caller)
+	_, known := FindServer(servers, caller)
 	_, leader := g.raft.LeaderWithID()
 	switch request := command.(type) {
 	case *raft.TimeoutNowRequest:
@@ -274,44 +277,44 @@ func (g *Gate) maySend(caller string, command any) (answer any, err error) {
 			return nil, fmt.Errorf("%w: %s does not lead", errNotMember, caller)
 		}
 	case *raft.AppendEntriesRequest, *raft.InstallSnapshotRequest:
-		// Without a configuration this replica is joining the caller's cluster, which
-		// the hello has shown.
-		if !known && len(servers) > 0 && g.led(caller) {
+		// A replica without a configuration accepts the request: the connection's handshake has shown
+		// that it is joining the caller's cluster.
+		if !known && len(servers) > 0 && g.hasLeaderOtherThan(caller) {
 			return nil, fmt.Errorf("%w: %s", errNotMember, caller)
 		}
 	case *raft.RequestVoteRequest:
 		switch {
-		case len(servers) == 0 || !known && g.led(caller):
+		case len(servers) == 0 || !known && g.hasLeaderOtherThan(caller):
 			return nil, fmt.Errorf("%w: %s", errNotMember, caller)
 		case !known:
-			request.ID = nil // the library would look for it in its configuration
+			request.ID = nil // clear the id: the library would refuse one that is not in its configuration
 		}
 	case *raft.RequestPreVoteRequest:
 		switch {
-		case len(servers) == 0 || !known && g.led(caller):
+		case len(servers) == 0 || !known && g.hasLeaderOtherThan(caller):
 			return nil, fmt.Errorf("%w: %s", errNotMember, caller)
 		case !known:
-			return g.preVote(request), nil
+			return g.answerPreVote(request), nil
 		}
 	}
 	return nil, nil
 }
 
-// led reports whether this replica leads, or has heard of late from a leader other
-// than the caller. That it gave its vote is no contact with a leader, though the
-// library counts it as one.
-func (g *Gate) led(caller string) bool {
+// hasLeaderOtherThan reports whether this replica leads, or has recently heard from a leader other than the
+// caller. Granting a vote does not count as contact with a leader, although the library counts it as
+// such.
+func (g *Gate) hasLeaderOtherThan(caller string) bool {
 	r := g.raft
 	if r.State() == raft.Leader {
 		return true
 	}
 	_, leader := r.LeaderWithID()
-	return leader != "" && string(leader) != caller && time.Since(r.LastContact()) < g.Heartbeat
+	return leader != "" && string(leader) != caller && time.Since(r.LastContact()) < g.HeartbeatTimeout
 }
 
-// preVote answers a candidate that is not in this replica's configuration, as the
-// library answers one that is.
-func (g *Gate) preVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
+// answerPreVote answers a candidate that is not in this replica's configuration, by the rules that the
+// library uses for a member.
+func (g *Gate) answerPreVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
 	lastIndex, lastTerm := g.LastEntry()
 	term := g.raft.CurrentTerm()
 	newer := request.LastLogTerm > lastTerm || request.LastLogTerm == lastTerm && request.LastLogIndex >= lastIndex
@@ -323,15 +326,14 @@ func (g *Gate) preVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVote
 	}
 }
 
-// number reads one of the library's figures; 0 if it is not there.
-func number(stats map[string]string, key string) uint64 {
+// parseStat returns a number from the library's Stats, or 0 if the key is missing.
+func parseStat(stats map[string]string, key string) uint64 {
 	value, _ := strconv.ParseUint(stats[key], 10, 64)
 	return value
 }
 
-// judgeAnswer decides whether the library may believe the answer of a replica that
-// it asked.
-func (g *Gate) judgeAnswer(id raft.ServerID, answer any, term uint64) error {
+// checkAnswer validates the sender's id and the term in a replica's response, before the library sees it.
+func (g *Gate) checkAnswer(id raft.ServerID, answer any, term uint64) error {
 	select {
 	case <-g.started:
 	case <-g.Done:
@@ -339,46 +341,48 @@ func (g *Gate) judgeAnswer(id raft.ServerID, answer any, term uint64) error {
 	}
 	if header, ok := answer.(raft.WithRPCHeader); ok {
 		if said := header.GetRPCHeader().ID; len(said) > 0 && raft.ServerID(said) != id {
-			return fmt.Errorf("%w: %s answers for %s", errMisnamed, peer.Shorten(string(said)), id)
+			return fmt.Errorf("%w: %s answers for %s", errWrongSenderID, peer.Shorten(string(said)), id)
 		}
 	}
-	if err := g.termInRange(term); err != nil {
-		g.note(string(id), err)
+	if err := g.checkTermRange(term); err != nil {
+		g.reportViolation(string(id), err)
 		return err
 	}
 	return nil
 }
 
-// note keeps what was out of range for the cluster's status.
-func (g *Gate) note(caller string, err error) {
+// reportViolation raises the alarm for a message that no member would send, and logs it unless there
+// was another alarm within a minute.
+func (g *Gate) reportViolation(caller string, err error) {
 	if fresh, count := g.setAlarm(fmt.Sprintf("refused a message of %s: %v", caller, err)); fresh {
 		g.Logger.Error("refused a message that no member can send: check who can reach the cluster port", "caller", caller, "reason", err, "refused", count)
 	}
 }
 
-// setAlarm keeps a text for the cluster's status. It is fresh if there was none within a
-// minute.
+// setAlarm stores a text for the cluster's status, and returns the number of alarms so far. fresh is
+// true if there was no other alarm within the last minute.
 func (g *Gate) setAlarm(text string) (fresh bool, count uint64) {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	fresh = now.Sub(g.refused.at) > time.Minute
-	g.refused = refusal{text: text, at: now, count: g.refused.count + 1}
-	return fresh, g.refused.count
+	fresh = now.Sub(g.lastAlarm.at) > time.Minute
+	g.lastAlarm = alarm{text: text, at: now, count: g.lastAlarm.count + 1}
+	return fresh, g.lastAlarm.count
 }
 
-// Alarm says what was refused within the hour that no replica can send; empty: nothing.
+// Alarm returns the text of the last alarm within the hour, such as a refused message that no replica
+// would send. It returns "" if there was none.
 func (g *Gate) Alarm() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.refused.count > 0 && time.Since(g.refused.at) < refusalShown {
-		return g.refused.text
+	if g.lastAlarm.count > 0 && time.Since(g.lastAlarm.at) < alarmDuration {
+		return g.lastAlarm.text
 	}
 	return ""
 }
 
-// ServerOf finds a member in a configuration.
-func ServerOf(servers []raft.Server, id string) (raft.Server, bool) {
+// FindServer finds a member in a configuration.
+func FindServer(servers []raft.Server, id string) (raft.Server, bool) {
 	for _, server := range servers {
 		if string(server.ID) == id {
 			return server, true

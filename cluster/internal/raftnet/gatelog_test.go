@@ -24,11 +24,11 @@ func TestRequestsOfEarlierTermsFenceNobody(t *testing.T) {
 	} {
 		g := gateWith(t, 1)
 		g.raft = inTerm(t, term)
-		g.Dir.Applied(3, 2)
-		if err := g.keepsCommitted("b", &raft.AppendEntriesRequest{Term: c.term, PrevLogEntry: 3, PrevLogTerm: 3}); !errors.Is(err, c.want) {
+		g.Dir.RecordApplied(3, 2)
+		if err := g.fenceOnConflict("b", &raft.AppendEntriesRequest{Term: c.term, PrevLogEntry: 3, PrevLogTerm: 3}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if fenced := g.Dir.Fenced() != ""; fenced != (c.want != nil) {
+		if fenced := g.Dir.FenceReason() != ""; fenced != (c.want != nil) {
 			t.Errorf("%s: fenced is %t", name, fenced)
 		}
 	}
@@ -42,7 +42,7 @@ func inTerm(t *testing.T, term uint64) *raft.Raft {
 	if err := store.SetUint64([]byte("CurrentTerm"), term); err != nil {
 		t.Fatal(err)
 	}
-	library, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), Lone("a"))
+	library, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), NewLoneTransport("a"))
 	if err != nil {
 		t.Fatal(err)
 	}

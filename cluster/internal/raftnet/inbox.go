@@ -9,52 +9,54 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
-// errStale: the reason to stand for election has passed while the request waited.
-var errStale = errors.New("the request to stand for election is stale")
+// errStaleTimeoutNow means that a TimeoutNow, the request to stand for election at once, was dropped
+// because its reason passed while it waited: for example, the term or the leader changed, or its sender
+// stopped waiting.
+var errStaleTimeoutNow = errors.New("the request to stand for election is stale")
 
-// inbox hands requests to the library's main loop, one at a time.
+// inbox hands received Raft requests to the Raft library's main loop, one at a time.
 type inbox struct {
-	requests chan raft.RPC
-	turn     chan struct{} // Whoever has put the token in may send.
-	closed   <-chan struct{}
+	requests   chan raft.RPC
+	sendPermit chan struct{} // a semaphore: only its holder sends on requests
+	closed     <-chan struct{}
 }
 
 func newInbox(closed <-chan struct{}) inbox {
-	return inbox{requests: make(chan raft.RPC), turn: make(chan struct{}, 1), closed: closed}
+	return inbox{requests: make(chan raft.RPC), sendPermit: make(chan struct{}, 1), closed: closed}
 }
 
-// put returns when the main loop has taken the request.
+// put sends a request to the library's main loop, and returns when the loop has received it.
 func (in inbox) put(ctx context.Context, request raft.RPC) error {
-	if err := send(ctx, in.closed, in.turn, struct{}{}); err != nil {
+	if err := send(ctx, in.closed, in.sendPermit, struct{}{}); err != nil {
 		return err
 	}
-	defer func() { <-in.turn }()
+	defer func() { <-in.sendPermit }()
 	return send(ctx, in.closed, in.requests, request)
 }
 
-// putIf is put for a request that may have become stale. It calls current when the main loop has
-// finished all earlier requests, and lets no later one overtake.
-//
-// A TimeoutNow needs this, because the library obeys one in any term. Suppose that it waits while
-// the main loop writes a vote for another candidate: it would then depose that new leader.
-func (in inbox) putIf(ctx context.Context, request raft.RPC, current func() bool) error {
-	if err := send(ctx, in.closed, in.turn, struct{}{}); err != nil {
+// putIf is like put, for a request that may have become stale. It calls stillValid when the main loop
+// has finished all earlier requests, and lets no later request overtake. A TimeoutNow needs this,
+// because the library obeys one in any term. If one waited while the main loop wrote a vote for another
+// candidate, it would afterwards depose that newly elected leader.
+func (in inbox) putIf(ctx context.Context, request raft.RPC, stillValid func() bool) error {
+	if err := send(ctx, in.closed, in.sendPermit, struct{}{}); err != nil {
 		return err
 	}
-	defer func() { <-in.turn }()
-	// The library ignores entries of term 0, and takes them only after it has finished what came before.
+	defer func() { <-in.sendPermit }()
+	// Send a no-op first, to wait for the main loop: the library ignores an AppendEntries of term 0,
+	// and receives it only after it has finished the earlier requests.
 	ignored := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	if err := send(ctx, in.closed, in.requests, unanswered(ignored)); err != nil {
+	if err := send(ctx, in.closed, in.requests, fireAndForgetRPC(ignored)); err != nil {
 		return err
 	}
-	if !current() {
-		return errStale
+	if !stillValid() {
+		return errStaleTimeoutNow
 	}
 	return send(ctx, in.closed, in.requests, request)
 }
 
-// unanswered returns a request whose answer nobody waits for.
-func unanswered(command any) raft.RPC {
+// fireAndForgetRPC wraps a command in a request whose response nobody waits for.
+func fireAndForgetRPC(command any) raft.RPC {
 	return raft.RPC{Command: command, RespChan: make(chan raft.RPCResponse, 1)}
 }
 

@@ -27,18 +27,18 @@ func TestATimeoutNowThatBecomesStaleWhileItWaitsIsDropped(t *testing.T) {
 				}
 			}()
 			defer close(in.requests)
-			if err := in.put(t.Context(), unanswered(&raft.RequestVoteRequest{})); err != nil {
+			if err := in.put(t.Context(), fireAndForgetRPC(&raft.RequestVoteRequest{})); err != nil {
 				t.Fatal(err)
 			}
 			result := make(chan error)
 			go func() {
-				result <- in.putIf(t.Context(), unanswered(&raft.TimeoutNowRequest{}), func() bool { return !newTerm.Load() })
+				result <- in.putIf(t.Context(), fireAndForgetRPC(&raft.TimeoutNowRequest{}), func() bool { return !newTerm.Load() })
 			}()
 			synctest.Wait()
 			close(written)
 			err := <-result
 			synctest.Wait()
-			if stood.Load() == granted || errors.Is(err, errStale) != granted {
+			if stood.Load() == granted || errors.Is(err, errStaleTimeoutNow) != granted {
 				t.Errorf("vote granted: %v; stood: %v; error: %v", granted, stood.Load(), err)
 			}
 		})

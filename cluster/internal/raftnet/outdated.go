@@ -6,15 +6,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// This file lets a cluster elect a leader after all its disks went back to images of different times.
-// By the state in the newest image, every other replica has lost entries, and a fence is for good. So a
-// replica that has only the state of its own disk fences nobody. It refuses the votes and answers of
-// outdated replicas, but only while the other voters could form a majority without them.
+// This file lets a cluster elect a leader after all its disks were restored from images of different
+// times. To the replica with the newest image, every other replica seems to have lost entries. It must
+// not fence them, since fencing is permanent. So a replica that has applied nothing new since its start
+// fences nobody. It only refuses the votes and responses of such outdated replicas, and only while the
+// other voters could form a majority without them.
 
-// outdatedReplicas are those whose logs were found too short before this replica was current.
+// outdatedReplicas is the set of replicas that were found to have lost log entries while this replica
+// had applied nothing new since its start.
 type outdatedReplicas struct {
 	mu  sync.Mutex
-	ids map[raft.ServerID]bool // Only members are asked, which bounds it.
+	ids map[raft.ServerID]bool // bounded, since only members are checked
 }
 
 func (o *outdatedReplicas) add(id string) {
@@ -26,8 +28,8 @@ func (o *outdatedReplicas) add(id string) {
 	o.ids[raft.ServerID(id)] = true
 }
 
-// areNeeded reports whether there is no majority without them.
-func (o *outdatedReplicas) areNeeded(servers []raft.Server) bool {
+// neededForMajority reports whether the voters cannot form a majority without the outdated replicas.
+func (o *outdatedReplicas) neededForMajority(servers []raft.Server) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	voters, outdated := 0, 0
@@ -42,8 +44,11 @@ func (o *outdatedReplicas) areNeeded(servers []raft.Server) bool {
 	return outdated > 0 && voters-outdated <= voters/2
 }
 
-// isCurrent reports whether this replica has applied an entry that its log lacked at the start.
-func (g *Gate) isCurrent() bool { return g.Store.View().Index() > g.Dir.StartIndex }
+// appliedEntrySinceStart reports whether this replica has applied an entry that its log lacked at the start.
+func (g *Gate) appliedEntrySinceStart() bool { return g.Store.View().Index() > g.Dir.StartIndex }
 
-// acceptsOutdated reports whether replicas count although they have lost entries.
-func (g *Gate) acceptsOutdated() bool { return !g.isCurrent() && g.outdated.areNeeded(g.Servers()) }
+// acceptsOutdatedReplicas reports whether replicas that have lost entries are accepted, because no majority is
+// possible without them.
+func (g *Gate) acceptsOutdatedReplicas() bool {
+	return !g.appliedEntrySinceStart() && g.outdatedReplicas.neededForMajority(g.Servers())
+}

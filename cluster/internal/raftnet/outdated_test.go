@@ -10,7 +10,7 @@ import (
 func TestOutdatedReplicasCountOnlyUntilThisOneIsCurrent(t *testing.T) {
 	config, store := raft.DefaultConfig(), raft.NewInmemStore()
 	config.LocalID, config.Logger = "a", hclog.NewNullLogger()
-	library, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), Lone("a"))
+	library, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, raft.NewInmemSnapshotStore(), NewLoneTransport("a"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,13 +23,13 @@ func TestOutdatedReplicasCountOnlyUntilThisOneIsCurrent(t *testing.T) {
 	const confirmed = 3
 	g := gateWith(t, confirmed)
 	g.raft = library
-	g.outdated.add("b")
+	g.outdatedReplicas.add("b")
 	g.Dir.StartIndex = g.Store.View().Index()
-	if got := g.MustReach("b"); got != 0 {
+	if got := g.RequiredLastIndex("b"); got != 0 {
 		t.Errorf("by the state on its own disk, the log of b must reach index %d", got)
 	}
 	g.Dir.StartIndex--
-	if got := g.MustReach("b"); got != confirmed {
+	if got := g.RequiredLastIndex("b"); got != confirmed {
 		t.Errorf("after a new entry, the log of b must reach index %d, want %d", got, confirmed)
 	}
 }

@@ -7,13 +7,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Candidacy is what an early election needs of the transport.
+// Candidacy is the part of the transport with which a follower notices that its leader's connections
+// have ended, and begins an election before Raft's timeouts expire.
 type Candidacy interface {
 	// Connected reports whether a replica has a Raft connection to this one.
 	Connected(id string) bool
-	// Disconnected gets a token when the last Raft connection of any replica has ended.
+	// Disconnected returns a channel that is signalled whenever some replica's last Raft connection to
+	// this one has ended.
 	Disconnected() <-chan struct{}
-	// Stand begins an election, unless the leader of that term has returned or been replaced.
+	// Stand begins an election, and reports whether it did. It does not if the given leader of that
+	// term has reconnected or been replaced.
 	Stand(ctx context.Context, leader string, term uint64) bool
 }
 
@@ -21,49 +24,49 @@ type Candidacy interface {
 func (t *memberTransport) Connected(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.callers[id] != nil
+	return t.connsByCaller[id] != nil
 }
 
 // Disconnected implements Candidacy.
-func (t *memberTransport) Disconnected() <-chan struct{} { return t.disconnected }
+func (t *memberTransport) Disconnected() <-chan struct{} { return t.callerDisconnected }
 
-// Stand implements Candidacy. It tells the library what a leader tells its successor, so the
-// other voters do not refuse their votes for the sake of the old leader.
+// Stand implements Candidacy. It gives the library a TimeoutNow, as in a leadership transfer, so that
+// the other voters do not refuse their votes because they still have a leader.
 func (t *memberTransport) Stand(ctx context.Context, leader string, term uint64) bool {
-	// A pooled connection may lead to a process that has restarted since. The library would
-	// lose that vote, and not ask again before its timeout.
+	// Close the pooled connections, since one may lead to a process that has restarted. A vote request
+	// on it would fail, and the library would not repeat the request before its election timeout.
 	t.CloseStreams()
-	request := unanswered(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
-	return t.inbox.putIf(ctx, request, func() bool { return t.gate.follows(leader, term) && !t.Connected(leader) }) == nil
+	request := fireAndForgetRPC(&raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}})
+	return t.inbox.putIf(ctx, request, func() bool { return t.gate.followsInTerm(leader, term) && !t.Connected(leader) }) == nil
 }
 
-// passHandOver passes on a leader's TimeoutNow, which arrived in a term. It returns false if the
-// transport is closed.
-func (t *memberTransport) passHandOver(leader string, term uint64, request raft.RPC) bool {
-	// The leader waits no longer for the answer, and then goes on leading.
+// deliverTimeoutNow passes a leader's TimeoutNow to the library, if this replica still follows that
+// leader in the given term. It returns false if the transport is closed.
+func (t *memberTransport) deliverTimeoutNow(leader string, term uint64, request raft.RPC) bool {
+	// Give up after Timeout: by then the leader has stopped waiting for the response, and continues to lead.
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
-	err := t.inbox.putIf(ctx, request, func() bool { return t.gate.follows(leader, term) })
-	if errors.Is(err, errStale) || errors.Is(err, context.DeadlineExceeded) {
-		request.Respond(nil, errStale)
+	err := t.inbox.putIf(ctx, request, func() bool { return t.gate.followsInTerm(leader, term) })
+	if errors.Is(err, errStaleTimeoutNow) || errors.Is(err, context.DeadlineExceeded) {
+		request.Respond(nil, errStaleTimeoutNow)
 		return true
 	}
 	return err == nil
 }
 
-// follows reports whether this replica is in a term, and takes a replica for its leader.
-func (g *Gate) follows(leader string, term uint64) bool {
+// followsInTerm reports whether this replica is in the given term and has the given leader.
+func (g *Gate) followsInTerm(leader string, term uint64) bool {
 	_, id := g.raft.LeaderWithID()
 	return string(id) == leader && g.raft.CurrentTerm() == term
 }
 
-// LastEntry returns the index and the term of the last entry, be it in the log or in a snapshot.
-// The library must run.
+// LastEntry returns the index and the term of the last entry, whether it is in the log or in a
+// snapshot. The library must be running.
 func (g *Gate) LastEntry() (index, term uint64) {
 	stats := g.raft.Stats()
-	index, term = number(stats, "last_log_index"), number(stats, "last_log_term")
-	if snapshot := number(stats, "last_snapshot_index"); snapshot > index {
-		return snapshot, number(stats, "last_snapshot_term")
+	index, term = parseStat(stats, "last_log_index"), parseStat(stats, "last_log_term")
+	if snapshot := parseStat(stats, "last_snapshot_index"); snapshot > index {
+		return snapshot, parseStat(stats, "last_snapshot_term")
 	}
 	return index, term
 }

@@ -20,91 +20,96 @@ import (
 )
 
 const (
-	// Timeout bounds each of Raft's calls to another replica. A black
-	// hole holds up that replica's heartbeats for so long.
+	// Timeout is the timeout of each Raft call to another replica. A replica that drops packets gets no
+	// heartbeat for that long.
 	Timeout = time.Second
-	// maxPool connections of the transport to another replica are kept.
-	maxPool = 3
-	// maxInFlight Raft calls to a replica at a time. With more the library parks a
-	// follower that refused some entries for ever (hashicorp/raft#612).
+	// maxPooledConns is how many idle connections to each replica the transport keeps.
+	maxPooledConns = 3
+	// maxInFlight is how many Raft calls to one replica may be in flight. With more, the library never
+	// again replicates to a follower that has refused entries (hashicorp/raft#612).
 	maxInFlight = 1
-	// MaxAppendEntries bounds entries in one group commit.
+	// MaxAppendEntries is the maximum number of entries in one group commit.
 	MaxAppendEntries = 256
-	// maxRaftConns bounds the accepted Raft connections of one replica. The library keeps
-	// maxPool, and a few more while it replicates.
+	// maxRaftConns limits the accepted Raft connections from one replica. The library keeps
+	// maxPooledConns, and a few more while it replicates.
 	maxRaftConns = 16
 )
 
-// Transport is what a replica needs of a transport. Both of the library's
-// transports have it.
+// Transport is the Raft transport that a replica needs. The library's network and in-memory transports
+// both implement it.
 type Transport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
 }
 
-// mainLoopTransport sends heartbeats through raft's main loop. Handled on the
-// transport's goroutine, beside the main loop, they can put two leaders into
-// one term (hashicorp/raft#695).
+// mainLoopTransport sends heartbeats through raft's main loop. If they are handled on the transport's
+// goroutine, concurrently with the main loop, they can put two leaders into one term
+// (hashicorp/raft#695).
 type mainLoopTransport struct {
 	Transport
 }
 
-// SetHeartbeatHandler does nothing, on purpose.
+// SetHeartbeatHandler ignores the handler, so that heartbeats go through Raft's main loop like all
+// other requests.
 func (mainLoopTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// Lone is the transport of a replica without peers. It opens no port.
-func Lone(replicaID string) Transport {
+// NewLoneTransport returns the transport of a replica without peers. It opens no port.
+func NewLoneTransport(replicaID string) Transport {
 	_, transport := raft.NewInmemTransport(raft.ServerAddress(replicaID))
 	return mainLoopTransport{Transport: transport}
 }
 
-// memberTransport is Raft's transport between members. The library takes an address
-// for an identity: it dials one and never asks who answers, and remembers by it whom
-// it has voted for. So the address that it sees is the replica's id, each connection
-// is bound to an id on both sides, and each request comes with the id of its caller.
+// memberTransport is Raft's transport between members. The library treats an address as an identity: it
+// never checks who answers a dial, and remembers its vote by address. So this transport gives it
+// replica ids as addresses, binds each connection to an id on both sides, and checks each request
+// against its caller's id.
 type memberTransport struct {
-	*raft.NetworkTransport // calls others; it accepts nothing
+	*raft.NetworkTransport // only for outgoing calls
 	gate                   *Gate
 	logger                 hclog.Logger
 	inbox                  inbox
-	disconnected           chan struct{} // It holds a token when a caller has lost its last connection.
+	callerDisconnected     chan struct{} // signalled when a caller's last connection has ended
 	serving                sync.WaitGroup
 	closed                 chan struct{}
 	closeOnce              sync.Once
 
 	mu sync.Mutex
-	// heartbeat handles heartbeats beside the library's main loop; nil: nobody does.
-	heartbeat func(raft.RPC)
-	callers   map[string]*callerConns // by id
-	// nonMembers are the connections of callers that were no members when they
-	// connected: who follows its cluster again after a long time may know no other.
-	nonMembers *callers.Table
+	// heartbeatHandler handles heartbeats outside the library's main loop. If it is nil, they go
+	// through the main loop.
+	heartbeatHandler func(raft.RPC)
+	connsByCaller    map[string]*callerConns // by the caller's replica id
+	// nonMemberConns are the connections of callers that were not members when they connected. They are
+	// accepted because a replica that returns after a long time may know none of the current members.
+	nonMemberConns *callers.Table
 }
 
-// callerConns are the connections that were accepted of one replica.
+// callerConns counts the accepted connections from one replica, and the bytes of its requests that are
+// not answered yet.
 type callerConns struct {
-	open int
-	held atomic.Int64
+	openCount       int
+	unansweredBytes atomic.Int64
 }
 
-// dialMember opens a connection of Raft to a replica, wherever it is.
+// dialMember opens a connection to a replica by its id.
 type dialMember func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error)
 
-// Options configure the transport of one of several replicas.
+// Options configure the transport of a replica that has peers.
 type Options struct {
-	Listener      net.Listener // of the cluster port's connections for Raft
+	Listener      net.Listener // yields the cluster port's Raft connections
 	Dial          dialMember
 	Gate          *Gate
-	MaxHandshakes int // of the cluster port
+	MaxHandshakes int // the cluster port's limit on pending handshakes; it sizes the limit for non-members
 	Logger        hclog.Logger
-	// Tests set these to see the library's faults that the settings keep away.
+	// FastHeartbeats handles heartbeats outside Raft's main loop, and Pipeline pipelines replication.
+	// Each switches off a workaround, so only tests set them, to reproduce the library's bugs.
 	FastHeartbeats, Pipeline bool
 }
 
-// New returns Raft's transport over the cluster port, and the part of it that early elections use.
+// New returns Raft's transport over the cluster port, and the part of it with which a follower can
+// begin an election before Raft's timeouts expire.
 func New(options Options) (Transport, Candidacy) {
-	config := raft.NetworkTransportConfig{MaxPool: maxPool, MaxRPCsInFlight: maxInFlight, Timeout: Timeout, Logger: options.Logger}
+	config := raft.NetworkTransportConfig{MaxPool: maxPooledConns, MaxRPCsInFlight: maxInFlight, Timeout: Timeout, Logger: options.Logger}
 	if options.Pipeline {
 		config.MaxRPCsInFlight = raft.DefaultMaxRPCsInFlight
 	}
@@ -123,15 +128,15 @@ func newMemberTransport(config raft.NetworkTransportConfig, options Options) *me
 		if err != nil {
 			return nil, err
 		}
-		return boundAnswers(conn, func(err error) { gate.note(id, err) }), nil
+		return boundAnswers(conn, func(err error) { gate.reportViolation(id, err) }), nil
 	}
-	config.Stream = streamLayer{Queue: peer.NewQueue(context.Background(), advertised(gate.Advertise), 0), dial: dial}
+	config.Stream = streamLayer{Queue: peer.NewQueue(context.Background(), advertisedAddr(gate.Advertise), 0), dial: dial}
 	closed := make(chan struct{})
 	t := &memberTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
 		gate:             gate, logger: config.Logger,
-		inbox: newInbox(closed), disconnected: make(chan struct{}, 1), closed: closed, callers: map[string]*callerConns{},
-		nonMembers: callers.NewTable(callers.NonMembersLimit(options.MaxHandshakes)),
+		inbox: newInbox(closed), callerDisconnected: make(chan struct{}, 1), closed: closed, connsByCaller: map[string]*callerConns{},
+		nonMemberConns: callers.NewTable(callers.NonMembersLimit(options.MaxHandshakes)),
 	}
 	t.serving.Go(func() { t.accept(options.Listener) })
 	return t
@@ -140,8 +145,8 @@ func newMemberTransport(config raft.NetworkTransportConfig, options Options) *me
 // Consumer implements raft.Transport.
 func (t *memberTransport) Consumer() <-chan raft.RPC { return t.inbox.requests }
 
-// EncodePeer implements raft.Transport: a request names the address of its sender,
-// since older versions dial it. A receiver puts the id in its place (gate.go).
+// EncodePeer implements raft.Transport. It keeps the sender's real address in a request, since older
+// versions dial it. The receiver replaces the address by the sender's id (see checkSenderID).
 func (t *memberTransport) EncodePeer(_ raft.ServerID, address raft.ServerAddress) []byte {
 	return []byte(address)
 }
@@ -150,11 +155,11 @@ func (t *memberTransport) EncodePeer(_ raft.ServerID, address raft.ServerAddress
 func (t *memberTransport) SetHeartbeatHandler(handler func(raft.RPC)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.heartbeat = handler
+	t.heartbeatHandler = handler
 }
 
-// Close implements raft.WithClose. It does not wait for requests under way: the
-// library that would answer them may have ended.
+// Close implements raft.WithClose. It does not wait for requests in flight, since the library that
+// would answer them may have shut down.
 func (t *memberTransport) Close() error {
 	t.closeOnce.Do(func() { close(t.closed) })
 	return t.NetworkTransport.Close()
@@ -167,68 +172,69 @@ func (t *memberTransport) accept(listener net.Listener) {
 		if err != nil {
 			return
 		}
-		var held *atomic.Int64
+		var callerBytes *atomic.Int64
 		conn, ok := accepted.(*peer.Conn)
 		if ok {
-			held = t.enter(conn.Caller())
+			callerBytes = t.addCallerConn(conn.Caller())
 		}
-		if held == nil {
+		if callerBytes == nil {
 			_ = accepted.Close()
 			continue
 		}
-		stream := t.count(conn)
+		stream := t.trackIfNonMember(conn)
 		t.serving.Go(func() {
-			defer t.leave(conn.Caller())
-			t.serve(conn.Caller(), stream, held)
+			defer t.removeCallerConn(conn.Caller())
+			t.serve(conn.Caller(), stream, callerBytes)
 		})
 	}
 }
 
-// enter counts a connection of a replica; nil: it has too many.
-func (t *memberTransport) enter(caller string) *atomic.Int64 {
+// addCallerConn counts a new connection from a replica, and returns that replica's counter of
+// unanswered bytes. It returns nil if the replica has too many connections.
+func (t *memberTransport) addCallerConn(caller string) *atomic.Int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	conns := t.callers[caller]
+	conns := t.connsByCaller[caller]
 	if conns == nil {
 		conns = &callerConns{}
-		t.callers[caller] = conns
+		t.connsByCaller[caller] = conns
 	}
-	if conns.open >= maxRaftConns {
+	if conns.openCount >= maxRaftConns {
 		return nil
 	}
-	conns.open++
-	return &conns.held
+	conns.openCount++
+	return &conns.unansweredBytes
 }
 
-func (t *memberTransport) leave(caller string) {
+func (t *memberTransport) removeCallerConn(caller string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.callers[caller].open--; t.callers[caller].open == 0 {
-		delete(t.callers, caller)
-		sleep.Wake(t.disconnected)
+	if t.connsByCaller[caller].openCount--; t.connsByCaller[caller].openCount == 0 {
+		delete(t.connsByCaller, caller)
+		sleep.Wake(t.callerDisconnected)
 	}
 }
 
-// count bounds the connections of all callers together that are no members: each may
-// have many ids.
-func (t *memberTransport) count(conn *peer.Conn) net.Conn {
+// trackIfNonMember adds a non-member's connection to the table that limits them. All non-members share
+// one limit, since each could claim many ids.
+func (t *memberTransport) trackIfNonMember(conn *peer.Conn) net.Conn {
 	if t.gate.InConfiguration(conn.Caller()) {
 		return conn
 	}
-	kept, excess := t.nonMembers.Add(conn, "")
+	kept, excess := t.nonMemberConns.Add(conn, "")
 	if excess != nil {
 		t.serving.Go(func() { _ = excess.Close() })
 	}
 	return kept
 }
 
-// serve passes on what comes over one connection. It has a transport of the library
-// of its own, since a request does not tell by which connection it came.
-func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64) {
+// serve delivers the requests of one connection to the library. Each connection gets its own
+// raft.NetworkTransport, since a decoded request does not show which connection it came from.
+func (t *memberTransport) serve(caller string, conn net.Conn, callerBytes *atomic.Int64) {
 	_, nonMember := conn.(*callers.Conn)
-	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
+	bounded := boundRequests(conn, nonMember, callerBytes, func(err error) { t.gate.reportViolation(caller, err) })
 	single, ended := peer.NewQueue(context.Background(), bounded.LocalAddr(), 1), make(chan struct{})
-	single.Put(&endingConn{Conn: bounded, end: sync.OnceFunc(func() { close(ended) })})
+	single.Put(&closeNotifyConn{Conn: bounded, onClose: sync.OnceFunc(func() { close(ended) })})
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: streamLayer{Queue: single}, Timeout: Timeout, Logger: t.logger,
 	})
@@ -239,7 +245,7 @@ func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64
 	for {
 		select {
 		case request := <-transport.Consumer():
-			if !t.pass(caller, bounded, request) {
+			if !t.deliverRequest(caller, bounded, request) {
 				return
 			}
 		case <-ended:
@@ -250,26 +256,26 @@ func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64
 	}
 }
 
-// pass hands a request to the library, or refuses it. False: the connection has to
-// be closed.
-func (t *memberTransport) pass(caller string, conn *boundedConn, request raft.RPC) bool {
-	answer, err := t.gate.judgeRequest(caller, request.Command)
+// deliverRequest has the Gate check a received request, and passes it on to the Raft library, or else
+// responds with the Gate's refusal or answer. It returns false if the connection has to be closed.
+func (t *memberTransport) deliverRequest(caller string, conn *boundedConn, request raft.RPC) bool {
+	answer, err := t.gate.checkRequest(caller, request.Command)
 	if err != nil || answer != nil {
 		if request.Reader != nil {
-			conn.ended.Store(true)
+			conn.forceEOF.Store(true)
 		}
 		request.Respond(answer, err)
-		return request.Reader == nil && !errors.Is(err, peer.ErrRemoved) // what belongs to a snapshot follows it
+		return request.Reader == nil && !errors.Is(err, peer.ErrRemoved) // close after a refused snapshot request, since its data follows
 	}
 	t.mu.Lock()
-	handler := t.heartbeat
+	handler := t.heartbeatHandler
 	t.mu.Unlock()
 	if handler != nil && isHeartbeat(request.Command) {
 		handler(request)
 		return true
 	}
 	if _, ok := request.Command.(*raft.TimeoutNowRequest); ok {
-		return t.passHandOver(caller, t.gate.raft.CurrentTerm(), request)
+		return t.deliverTimeoutNow(caller, t.gate.raft.CurrentTerm(), request)
 	}
 	return t.inbox.put(context.Background(), request) == nil
 }
@@ -280,66 +286,67 @@ func isHeartbeat(command any) bool {
 		len(request.Entries) == 0 && request.LeaderCommitIndex == 0
 }
 
-// call sends a request if the gate allows it, and has the gate judge the answer and its term.
-func (t *memberTransport) call(id raft.ServerID, answer any, term *uint64, send func() error) error {
-	if err := t.gate.mayCall(); err != nil {
+// callThroughGate sends a Raft request unless this replica is fenced, and validates the sender's id and
+// the term in the response.
+func (t *memberTransport) callThroughGate(id raft.ServerID, answer any, term *uint64, send func() error) error {
+	if err := t.gate.checkNotFenced(); err != nil {
 		return err
 	}
 	if err := send(); err != nil {
-		return ofPeer(err)
+		return shortenPeerError(err)
 	}
-	return t.gate.judgeAnswer(id, answer, *term)
+	return t.gate.checkAnswer(id, answer, *term)
 }
 
 // AppendEntries implements raft.Transport.
 func (t *memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
-	request.Entries = shorten(request.Entries)
-	must := t.gate.mustHave(string(id), request.Term) // before it is asked
-	if err := t.call(id, response, &response.Term, func() error { return t.NetworkTransport.AppendEntries(id, target, request, response) }); err != nil {
+	request.Entries = limitEntries(request.Entries)
+	required := t.gate.requiredIndexInTerm(string(id), request.Term) // read it before sending: it applies only to requests that are sent afterwards
+	if err := t.callThroughGate(id, response, &response.Term, func() error { return t.NetworkTransport.AppendEntries(id, target, request, response) }); err != nil {
 		return err
 	}
-	return t.gate.judgeLog(id, request, response, must)
+	return t.gate.checkFollowerLog(id, request, response, required)
 }
 
 // RequestVote implements raft.Transport.
 func (t *memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
-	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.RequestVote(id, target, request, response) })
+	return t.callThroughGate(id, response, &response.Term, func() error { return t.NetworkTransport.RequestVote(id, target, request, response) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *memberTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
-	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.RequestPreVote(id, target, request, response) })
+	return t.callThroughGate(id, response, &response.Term, func() error { return t.NetworkTransport.RequestPreVote(id, target, request, response) })
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
-	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.InstallSnapshot(id, target, request, response, data) })
+	return t.callThroughGate(id, response, &response.Term, func() error { return t.NetworkTransport.InstallSnapshot(id, target, request, response, data) })
 }
 
 // TimeoutNow implements raft.Transport.
 func (t *memberTransport) TimeoutNow(id raft.ServerID, target raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
-	if err := t.gate.mayCall(); err != nil {
+	if err := t.gate.checkNotFenced(); err != nil {
 		return err
 	}
-	return ofPeer(t.NetworkTransport.TimeoutNow(id, target, request, response))
+	return shortenPeerError(t.NetworkTransport.TimeoutNow(id, target, request, response))
 }
 
-// ofPeer bounds what the error of another replica says: the library logs it.
-func ofPeer(err error) error {
+// shortenPeerError shortens the text of another replica's error, since the library logs it.
+func shortenPeerError(err error) error {
 	if err == nil {
 		return nil
 	}
 	if text := peer.Shorten(err.Error()); text != err.Error() {
-		return errs.Remote(text, err)
+		return errs.FromRemote(text, err)
 	}
 	return err
 }
 
-// streamLayer accepts what is put into its queue, and dials replicas by id. The address of the
-// queue is what the others are told.
+// streamLayer is a raft.StreamLayer that accepts the connections put into its queue, and dials replicas
+// by id. Raft advertises the queue's address to other replicas.
 type streamLayer struct {
 	*peer.Queue
-	dial dialMember // It is nil if the layer dials nobody.
+	dial dialMember // nil if the layer only accepts
 }
 
 // Dial implements raft.StreamLayer.
@@ -352,25 +359,25 @@ func (l streamLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Con
 	return l.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, string(id))
 }
 
-// advertised is a HOST:PORT that may be a name.
-type advertised string
+// advertisedAddr is a net.Addr for a HOST:PORT whose host may be a name.
+type advertisedAddr string
 
-func (a advertised) Network() string { return "tcp" }
-func (a advertised) String() string  { return string(a) }
+func (a advertisedAddr) Network() string { return "tcp" }
+func (a advertisedAddr) String() string  { return string(a) }
 
-// endingConn tells when the library closes it.
-type endingConn struct {
+// closeNotifyConn is a connection that calls onClose when the library closes it.
+type closeNotifyConn struct {
 	net.Conn
-	end func()
+	onClose func()
 }
 
 // Close implements net.Conn.
-func (c *endingConn) Close() error {
-	c.end()
+func (c *closeNotifyConn) Close() error {
+	c.onClose()
 	return c.Conn.Close()
 }
 
-// addressIsID gives the library a replica's id for its address.
+// addressIsID makes the library use a replica's id as its address.
 type addressIsID struct{}
 
 // ServerAddr implements raft.ServerAddressProvider.

@@ -14,36 +14,36 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// openToNonMembers are the calls that a replica without a cluster may make.
+// openToNonMembers is the set of gRPC methods that a non-member may call.
 var openToNonMembers = map[string]bool{
 	slimcppb.ReplicaService_Describe_FullMethodName: true,
 	slimcppb.ReplicaService_Join_FullMethodName:     true,
 	slimcppb.ReplicaService_Pledge_FullMethodName:   true,
 }
 
-// guard refuses calls of replicas that are not members, before anything of a request
-// is read. The cluster's id alone proves nothing: whoever connects is told it.
-func (n *Network) guard(ctx context.Context, call *tap.Info) (context.Context, error) {
+// authorizeCall refuses a non-member's call, except those in openToNonMembers, before its request is
+// read. The cluster id alone proves nothing, since anybody who connects can learn it.
+func (n *Network) authorizeCall(ctx context.Context, call *tap.Info) (context.Context, error) {
 	hello := callerHello(ctx)
 	if openToNonMembers[call.FullMethodName] || n.options.Trust.IsMember(hello) {
 		return ctx, nil
 	}
-	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), n.options.Cluster())
+	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), n.options.ClusterID())
 }
 
-// guardNonMembers is guard for connections of callers that were no members when they
-// connected. One that has become one since has to connect again: what it may send is
-// bounded on this one.
-func (n *Network) guardNonMembers(ctx context.Context, call *tap.Info) (context.Context, error) {
-	if _, err := n.guard(ctx, call); err != nil || openToNonMembers[call.FullMethodName] {
+// authorizeNonMemberCall authorizes a call on a connection whose caller was not a member when it
+// connected. It allows only the methods that are open to non-members. A caller that has become a member
+// since must reconnect, because this connection has the narrow limits for non-members.
+func (n *Network) authorizeNonMemberCall(ctx context.Context, call *tap.Info) (context.Context, error) {
+	if _, err := n.authorizeCall(ctx, call); err != nil || openToNonMembers[call.FullMethodName] {
 		return ctx, err
 	}
 	DisconnectNonMember(ctx, 0)
 	return nil, status.Errorf(codes.Unavailable, "%s has become a member: it has to connect again", callerHello(ctx).GetReplicaId())
 }
 
-// DisconnectNonMember reports whether the caller was no member when it connected. If so, it
-// closes the connection after a delay: a member proves itself on the next one.
+// DisconnectNonMember reports whether the caller was not a member when it connected. If so, it closes
+// the connection after a delay, so that a caller that really is a member reconnects and proves that.
 func DisconnectNonMember(ctx context.Context, delay time.Duration) bool {
 	address, ok := callerAddr(ctx).(nonMemberAddr)
 	if ok {
@@ -52,8 +52,8 @@ func DisconnectNonMember(ctx context.Context, delay time.Duration) bool {
 	return ok
 }
 
-// callerHello returns what the caller of an RPC on the cluster port said of
-// itself.
+// callerHello returns the Hello, the message with which the caller identified itself when it opened the
+// connection of an RPC, or nil.
 func callerHello(ctx context.Context) *slimcppb.Hello {
 	switch address := callerAddr(ctx).(type) {
 	case peer.Addr:

@@ -25,79 +25,81 @@ import (
 )
 
 const (
-	// maxPeerMessage bounds a message that a member sends with its call. The longest is
-	// a batch of proposals; what is longer comes in parts.
-	maxPeerMessage = 640 << 10
-	// maxPeerHeaders bounds the metadata of a call.
-	maxPeerHeaders = 64 << 10
-	// maxPeerStreams bounds the calls on one connection.
+	// maxMemberMessageBytes limits a request message from a member. The longest is a batch of
+	// proposals; longer messages are sent in parts.
+	maxMemberMessageBytes = 640 << 10
+	// maxHeaderBytes limits the metadata of a call.
+	maxHeaderBytes = 64 << 10
+	// maxPeerStreams limits the concurrent calls on one connection.
 	maxPeerStreams = 256
-	// peerWindow is what is read of a call before its receiver asks for it.
-	peerWindow = 256 << 10
+	// streamWindowBytes is the flow control window of a call: how much is buffered before its handler reads it.
+	streamWindowBytes = 256 << 10
 
-	// maxSmall bounds a message that has no list.
-	maxSmall = 64 << 10
-	// maxBatch bounds a batch of proposals: as much as shares an entry, or one command.
-	maxBatch = propose.MaxEntryBytes + propose.MaxFillBytes + propose.MaxEntryCommands*8
-	// maxWhole bounds a message that would come in parts if it were longer.
-	maxWhole = parts.Bytes + 1<<10
-	// maxAttached bounds the first event of a relay, which counts all streams of a
-	// replica.
-	maxAttached = 512 << 10
-	// maxNodeCommand bounds a leader's request to a node at another replica. A node
-	// takes 4 MiB.
-	maxNodeCommand = 4<<20 + 64<<10
-	// maxWholeList bounds a node's list that an older leader answers with.
-	maxWholeList = 64 << 20
-	// maxOlderMessage bounds a message of a member of a version that sends nothing in
-	// parts. From fsm.HistorySchema on there is none.
-	maxOlderMessage = parts.MaxBytes
+	// maxSmallMessageBytes limits a message that contains no list.
+	maxSmallMessageBytes = 64 << 10
+	// maxBatchBytes limits a batch of forwarded proposals: as many as fit into one log entry, or a
+	// single command.
+	maxBatchBytes = propose.MaxEntryBytes + propose.MaxFilledInBytes + propose.MaxEntryCommands*8
+	// maxUnsplitBytes limits one message of a call that splits longer messages into parts.
+	maxUnsplitBytes = parts.Bytes + 1<<10
+	// maxAttachEventBytes limits the first message that a replica's relay sends to the leader, which
+	// lists the streams of all its nodes.
+	maxAttachEventBytes = 512 << 10
+	// maxNodeCommandBytes limits a request that the leader sends to a node through the replica to which
+	// the node is connected. A node accepts 4 MiB.
+	maxNodeCommandBytes = 4<<20 + 64<<10
+	// maxUnsplitListBytes limits a node's list of routes or connections, which a leader of an older
+	// version returns in one message.
+	maxUnsplitListBytes = 64 << 20
+	// maxLegacyMessageBytes limits a message from a member whose version cannot send messages in parts.
+	// Once fsm.HistorySchema is active, there is no such member.
+	maxLegacyMessageBytes = parts.MaxBytes
 )
 
-// peerCall bounds the messages of a call between replicas.
-type peerCall struct {
-	request  budget.MessageLimit
-	response int // bytes
+// callLimits has the size limits for the request and the response of a call between replicas.
+type callLimits struct {
+	request       budget.MessageLimit
+	responseBytes int
 }
 
-var small = budget.MessageLimit{Bytes: maxSmall, Memory: 2 * maxSmall}
+var smallMessageLimit = budget.MessageLimit{Bytes: maxSmallMessageBytes, Memory: 2 * maxSmallMessageBytes}
 
-// peerCalls are the calls with messages that are longer, or take more memory, than
-// otherCalls says.
-var peerCalls = map[string]peerCall{
+// limitsByMethod has the limits of the calls whose messages may be longer, or use more memory, than
+// defaultCallLimits allows.
+var limitsByMethod = map[string]callLimits{
 	slimcppb.ReplicaService_Propose_FullMethodName: {
-		request:  budget.MessageLimit{Bytes: maxBatch, Memory: maxBatch + propose.MaxEntryCommands*64 + maxSmall},
-		response: 1 << 20, // each outcome may have a text
+		request:       budget.MessageLimit{Bytes: maxBatchBytes, Memory: maxBatchBytes + propose.MaxEntryCommands*64 + maxSmallMessageBytes},
+		responseBytes: 1 << 20, // the outcome of each forwarded proposal may have an error text
 	},
 	slimcppb.RelayService_Events_FullMethodName: {
-		request:  budget.MessageLimit{Bytes: maxAttached, Memory: 1 << 20},
-		response: maxSmall,
+		request:       budget.MessageLimit{Bytes: maxAttachEventBytes, Memory: 1 << 20},
+		responseBytes: maxSmallMessageBytes,
 	},
 	slimcppb.RelayService_Calls_FullMethodName: {
-		request:  budget.MessageLimit{Bytes: maxWhole, Memory: 9 * maxWhole},
-		response: maxNodeCommand,
+		request:       budget.MessageLimit{Bytes: maxUnsplitBytes, Memory: 9 * maxUnsplitBytes},
+		responseBytes: maxNodeCommandBytes,
 	},
 	slimcppb.ClusterService_RestoreSnapshot_FullMethodName: {
-		request:  budget.MessageLimit{Bytes: maxWhole, Memory: 2 * maxWhole},
-		response: maxSmall,
+		request:       budget.MessageLimit{Bytes: maxUnsplitBytes, Memory: 2 * maxUnsplitBytes},
+		responseBytes: maxSmallMessageBytes,
 	},
-	slimcppb.NodeListService_NodeList_FullMethodName:                  {request: small, response: maxWhole},
-	controlplanepb.ControlPlaneService_ListConnections_FullMethodName: {request: small, response: maxWholeList},
-	controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName:  {request: small, response: maxWholeList},
+	slimcppb.NodeListService_NodeList_FullMethodName:                  {request: smallMessageLimit, responseBytes: maxUnsplitBytes},
+	controlplanepb.ControlPlaneService_ListConnections_FullMethodName: {request: smallMessageLimit, responseBytes: maxUnsplitListBytes},
+	controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName:  {request: smallMessageLimit, responseBytes: maxUnsplitListBytes},
 }
 
-// otherCalls bounds all other calls.
-var otherCalls = peerCall{request: small, response: 1 << 20}
+// defaultCallLimits applies to calls that are not in limitsByMethod.
+var defaultCallLimits = callLimits{request: smallMessageLimit, responseBytes: 1 << 20}
 
-func peerCallOf(method string) peerCall {
-	return cmp.Or(peerCalls[method], otherCalls)
+func callLimitsOf(method string) callLimits {
+	return cmp.Or(limitsByMethod[method], defaultCallLimits)
 }
 
-// requestLimits are the limits of peerCalls by the types of their requests. One that is
-// no request of a call has otherCalls's.
+// requestLimits returns the request limits of limitsByMethod, keyed by the request's message type. Any
+// other type gets the limit of defaultCallLimits.
 var requestLimits = sync.OnceValue(func() map[protoreflect.FullName]budget.MessageLimit {
 	limits := map[protoreflect.FullName]budget.MessageLimit{}
-	for method, call := range peerCalls {
+	for method, call := range limitsByMethod {
 		if descriptor := methodOf(method); descriptor != nil {
 			limits[descriptor.Input().FullName()] = call.request
 		}
@@ -105,22 +107,22 @@ var requestLimits = sync.OnceValue(func() map[protoreflect.FullName]budget.Messa
 	return limits
 })
 
-// methodOf returns the method of a call's name, nil if there is none.
+// methodOf returns the descriptor of a full gRPC method name, or nil if there is none.
 func methodOf(fullMethod string) protoreflect.MethodDescriptor {
 	name := strings.ReplaceAll(fullMethod[1:], "/", ".")
-	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name)) // It is nil after an error.
+	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name)) // Ignore the error: found is nil then.
 	method, _ := found.(protoreflect.MethodDescriptor)
 	return method
 }
 
 func requestLimit(name protoreflect.FullName) budget.MessageLimit {
-	return cmp.Or(requestLimits()[name], otherCalls.request)
+	return cmp.Or(requestLimits()[name], defaultCallLimits.request)
 }
 
-// limitAnswers bounds what is answered to a call of this replica.
-func limitAnswers() []grpc.DialOption {
+// responseLimitOptions returns dial options that limit the size of responses, and shorten their error texts.
+func responseLimitOptions() []grpc.DialOption {
 	limit := func(method string, options []grpc.CallOption) []grpc.CallOption {
-		return append([]grpc.CallOption{grpc.MaxCallRecvMsgSize(peerCallOf(method).response)}, options...)
+		return append([]grpc.CallOption{grpc.MaxCallRecvMsgSize(callLimitsOf(method).responseBytes)}, options...)
 	}
 	return []grpc.DialOption{
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, request, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
@@ -131,20 +133,20 @@ func limitAnswers() []grpc.DialOption {
 			if err != nil {
 				return nil, shortenStatus(err)
 			}
-			return answeredStream{stream}, nil
+			return errorShorteningStream{stream}, nil
 		}),
 	}
 }
 
-// answeredStream is a call of this replica whose errors are shortened.
-type answeredStream struct{ grpc.ClientStream }
+// errorShorteningStream is a client stream that shortens the error texts that it receives.
+type errorShorteningStream struct{ grpc.ClientStream }
 
 // RecvMsg implements grpc.ClientStream.
-func (s answeredStream) RecvMsg(message any) error {
+func (s errorShorteningStream) RecvMsg(message any) error {
 	return shortenStatus(s.ClientStream.RecvMsg(message))
 }
 
-// shortenStatus shortens what another replica says in an error.
+// shortenStatus shortens the message of a gRPC status from another replica.
 func shortenStatus(err error) error {
 	said, ok := status.FromError(err)
 	if text := peer.ShortenLines(said.Message()); ok && text != said.Message() {
@@ -153,77 +155,81 @@ func shortenStatus(err error) error {
 	return err
 }
 
-// callMemory takes the memory for each call before anything of it is read, and gives it
-// back when the call has ended.
-type callMemory struct {
+// callMemoryReserver reserves memory for each call before its request is read, and releases it when the call has ended.
+type callMemoryReserver struct {
 	memory *budget.Memory
-	// message bounds what is read of one message: as it came, and decompressed.
-	message int
+	// maxMessageBytes limits one message, both as received and after decompression.
+	maxMessageBytes int
 }
 
-// callMemoryKey is the context's key of a heldMemory.
+// callMemoryKey is the context key of a call's memoryReservation.
 type callMemoryKey struct{}
 
-// heldMemory is that of one call. A call that never began ends with its context; one that
-// began ends later, with its handler.
-type heldMemory struct {
-	began   atomic.Bool
-	release func()
+// memoryReservation is the memory reserved for one call. It is released when the handler ends, or when
+// the context ends if the handler never started.
+type memoryReservation struct {
+	handlerStarted atomic.Bool
+	release        func()
 }
 
-// operatorCalls owns the memory of all calls that replicas pass on for operators. However
-// many these are, a replica has memory for its own: it registers nodes by them.
-const operatorCalls = "operators"
+// operatorsOwner is the name under which the memory of all calls that replicas forward for operators is
+// counted. So however many of those there are, each replica keeps its own share of memory for the calls
+// with which it registers nodes.
+const operatorsOwner = "operators"
 
-// passedOn are the services of such calls.
-var passedOn = []string{
+// forwardedServices are the gRPC services whose calls replicas forward for operators.
+var forwardedServices = []string{
 	slimcppb.NodeListService_ServiceDesc.ServiceName,
 	slimcppb.ClusterService_ServiceDesc.ServiceName,
 	controlplanepb.ControlPlaneService_ServiceDesc.ServiceName,
 }
 
-// take takes the memory of a call of a member.
-func (m callMemory) take(ctx context.Context, call *tap.Info) (context.Context, error) {
+// reserve reserves the memory for a member's call.
+func (m callMemoryReserver) reserve(ctx context.Context, call *tap.Info) (context.Context, error) {
 	service, _, _ := strings.Cut(strings.TrimPrefix(call.FullMethodName, "/"), "/")
-	if slices.Contains(passedOn, service) {
-		return m.takeFor(ctx, call, operatorCalls)
+	if slices.Contains(forwardedServices, service) {
+		return m.reserveFor(ctx, call, operatorsOwner)
 	}
-	return m.takeFor(ctx, call, callerHello(ctx).GetReplicaId())
+	return m.reserveFor(ctx, call, callerHello(ctx).GetReplicaId())
 }
 
-func (m callMemory) takeFor(ctx context.Context, call *tap.Info, caller string) (context.Context, error) {
-	release, ok := m.memory.TryAcquire(caller, 2*m.message+maxPeerHeaders+peerCallOf(call.FullMethodName).request.Memory)
+func (m callMemoryReserver) reserveFor(ctx context.Context, call *tap.Info, caller string) (context.Context, error) {
+	release, ok := m.memory.TryAcquire(caller, 2*m.maxMessageBytes+maxHeaderBytes+callLimitsOf(call.FullMethodName).request.Memory)
 	if !ok {
 		return nil, status.Errorf(codes.ResourceExhausted, "there is no memory left for more calls of %q", caller)
 	}
-	held := &heldMemory{release: release}
+	reservation := &memoryReservation{release: release}
 	context.AfterFunc(ctx, func() {
-		if !held.began.Load() {
+		if !reservation.handlerStarted.Load() {
 			release()
 		}
 	})
-	return context.WithValue(ctx, callMemoryKey{}, held), nil
+	return context.WithValue(ctx, callMemoryKey{}, reservation), nil
 }
 
 // TagRPC implements stats.Handler.
-func (callMemory) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (callMemoryReserver) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context {
+	return ctx
+}
 
 // HandleRPC implements stats.Handler.
-func (callMemory) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	held, ok := ctx.Value(callMemoryKey{}).(*heldMemory)
+func (callMemoryReserver) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	reservation, ok := ctx.Value(callMemoryKey{}).(*memoryReservation)
 	if !ok {
 		return
 	}
 	switch event.(type) {
 	case *stats.Begin:
-		held.began.Store(true)
+		reservation.handlerStarted.Store(true)
 	case *stats.End:
-		held.release()
+		reservation.release()
 	}
 }
 
 // TagConn implements stats.Handler.
-func (callMemory) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (callMemoryReserver) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context {
+	return ctx
+}
 
 // HandleConn implements stats.Handler.
-func (callMemory) HandleConn(context.Context, stats.ConnStats) {}
+func (callMemoryReserver) HandleConn(context.Context, stats.ConnStats) {}

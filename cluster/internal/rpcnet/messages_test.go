@@ -25,19 +25,19 @@ import (
 // begin.
 func TestCallsHoldMemoryUntilTheirEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		calls := callMemory{memory: budget.NewMemory(1<<30, 1<<30), message: maxPeerMessage}
+		calls := callMemoryReserver{memory: budget.NewMemory(1<<30, 1<<30), maxMessageBytes: maxMemberMessageBytes}
 		for method, decoded := range map[string]int{
-			slimcppb.ReplicaService_Confirm_FullMethodName: small.Memory,
-			slimcppb.RelayService_Calls_FullMethodName:     9 * maxWhole,
-			"/unknown": small.Memory,
+			slimcppb.ReplicaService_Confirm_FullMethodName: smallMessageLimit.Memory,
+			slimcppb.RelayService_Calls_FullMethodName:     9 * maxUnsplitBytes,
+			"/unknown": smallMessageLimit.Memory,
 		} {
 			for _, began := range []bool{false, true} {
 				ctx, cancel := context.WithCancel(t.Context())
-				held, err := calls.takeFor(ctx, &tap.Info{FullMethodName: method}, "b")
+				held, err := calls.reserveFor(ctx, &tap.Info{FullMethodName: method}, "b")
 				if err != nil {
 					t.Fatal(err)
 				}
-				want := 2*maxPeerMessage + maxPeerHeaders + decoded
+				want := 2*maxMemberMessageBytes + maxHeaderBytes + decoded
 				expect := func(when string, want int) {
 					t.Helper()
 					synctest.Wait()
@@ -111,9 +111,9 @@ func TestAnswersAreBoundedByTheirKind(t *testing.T) {
 	})
 	for method, limit := range map[string]int{
 		slimcppb.ReplicaService_Confirm_FullMethodName:   1 << 20,
-		slimcppb.RelayService_Events_FullMethodName:      maxSmall,
-		slimcppb.RelayService_Calls_FullMethodName:       maxNodeCommand,
-		slimcppb.NodeListService_NodeList_FullMethodName: maxWhole,
+		slimcppb.RelayService_Events_FullMethodName:      maxSmallMessageBytes,
+		slimcppb.RelayService_Calls_FullMethodName:       maxNodeCommandBytes,
+		slimcppb.NodeListService_NodeList_FullMethodName: maxUnsplitBytes,
 	} {
 		for sent, want := range map[int]codes.Code{limit: codes.OK, limit + 1: codes.ResourceExhausted} {
 			bytes = sent

@@ -26,91 +26,92 @@ import (
 )
 
 const (
-	// Pings on the cluster port (protocol X8). The client's own are raised to
-	// 10 s by gRPC; the server's are not.
-	peerPing        = 5 * time.Second
-	peerPingTimeout = 3 * time.Second
-	// connectTimeout bounds one attempt to connect, as it does for Raft.
+	// The gRPC keepalive settings of the cluster port (protocol X8). gRPC raises a client's ping
+	// interval to its minimum of 10 s; a server's is used as given.
+	peerPingInterval = 5 * time.Second
+	peerPingTimeout  = 3 * time.Second
+	// connectTimeout is the timeout of one connection attempt, the same as for Raft.
 	connectTimeout = time.Second
-	// reconnectPause bounds the wait between two attempts to reach a replica.
-	reconnectPause = time.Second
+	// maxReconnectDelay is the longest backoff between two attempts to reach a replica.
+	maxReconnectDelay = time.Second
 )
 
-// Trust judges callers by what they said when they connected.
+// Trust classifies callers by the Hello with which they identified themselves on their connection.
 type Trust interface {
 	IsMember(*slimcppb.Hello) bool
-	// SendsLong reports whether a member may be of a version that sends nothing in parts.
-	SendsLong(*slimcppb.Hello) bool
+	// SendsUnsplitMessages reports whether a member may run an older version, which cannot send long
+	// messages in parts.
+	SendsUnsplitMessages(*slimcppb.Hello) bool
 }
 
 // Options configure a network.
 type Options struct {
-	Port    *peer.Port // The network closes it.
-	Trust   Trust
-	Cluster func() string // the id of this replica's cluster
-	// Dial opens a connection to a replica, wherever it is.
+	Port      *peer.Port // Network.Close closes the port.
+	Trust     Trust
+	ClusterID func() string // returns the id of this replica's cluster
+	// Dial opens a connection to a replica by its id.
 	Dial          func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error)
-	Memory        *budget.Memory // for calls of other replicas; nil: as much as without a limit of memory
-	MaxHandshakes int            // of the port
+	Memory        *budget.Memory // limits the memory of other replicas' calls; nil: the default size
+	MaxHandshakes int            // the cluster port's limit on pending handshakes; it sizes the limit for non-members
 	Logger        hclog.Logger
 }
 
-// Network is a replica's end of the calls between replicas.
+// Network has a replica's gRPC servers and client connections for calls between replicas.
 type Network struct {
-	// OfNonMembers are the connections of callers that are no members.
-	OfNonMembers *callers.Table
+	// NonMemberConns are the connections of callers that are not members.
+	NonMemberConns *callers.Table
 
-	options    Options
-	server     *grpc.Server
-	nonMembers *grpc.Server // for callers that are no members
-	older      *grpc.Server // for members that send nothing in parts
-	serving    sync.WaitGroup
+	options         Options
+	memberServer    *grpc.Server
+	nonMemberServer *grpc.Server
+	legacyServer    *grpc.Server // for members that cannot send messages in parts
+	serving         sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
 	conns  map[connKey]*grpc.ClientConn
 }
 
-// connKey names a connection: to a replica, by its id, or to whoever is at an
-// address. Bulk transfers have one of their own: they would hold up what waits behind
-// them (etcd-io/etcd#15402).
+// connKey identifies a client connection: to a replica by its id, or to whatever replica is at an
+// address. Bulk transfers get a separate connection, since they would delay other calls
+// (etcd-io/etcd#15402).
 type connKey struct {
-	replica string
-	address string
-	via     string
-	bulk    bool
+	replicaID   string
+	address     string
+	dialAddress string
+	bulk        bool
 }
 
-// New returns a network that can call others. It answers them from Serve on.
+// New returns a network that can call other replicas at once, and answers their calls after Serve.
 func New(o Options) *Network {
-	n := &Network{options: o, conns: map[connKey]*grpc.ClientConn{}, OfNonMembers: callers.NewTable(callers.NonMembersLimit(o.MaxHandshakes))}
+	n := &Network{options: o, conns: map[connKey]*grpc.ClientConn{}, NonMemberConns: callers.NewTable(callers.NonMembersLimit(o.MaxHandshakes))}
 	options := []grpc.ServerOption{
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPing, Timeout: peerPingTimeout}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPingInterval, Timeout: peerPingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Second, PermitWithoutStream: true}),
-		grpc.MaxHeaderListSize(maxPeerHeaders),
+		grpc.MaxHeaderListSize(maxHeaderBytes),
 	}
 	memory := cmp.Or(o.Memory, budget.NewCallsMemory(0))
-	n.server = newMembersServer(n.guard, memory, slices.Clip(options)...)
-	n.older = grpc.NewServer(append(slices.Clip(options), grpc.ForceServerCodecV2(budget.Codec()),
-		grpc.MaxRecvMsgSize(maxOlderMessage), grpc.InTapHandle(n.guard))...)
-	n.nonMembers = n.newNonMembersServer(memory, slices.Clip(options)...)
+	n.memberServer = newMembersServer(n.authorizeCall, memory, slices.Clip(options)...)
+	n.legacyServer = grpc.NewServer(append(slices.Clip(options), grpc.ForceServerCodecV2(budget.Codec()),
+		grpc.MaxRecvMsgSize(maxLegacyMessageBytes), grpc.InTapHandle(n.authorizeCall))...)
+	n.nonMemberServer = n.newNonMembersServer(memory, slices.Clip(options)...)
 	return n
 }
 
-// newMembersServer returns the gRPC server for members. What each call may take is taken
-// from the memory before anything of it is read.
+// newMembersServer returns the gRPC server for members. It reserves each call's worst-case memory
+// before the request is read.
 func newMembersServer(guard tap.ServerInHandle, memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
-	calls := callMemory{memory: memory, message: maxPeerMessage}
+	calls := callMemoryReserver{memory: memory, maxMessageBytes: maxMemberMessageBytes}
 	return grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(budget.LimitedCodec(requestLimit)),
-		grpc.MaxRecvMsgSize(maxPeerMessage),
+		grpc.MaxRecvMsgSize(maxMemberMessageBytes),
 		grpc.MaxConcurrentStreams(maxPeerStreams),
-		grpc.InitialWindowSize(peerWindow), // fixed, or it grows to what the network carries
+		grpc.InitialWindowSize(streamWindowBytes), // set the window, or gRPC would grow it to the network's capacity
 		grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
 			if _, err := guard(ctx, call); err != nil {
 				return nil, err
 			}
-			return calls.take(ctx, call)
+			return calls.reserve(ctx, call)
 		}),
 		grpc.StatsHandler(calls),
 	)...)
@@ -118,21 +119,22 @@ func newMembersServer(guard tap.ServerInHandle, memory *budget.Memory, options .
 
 // Register adds a service for members. It must come before Serve.
 func (n *Network) Register(register func(grpc.ServiceRegistrar)) {
-	register(n.server)
-	register(n.older)
+	register(n.memberServer)
+	register(n.legacyServer)
 }
 
-// RegisterReplica is Register for the one service of which others may use a part.
-func (n *Network) RegisterReplica(service slimcppb.ReplicaServiceServer) {
-	for _, server := range []*grpc.Server{n.server, n.older, n.nonMembers} {
+// RegisterReplicaService registers the ReplicaService on all servers. It is the only service of which
+// non-members may call some methods.
+func (n *Network) RegisterReplicaService(service slimcppb.ReplicaServiceServer) {
+	for _, server := range []*grpc.Server{n.memberServer, n.legacyServer, n.nonMemberServer} {
 		slimcppb.RegisterReplicaServiceServer(server, service)
 	}
 }
 
-// Serve begins to answer members, and all others apart from them.
+// Serve starts the gRPC servers for members, for members of older versions and for non-members.
 func (n *Network) Serve() {
-	members, older, nonMembers := n.divide()
-	for server, listener := range map[*grpc.Server]net.Listener{n.server: members, n.older: older, n.nonMembers: nonMembers} {
+	members, older, nonMembers := n.splitListener()
+	for server, listener := range map[*grpc.Server]net.Listener{n.memberServer: members, n.legacyServer: older, n.nonMemberServer: nonMembers} {
 		n.serving.Go(func() {
 			if err := server.Serve(listener); err != nil && !errors.Is(err, peer.ErrClosed) {
 				n.options.Logger.Error("cluster port failed: restart this replica", "error", err)
@@ -141,24 +143,25 @@ func (n *Network) Serve() {
 	}
 }
 
-// ConnTo returns the connection to a replica, wherever it is. It is made when it is
-// used first, and again whenever it breaks.
+// ConnTo returns the shared gRPC connection to a replica, by its id. It connects at the first use, and
+// reconnects whenever it breaks.
 func (n *Network) ConnTo(id string, bulk bool) (*grpc.ClientConn, error) {
-	return n.conn(connKey{replica: id, bulk: bulk}, id, func(ctx context.Context, id string) (net.Conn, error) {
+	return n.conn(connKey{replicaID: id, bulk: bulk}, id, func(ctx context.Context, id string) (net.Conn, error) {
 		return n.options.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
 	})
 }
 
-// ConnVia returns the connection to whoever is at an address, for a replica that knows
-// nobody by id yet. via is the address, or one IP:PORT of those that its name stands for.
-func (n *Network) ConnVia(address, via string) (*grpc.ClientConn, error) {
-	return n.conn(connKey{address: address, via: via}, address, func(ctx context.Context, address string) (net.Conn, error) {
+// ConnToAddress returns the gRPC connection to whatever replica is at an address, for a caller that knows no
+// replica ids yet. It dials via, which is the same address or an IP:PORT that its host name resolves
+// to.
+func (n *Network) ConnToAddress(address, via string) (*grpc.ClientConn, error) {
+	return n.conn(connKey{address: address, dialAddress: via}, address, func(ctx context.Context, address string) (net.Conn, error) {
 		conn, _, err := n.options.Port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 		return conn, err
 	})
 }
 
-// conn returns a connection that dial makes.
+// conn returns the cached connection for key, or creates one that uses dial.
 func (n *Network) conn(key connKey, target string, dial func(context.Context, string) (net.Conn, error)) (*grpc.ClientConn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -168,16 +171,16 @@ func (n *Network) conn(key connKey, target string, dial func(context.Context, st
 	if conn, ok := n.conns[key]; ok {
 		return conn, nil
 	}
-	conn, err := grpc.NewClient("passthrough:///"+target, append(limitAnswers(),
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // TLS is the port's
+	conn, err := grpc.NewClient("passthrough:///"+target, append(responseLimitOptions(),
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // the cluster port does the TLS
 		grpc.WithContextDialer(dial),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: reconnectPause},
+			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: maxReconnectDelay},
 			MinConnectTimeout: connectTimeout,
 		}),
-		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerPingTimeout, PermitWithoutStream: true}),
+		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPingInterval, Timeout: peerPingTimeout, PermitWithoutStream: true}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(budget.Codec())),
-		grpc.WithMaxHeaderListSize(maxPeerHeaders), // an error is in the headers
+		grpc.WithMaxHeaderListSize(maxHeaderBytes), // error texts arrive in the headers, so this limits them too
 		grpc.WithNoProxy(),
 	)...)
 	if err != nil {
@@ -187,35 +190,35 @@ func (n *Network) conn(key connKey, target string, dial func(context.Context, st
 	return conn, nil
 }
 
-// Forget closes the connections to replicas that are not kept, and those to mere
-// addresses.
-func (n *Network) Forget(keep func(id string) bool) {
+// CloseConnsExcept closes each client connection for whose replica id keep returns false. A connection
+// that was opened by address has the id "".
+func (n *Network) CloseConnsExcept(keep func(id string) bool) {
 	var forgotten []*grpc.ClientConn
 	n.mu.Lock()
 	for key, conn := range n.conns {
-		if !keep(key.replica) {
+		if !keep(key.replicaID) {
 			forgotten = append(forgotten, conn)
 			delete(n.conns, key)
 		}
 	}
 	n.mu.Unlock()
 	for _, conn := range forgotten {
-		_ = conn.Close() // This takes seconds if the replica is silent, and must not hold up calls to others.
+		_ = conn.Close() // Close without the lock: it takes seconds if the replica is silent.
 	}
 }
 
-// StopServing ends the gRPC server: calls under way are cut off.
+// StopServing stops the gRPC servers, which cancels the calls in flight, and closes all client connections.
 func (n *Network) StopServing() {
-	n.server.Stop()
-	n.older.Stop()
-	n.nonMembers.Stop()
+	n.memberServer.Stop()
+	n.legacyServer.Stop()
+	n.nonMemberServer.Stop()
 	n.mu.Lock()
 	n.closed = true
 	n.mu.Unlock()
-	n.Forget(func(string) bool { return false })
+	n.CloseConnsExcept(func(string) bool { return false })
 }
 
-// Close closes the port. Raft has ended.
+// Close closes the cluster port. Raft must have shut down.
 func (n *Network) Close() error {
 	err := n.options.Port.Close()
 	n.serving.Wait()
@@ -225,10 +228,11 @@ func (n *Network) Close() error {
 	return err
 }
 
-// refusalTime is how long a new attempt to connect may take to fail unseen.
-const refusalTime = 200 * time.Millisecond
+// redialTimeout is how long WaitConnected waits after it has triggered a new connection attempt. That
+// attempt may fail without a change of the gRPC connection's state.
+const redialTimeout = 200 * time.Millisecond
 
-// WaitConnected is cluster.WaitConnected.
+// WaitConnected waits until a connection is ready, for at most one connection attempt. See cluster.WaitConnected.
 func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -247,9 +251,9 @@ func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
 				return fmt.Errorf("%w: the leader cannot be reached", errs.ErrNoLeader)
 			}
 			conn.ResetConnectBackoff()
-			// The attempt may be over before it is seen.
+			// Shorten the wait, since the new attempt may fail without a visible change of state.
 			var stop context.CancelFunc
-			ctx, stop = context.WithTimeout(ctx, refusalTime)
+			ctx, stop = context.WithTimeout(ctx, redialTimeout)
 			defer stop()
 			attempted = true
 		case connectivity.Idle:

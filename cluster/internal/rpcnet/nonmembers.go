@@ -18,29 +18,29 @@ import (
 )
 
 const (
-	// maxNonMemberMessage bounds a message of a caller that is no member: it describes
-	// itself and asks to join.
-	maxNonMemberMessage = 64 << 10
-	// maxNonMemberStreams bounds its calls at a time.
+	// maxNonMemberMessageBytes limits a message from a non-member, which only describes itself and
+	// requests to join.
+	maxNonMemberMessageBytes = 64 << 10
+	// maxNonMemberStreams limits the concurrent calls on a non-member's connection.
 	maxNonMemberStreams = 16
-	// nonMembersQueue is how many connections of such callers wait to be served.
-	nonMembersQueue = 16
-	// nonMemberIdle is after how long without a call one of their connections ends, and
-	// nonMemberSetup how long it may take to begin HTTP/2.
-	nonMemberIdle  = time.Minute
-	nonMemberSetup = 10 * time.Second
-	// maxMemberConns bounds the connections for calls of one member. It has two; of
-	// earlier ones the end may not be known yet.
+	// acceptQueueLen is how many connections may wait for each gRPC server to accept them.
+	acceptQueueLen = 16
+	// nonMemberIdleTimeout is how long a non-member's connection may stay without a call, and
+	// nonMemberSetupTimeout how long its HTTP/2 handshake may take.
+	nonMemberIdleTimeout  = time.Minute
+	nonMemberSetupTimeout = 10 * time.Second
+	// maxMemberConns limits the gRPC connections from one member. A member uses two, but this replica
+	// may not have noticed yet that earlier ones have ended.
 	maxMemberConns = 8
 )
 
-// divide hands the connections of members to one gRPC server, those of members of an
-// older version, which send very long messages, to a second one, and those of all others
-// to a third one with narrow bounds. gRPC decompresses a request and keeps it before
-// anything is asked about its caller.
-func (n *Network) divide() (members, older, nonMembers net.Listener) {
+// splitListener sorts the port's gRPC connections into three listeners: for members, for members of an
+// older version, which send very long messages, and for non-members, whose server has narrow limits.
+// Separate servers are needed because gRPC decompresses and buffers a request before its caller is
+// checked.
+func (n *Network) splitListener() (members, older, nonMembers net.Listener) {
 	in := n.options.Port.RPC()
-	queue := func() *peer.Queue { return peer.NewQueue(context.Background(), in.Addr(), nonMembersQueue) }
+	queue := func() *peer.Queue { return peer.NewQueue(context.Background(), in.Addr(), acceptQueueLen) }
 	toMembers, toOlder, toNonMembers := queue(), queue(), queue()
 	n.serving.Go(func() {
 		defer func() { _, _, _ = toMembers.Close(), toOlder.Close(), toNonMembers.Close() }()
@@ -53,48 +53,48 @@ func (n *Network) divide() (members, older, nonMembers net.Listener) {
 			address, ok := conn.RemoteAddr().(peer.Addr)
 			if ok && n.options.Trust.IsMember(address.Hello) {
 				kept, excess := ofMembers.Add(conn, address.Hello.GetReplicaId())
-				n.closeExcess(excess)
-				if n.options.Trust.SendsLong(address.Hello) {
+				n.closeEvicted(excess)
+				if n.options.Trust.SendsUnsplitMessages(address.Hello) {
 					toOlder.Put(kept)
 				} else {
 					toMembers.Put(kept)
 				}
 				continue
 			}
-			kept, excess := n.OfNonMembers.Add(conn, "")
+			kept, excess := n.NonMemberConns.Add(conn, "")
 			if excess != nil {
 				log.Warn("too many connections from non-members: closing the oldest", "limit", callers.NonMembersLimit(n.options.MaxHandshakes))
 			}
-			n.closeExcess(excess)
-			toNonMembers.Offer(&nonMemberConn{kept}) // Nobody waits for strangers.
+			n.closeEvicted(excess)
+			toNonMembers.Offer(&nonMemberConn{kept}) // Offer does not block: a non-member must never delay the accept loop.
 		}
 	})
 	return toMembers, toOlder, toNonMembers
 }
 
-// newNonMembersServer returns the gRPC server for callers that are no members. Beside
-// its bounds it is as the members' one.
+// newNonMembersServer returns the gRPC server for non-members. Except for its narrower limits, it is
+// like the server for members.
 func (n *Network) newNonMembersServer(memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
-	calls := callMemory{memory: memory, message: maxNonMemberMessage}
+	calls := callMemoryReserver{memory: memory, maxMessageBytes: maxNonMemberMessageBytes}
 	return grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(budget.LimitedCodec(requestLimit)),
-		grpc.MaxRecvMsgSize(maxNonMemberMessage),
+		grpc.MaxRecvMsgSize(maxNonMemberMessageBytes),
 		grpc.MaxConcurrentStreams(maxNonMemberStreams),
 		budget.NoCompression(),
 		grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-			if _, err := n.guardNonMembers(ctx, call); err != nil {
+			if _, err := n.authorizeNonMemberCall(ctx, call); err != nil {
 				return nil, err
 			}
-			return calls.takeFor(ctx, call, "") // its id may be any
+			return calls.reserveFor(ctx, call, "") // all non-members share one memory limit, since they can claim any id
 		}),
-		grpc.StatsHandler(nonMembersCalls{calls}),
-		grpc.ConnectionTimeout(nonMemberSetup),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPing, Timeout: peerPingTimeout, MaxConnectionIdle: nonMemberIdle}),
+		grpc.StatsHandler(nonMemberCallCounter{calls}),
+		grpc.ConnectionTimeout(nonMemberSetupTimeout),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPingInterval, Timeout: peerPingTimeout, MaxConnectionIdle: nonMemberIdleTimeout}),
 	)...)
 }
 
-// closeExcess closes a connection that made room, which may take a while with TLS.
-func (n *Network) closeExcess(conn net.Conn) {
+// closeEvicted closes an evicted connection in a goroutine, since that may take a while with TLS.
+func (n *Network) closeEvicted(conn net.Conn) {
 	if conn != nil {
 		n.serving.Go(func() { _ = conn.Close() })
 	}
@@ -103,32 +103,33 @@ func (n *Network) closeExcess(conn net.Conn) {
 // nonMemberConn is the connection of a caller that was no member when it connected.
 type nonMemberConn struct{ *callers.Conn }
 
-// RemoteAddr returns a nonMemberAddr.
+// RemoteAddr returns the caller's address as a nonMemberAddr, through which handlers can find this connection.
 func (c *nonMemberConn) RemoteAddr() net.Addr {
 	address, _ := c.Conn.RemoteAddr().(peer.Addr)
 	return nonMemberAddr{Addr: address, conn: c.Conn}
 }
 
-// nonMemberAddr also leads to the connection, which gRPC shows to nobody.
+// nonMemberAddr is a non-member's address with a pointer to its connection, which gRPC does not expose
+// to handlers.
 type nonMemberAddr struct {
 	peer.Addr
 	conn *callers.Conn
 }
 
-// nonMembersCalls counts the calls on the connections of strangers.
-type nonMembersCalls struct{ callMemory }
+// nonMemberCallCounter is a stats.Handler that also counts the calls in flight on each non-member's connection.
+type nonMemberCallCounter struct{ callMemoryReserver }
 
 // HandleRPC implements stats.Handler.
-func (c nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	defer c.callMemory.HandleRPC(ctx, event)
+func (c nonMemberCallCounter) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	defer c.callMemoryReserver.HandleRPC(ctx, event)
 	address, ok := callerAddr(ctx).(nonMemberAddr)
 	if !ok {
 		return
 	}
 	switch event.(type) {
 	case *stats.Begin:
-		address.conn.CountCall(1)
+		address.conn.AddActiveCalls(1)
 	case *stats.End:
-		address.conn.CountCall(-1)
+		address.conn.AddActiveCalls(-1)
 	}
 }

@@ -14,42 +14,42 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// namePlaceholder stands for a replica's name in Certificates.Names.
+// namePlaceholder stands for a replica's name in Certificates.NamePatterns.
 const namePlaceholder = "{name}"
 
-// Certificates judges those of the other replicas, and of this one.
+// Certificates checks that the certificates of replicas, including this one, contain their replica's name.
 type Certificates struct {
-	Names   []string // as in cluster.PeerIdentity
-	Off     bool     // certificates are not looked at
-	Require bool     // one that does not bear its name is refused, not only logged
-	OwnID   string
-	OwnName string // by the configuration; the id has the name with which the data directory was made
-	Logger  hclog.Logger
+	NamePatterns   []string // DNS names or URIs, with {name} for the replica's name; a certificate must contain one
+	SkipNameCheck  bool     // names in certificates are not checked
+	RefuseMismatch bool     // a certificate without its replica's name is refused, not only logged
+	OwnID          string
+	OwnName        string // the configured name; OwnID has the name with which the data directory was created
+	Logger         hclog.Logger
 
-	logged  callers.ByID[bool] // the replicas that were named in the log
-	unnamed callers.ByID[bool] // whether a replica was let in with a certificate that does not bear its name
+	warnedAbout  callers.ByID[bool] // the replicas for which a warning was logged
+	nameMismatch callers.ByID[bool] // true for a replica that was admitted although its certificate lacks its name
 }
 
-// bears returns nil if a certificate holds one of the names of a replica.
-func (c *Certificates) bears(leaf *x509.Certificate, replicaID string) error {
-	held := slices.Clone(leaf.DNSNames)
+// matchName returns nil if a certificate contains one of the names that are expected for a replica.
+func (c *Certificates) matchName(leaf *x509.Certificate, replicaID string) error {
+	present := slices.Clone(leaf.DNSNames)
 	for _, uri := range leaf.URIs {
-		held = append(held, uri.String())
+		present = append(present, uri.String())
 	}
-	wanted := make([]string, len(c.Names))
-	for i, name := range c.Names {
+	wanted := make([]string, len(c.NamePatterns))
+	for i, name := range c.NamePatterns {
 		wanted[i] = strings.ReplaceAll(name, namePlaceholder, fsm.ReplicaName(replicaID))
-		if slices.ContainsFunc(held, func(has string) bool { return strings.EqualFold(has, wanted[i]) }) {
+		if slices.ContainsFunc(present, func(has string) bool { return strings.EqualFold(has, wanted[i]) }) {
 			return nil
 		}
 	}
 	return fmt.Errorf("%w: %s has to hold one of the names %s, and holds %s", peer.ErrCertificate,
-		replicaID, strings.Join(wanted, ", "), listOr(held, "no DNS name and no URI"))
+		replicaID, strings.Join(wanted, ", "), quoteShortList(present, "no DNS name and no URI"))
 }
 
-// listOr joins the first few of a list that another replica chose, or returns what
-// stands for an empty one.
-func listOr(list []string, none string) string {
+// quoteShortList joins, shortens and quotes the first few items of a list that another replica
+// supplied. For an empty list it returns the text in none.
+func quoteShortList(list []string, none string) string {
 	const shown, width = 4, 100
 	if len(list) == 0 {
 		return none
@@ -61,31 +61,32 @@ func listOr(list []string, none string) string {
 	return fmt.Sprintf("%q", text)
 }
 
-// Judge is asked on each new connection. A replica is named in the log once.
-func (c *Certificates) Judge(leaf *x509.Certificate, replicaID string) error {
-	if c.Off {
+// Authorize checks a replica's certificate on each new connection. It returns an error for a missing
+// name only if RefuseMismatch is set. It logs at most one warning per replica.
+func (c *Certificates) Authorize(leaf *x509.Certificate, replicaID string) error {
+	if c.SkipNameCheck {
 		return nil
 	}
-	err := c.bears(leaf, replicaID)
-	c.unnamed.Set(replicaID, err != nil && !c.Require)
+	err := c.matchName(leaf, replicaID)
+	c.nameMismatch.Set(replicaID, err != nil && !c.RefuseMismatch)
 	switch {
-	case err == nil && replicaID != c.OwnID && c.bears(leaf, c.OwnID) == nil:
-		if c.logged.Set(replicaID, true) {
+	case err == nil && replicaID != c.OwnID && c.matchName(leaf, c.OwnID) == nil:
+		if c.warnedAbout.Set(replicaID, true) {
 			c.Logger.Warn("several replicas share one certificate: it does not tell them apart", "replica", replicaID, "also_names", c.OwnID)
 		}
-	case err != nil && c.Require:
+	case err != nil && c.RefuseMismatch:
 		return err
-	case err != nil && c.logged.Set(replicaID, true):
+	case err != nil && c.warnedAbout.Set(replicaID, true):
 		c.Logger.Warn("anybody with a certificate of the cluster's CA may speak for a replica whose certificate does not bear its name (cluster.tls.peer_identity)",
 			"replica", replicaID, "reason", err)
 	}
 	return nil
 }
 
-// CheckOwn looks at this replica's own certificate before the others do. It may not
-// have a valid one yet.
+// CheckOwn checks this replica's own certificate at the start, before the other replicas do. It returns
+// nil if there is no valid certificate yet.
 func (c *Certificates) CheckOwn(clientTLS func() *tls.Config) error {
-	if c.Off || clientTLS == nil {
+	if c.SkipNameCheck || clientTLS == nil {
 		return nil
 	}
 	settings := clientTLS()
@@ -96,10 +97,10 @@ func (c *Certificates) CheckOwn(clientTLS func() *tls.Config) error {
 	if err != nil {
 		return fmt.Errorf("the certificate of the cluster port: %w", err)
 	}
-	switch err, old := c.Judge(leaf, c.OwnID), fsm.ReplicaName(c.OwnID); {
+	switch err, old := c.Authorize(leaf, c.OwnID), fsm.ReplicaName(c.OwnID); {
 	case err == nil:
 		return nil
-	case c.bears(leaf, c.OwnName+"-id") == nil: // The files are in order, but for a replica of another name.
+	case c.matchName(leaf, c.OwnName+"-id") == nil: // The certificate matches the configured name, but the data directory has another.
 		return fmt.Errorf("%w; the data directory belongs to replica %s, and cannot be renamed to %s: start with an empty data directory, "+
 			`and run "slim-cp cluster remove %[2]s" (docs/replace.md#move-a-replica-to-another-address)`, err, old, c.OwnName)
 	default:
@@ -107,17 +108,17 @@ func (c *Certificates) CheckOwn(clientTLS func() *tls.Config) error {
 	}
 }
 
-// Check says why the others would refuse this replica for the names in a certificate, nil
-// if they would not.
-func (c *Certificates) Check(leaf *x509.Certificate) error {
-	if !c.Require {
+// CheckBeforeUse returns why the other replicas would refuse this replica if it used the given
+// certificate, or nil if they would accept its names.
+func (c *Certificates) CheckBeforeUse(leaf *x509.Certificate) error {
+	if !c.RefuseMismatch {
 		return nil
 	}
-	return c.bears(leaf, c.OwnID)
+	return c.matchName(leaf, c.OwnID)
 }
 
-// Unnamed reports whether a replica was let in with a certificate that does not bear its name.
-func (c *Certificates) Unnamed(replicaID string) bool {
-	unnamed, _ := c.unnamed.Get(replicaID)
+// HasNameMismatch reports whether a replica was admitted with a certificate that does not contain its name.
+func (c *Certificates) HasNameMismatch(replicaID string) bool {
+	unnamed, _ := c.nameMismatch.Get(replicaID)
 	return unnamed
 }

@@ -20,7 +20,7 @@ func TestRenamedReplicaIsToldToStartEmpty(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := &Certificates{Names: []string{"{name}"}, Require: true, OwnID: "old-0123abcd", OwnName: "new"}
+		c := &Certificates{NamePatterns: []string{"{name}"}, RefuseMismatch: true, OwnID: "old-0123abcd", OwnName: "new"}
 		err = c.CheckOwn(func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{pair}} })
 		if err == nil || !strings.Contains(err.Error(), advice) {
 			t.Errorf("with a certificate for %s: %v", held, err)

@@ -1,8 +1,8 @@
-// Package trust decides who may open a connection on the cluster port, for Raft or for
-// calls, and knows where the other replicas are.
+// Package trust decides who may open a connection on the cluster port, for Raft or for gRPC, and tracks
+// the addresses of the other replicas.
 //
-// Package peer does the handshake, and asks in turn: Certificates, whether a certificate
-// bears the caller's name; datadir.Keys, which membership key the caller must prove; and
-// Trust, whether it belongs to this cluster and is the present start of its replica.
-// What it may then send is for raftnet.Gate and package rpcnet to say.
+// Package peer does the handshake, and makes three checks in order. Certificates checks that the
+// caller's certificate contains its name. datadir.Keys gives the membership key that the caller must
+// prove. Trust checks that the caller belongs to this cluster, and does not run on a copy or an older
+// image of its data directory. raftnet.Gate and package rpcnet then decide what the caller may send.
 package trust

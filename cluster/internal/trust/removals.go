@@ -11,49 +11,52 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// refused takes a refusal by another replica that ends this one's life. Only a
-// replica of the same cluster can give it. One that knows a leader is a member: who
-// says that it was removed was itself made a cluster of its own by a recovery.
-func (t *Trust) refused(answer *slimcppb.HelloAnswer, err error) {
-	if answer.GetClusterId() == "" || answer.GetClusterId() != t.Dir.OwnCluster() {
+// onDialRefused stops this replica if another replica of the same cluster refuses it as removed or as a
+// duplicate. A report of removal is ignored while this replica knows a leader, since it is then still a
+// member. Such a report comes from a replica that "cluster recover" has made a separate cluster.
+func (t *Trust) onDialRefused(answer *slimcppb.HelloAnswer, err error) {
+	if answer.GetClusterId() == "" || answer.GetClusterId() != t.Dir.OwnOrJoiningClusterID() {
 		return
 	}
-	known, _ := t.LeaderKnown() // Raft may be starting yet
+	known, _ := t.LeaderKnown() // ask LeaderKnown and not Raft, which may still be starting
 	switch {
 	case errors.Is(err, peer.ErrRemoved) && known:
-		// The leader of a replica that was just removed is known for a moment.
-		if t.removals.persists(answer.GetReplicaId(), time.Now()) {
+		// Warn only if the report persists, since a replica that was just removed still knows its
+		// leader for a moment.
+		if t.removalReports.recordAndCheckPersistent(answer.GetReplicaId(), time.Now()) {
 			t.Logger.Warn("another replica reports that this one was removed, but the leader does not", "replica", answer.GetReplicaId())
 		}
 	case errors.Is(err, peer.ErrRemoved):
-		t.Stop(fmt.Errorf("%w: %w", errs.ErrRemoved, err))
+		t.StopReplica(fmt.Errorf("%w: %w", errs.ErrRemoved, err))
 	case errors.Is(err, peer.ErrDuplicate):
-		t.Stop(fmt.Errorf("%w: %w", errs.ErrDuplicate, err))
+		t.StopReplica(fmt.Errorf("%w: %w", errs.ErrDuplicate, err))
 	}
 }
 
 const (
-	// removalDoubt is for how long a replica says that this one was removed, which has
-	// a leader, until it is worth a line in the log.
-	removalDoubt = 15 * time.Second
-	// removalMemory is the pause after which a replica that says so again begins anew.
-	removalMemory = time.Minute
+	// removalWarnAfter is how long another replica must keep reporting this replica's removal, although
+	// this one has a leader, before a warning is logged.
+	removalWarnAfter = 15 * time.Second
+	// removalReportExpiry is the longest gap between two reports of this replica's removal for which
+	// they still count as one continuous report.
+	removalReportExpiry = time.Minute
 )
 
-// removals are what other replicas say of this one's removal.
-type removals struct {
-	mu          sync.Mutex
-	from        string
-	first, last time.Time
+// removalReports tracks for how long another replica has been reporting that this replica was removed.
+type removalReports struct {
+	mu              sync.Mutex
+	reporterID      string
+	firstAt, lastAt time.Time
 }
 
-// persists notes what a replica says, and reports whether it has said so for a while.
-func (d *removals) persists(replicaID string, now time.Time) bool {
+// recordAndCheckPersistent records a replica's report of the removal, and returns whether it has been reporting
+// it for removalWarnAfter.
+func (d *removalReports) recordAndCheckPersistent(replicaID string, now time.Time) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.from != replicaID || now.Sub(d.last) > removalMemory {
-		d.from, d.first = replicaID, now
+	if d.reporterID != replicaID || now.Sub(d.lastAt) > removalReportExpiry {
+		d.reporterID, d.firstAt = replicaID, now
 	}
-	d.last = now
-	return now.Sub(d.first) >= removalDoubt
+	d.lastAt = now
+	return now.Sub(d.firstAt) >= removalWarnAfter
 }

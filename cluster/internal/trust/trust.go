@@ -16,41 +16,43 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// cloneProbe bounds the look whether a replica still lives at its last address.
-const cloneProbe = time.Second
+// duplicateProbeTimeout is the timeout of the dial that checks whether another process with a replica's
+// id still runs at that replica's last address.
+const duplicateProbeTimeout = time.Second
 
 // Options are what Trust needs of its replica.
 type Options struct {
 	BootID, Advertise, Version string
-	Join                       []string // HOST:PORT of members or members to be
+	Join                       []string // HOST:PORT of current or future members
 	Dir                        *datadir.Dir
 	Store                      *fsm.Store
 	Gate                       *raftnet.Gate
 	LeaderKnown                func() (bool, time.Time)
-	// Stop stops the replica, with an ErrRemoved or an ErrDuplicate.
-	Stop   func(error)
-	Logger hclog.Logger
+	// StopReplica stops the replica, with an ErrRemoved or an ErrDuplicate.
+	StopReplica func(error)
+	Logger      hclog.Logger
 }
 
-// Trust judges the other replicas. All methods may be called by any goroutine.
+// Trust authorizes the connections of other replicas, and tracks their addresses. All methods are safe
+// for concurrent use.
 type Trust struct {
 	Options
 	// Port is used, and closed, by package rpcnet.
 	Port *peer.Port
 	Keys *datadir.Keys
 
-	// seen are the replicas that said hello: a data directory that was copied shows as
-	// one id with two lives.
-	seen  callers.ByID[seenPeer]
-	asked callers.ByID[bool]
-	// answered has the HOST:PORT at which a replica answered last. An address is a hint,
-	// never an identity: it may lead to another replica tomorrow.
-	answered callers.ByID[string]
-	removals removals
+	// lastHellos has the ids and the address with which each replica last connected. A copied data
+	// directory shows up as one replica id with two boot ids, which are random for each start.
+	lastHellos   callers.ByID[helloSummary]
+	joinContacts callers.ByID[bool]
+	// lastAddresses has the HOST:PORT at which each replica last answered. An address is only a hint,
+	// never an identity: it may lead to another replica later.
+	lastAddresses  callers.ByID[string]
+	removalReports removalReports
 }
 
-// Open reads the membership keys and starts the cluster port. It fills in the options of
-// the port that say who judges.
+// Open reads the membership keys and starts the cluster port. It sets the port's callbacks by which
+// this replica identifies itself, proves its membership and admits callers.
 func Open(options Options, port peer.Options) (*Trust, error) {
 	keys, err := options.Dir.LoadKeys(options.Gate.InConfiguration)
 	if err != nil {
@@ -58,51 +60,52 @@ func Open(options Options, port peer.Options) (*Trust, error) {
 	}
 	t := &Trust{Options: options, Keys: keys}
 	port.Hello, port.LastIndex, port.Keys = t.hello, options.Gate.LastIndex, keys
-	port.Admit, port.AdmitUnproven, port.Refused, port.Met = t.admit, t.admitUnproven, t.refused, t.met
+	port.Admit, port.AdmitUnproven, port.Refused, port.Met = t.admit, t.admitWithoutProof, t.onDialRefused, t.recordAnsweredAddress
 	t.Port = peer.NewPort(port)
 	return t, nil
 }
 
-type seenPeer struct {
+type helloSummary struct {
 	bootID, advertise string
-	boots             uint64 // 0: its binary does not count starts
+	bootCount         uint64 // 0 if the replica's version does not count starts
 }
 
-// admit judges who connects to the cluster port. Two clusters' logs look alike to
-// Raft, which would merge them, so nobody passes on trust (hashicorp/raft#122,
-// openziti/ziti#4104).
+// admit authorizes a caller on the cluster port: it must belong to this cluster, and must not run on a
+// copy or an older image of its data directory. A gRPC caller without a cluster is admitted too, so
+// that it can request to join. Every caller is checked, since Raft cannot distinguish the logs of two
+// clusters and would merge them (hashicorp/raft#122, openziti/ziti#4104).
 func (t *Trust) admit(ctx context.Context, hello *slimcppb.Hello) error {
 	if err := t.checkCluster(hello); err != nil || hello.GetClusterId() == "" {
 		return err
 	}
-	return t.checkStart(ctx, hello)
+	return t.checkLatestStart(ctx, hello)
 }
 
-// admitUnproven judges a caller without a proof of membership. It may ask to join. If it
-// was removed, or runs on an older image, it is told so and stops.
-func (t *Trust) admitUnproven(hello *slimcppb.Hello, unproven error) error {
+// admitWithoutProof authorizes a caller that has no proof of membership. Such a caller may only request to
+// join. If it was removed, or runs on an older disk image, the error reports that, so that it stops.
+func (t *Trust) admitWithoutProof(hello *slimcppb.Hello, unproven error) error {
 	if err := t.checkCluster(hello); err != nil || hello.GetClusterId() == "" {
 		return err
 	}
 	id := hello.GetReplicaId()
-	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && t.Gate.Started() && !t.IsMember(hello) {
-		return nil // a replica that has asked to join before knows the cluster's id
+	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && t.Gate.RaftStarted() && !t.IsMember(hello) {
+		return nil // admit a joiner, which may already know the cluster id from an earlier attempt
 	}
 	if known, active := hello.GetSchema(), t.Store.View().ActiveSchema(); known != 0 && known < active {
 		return fmt.Errorf("%w: %s knows schema %d, the cluster uses %d: upgrade it", peer.ErrUnproven, id, known, active)
 	}
-	return cmp.Or(t.checkBoots(id, hello.GetBoots(), hello.GetBootId()), unproven)
+	return cmp.Or(t.checkBootCount(id, hello.GetBoots(), hello.GetBootId()), unproven)
 }
 
 // checkCluster refuses a caller that belongs to another cluster, or no longer to this one.
 func (t *Trust) checkCluster(hello *slimcppb.Hello) error {
-	own, theirs := t.Dir.OwnCluster(), hello.GetClusterId()
+	own, theirs := t.Dir.OwnOrJoiningClusterID(), hello.GetClusterId()
 	nonMember := theirs == "" && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC
 	switch {
 	case hello.GetReplicaId() == t.Dir.ReplicaID() && hello.GetBootId() != t.BootID:
-		return fmt.Errorf("%w: %s", peer.ErrDuplicate, CopiedDirectory(hello.GetReplicaId(), hello.GetAdvertise(), t.Advertise))
+		return fmt.Errorf("%w: %s", peer.ErrDuplicate, CopiedDirectoryMessage(hello.GetReplicaId(), hello.GetAdvertise(), t.Advertise))
 	case nonMember:
-		return nil // may ask to join: see package rpcnet
+		return nil // a non-member may request to join: see package rpcnet
 	case own == "":
 		return fmt.Errorf("%w: %s waits for init or join", peer.ErrNoCluster, t.Dir.ReplicaID())
 	case theirs != own:
@@ -114,49 +117,48 @@ func (t *Trust) checkCluster(hello *slimcppb.Hello) error {
 	return nil
 }
 
-// checkStart refuses who speaks for a replica and is not its present start: a copy of
-// its data directory, or an older image of it that was put back. The latter has
-// forgotten votes that it gave and entries that it confirmed. The number of the start
-// tells the older one; a higher number alone may be a copy, too, so where the replica
-// lived last is looked at.
-func (t *Trust) checkStart(ctx context.Context, hello *slimcppb.Hello) error {
+// checkLatestStart refuses a caller that runs on a copy or an older image of its replica's data
+// directory. An older image has forgotten votes that it cast and entries that it acknowledged; its
+// count of starts is lower than the known one. A copy may have a higher count, so the check also dials
+// the replica's last address, where the original may still run.
+func (t *Trust) checkLatestStart(ctx context.Context, hello *slimcppb.Hello) error {
 	id := hello.GetReplicaId()
-	now := seenPeer{bootID: hello.GetBootId(), advertise: hello.GetAdvertise(), boots: hello.GetBoots()}
-	if err := t.checkBoots(id, now.boots, now.bootID); err != nil {
+	now := helloSummary{bootID: hello.GetBootId(), advertise: hello.GetAdvertise(), bootCount: hello.GetBoots()}
+	if err := t.checkBootCount(id, now.bootCount, now.bootID); err != nil {
 		return err
 	}
-	before, _ := t.seen.Get(id)
-	if address := t.formerAddress(id, now, before); address != "" && t.LivesAt(ctx, address, id, now.bootID) {
-		return fmt.Errorf("%w: %s", peer.ErrDuplicate, CopiedDirectory(id, now.advertise, address))
+	before, _ := t.lastHellos.Get(id)
+	if address := t.formerAddress(id, now, before); address != "" && t.OtherProcessAt(ctx, address, id, now.bootID) {
+		return fmt.Errorf("%w: %s", peer.ErrDuplicate, CopiedDirectoryMessage(id, now.advertise, address))
 	}
-	now.boots = max(now.boots, before.boots) // an older binary does not count, and takes none back
-	t.seen.Set(id, now)
-	if before.bootID != now.bootID && t.Gate.Started() { // it may have been called before it calls
+	now.bootCount = max(now.bootCount, before.bootCount) // an older binary reports 0, which must not lower the count
+	t.lastHellos.Set(id, now)
+	if before.bootID != now.bootID && t.Gate.RaftStarted() { // the replica has restarted: close the connections to its earlier process
 		t.Port.CutEarlier(id, now.bootID)
 	}
 	return nil
 }
 
-// formerAddress is where a replica lived before a start that is met for the first time:
-// as it said itself, or, if it never called this replica, as Raft's configuration has
-// it. It is empty if there is nothing to ask.
-func (t *Trust) formerAddress(id string, now, before seenPeer) string {
-	if before.bootID == now.bootID || !t.Gate.Started() {
+// formerAddress returns the address at which a replica ran before, if its boot id is new to this
+// replica. That is the address from its previous connection or, if it never called, from Raft's
+// configuration. It returns "" if there is no address at which to look for an earlier process.
+func (t *Trust) formerAddress(id string, now, before helloSummary) string {
+	if before.bootID == now.bootID || !t.Gate.RaftStarted() {
 		return ""
 	}
 	if before.bootID != "" {
 		return before.advertise
 	}
-	if present, ok := raftnet.ServerOf(t.Gate.Servers(), id); ok && raftnet.HostPort(present.Address) != now.advertise {
+	if present, ok := raftnet.FindServer(t.Gate.Servers(), id); ok && raftnet.HostPort(present.Address) != now.advertise {
 		return raftnet.HostPort(present.Address)
 	}
 	return ""
 }
 
-// checkBoots refuses an earlier start of a replica than the last one that is known:
-// from its hellos, or from the state, which survives the restart of those who heard
-// them.
-func (t *Trust) checkBoots(id string, boots uint64, bootID string) error {
+// checkBootCount refuses a replica whose count of starts is lower than the last known one, or equal but
+// with another boot id. The counts are known from the replica's earlier connections, and from the
+// state, which survives a restart of this replica.
+func (t *Trust) checkBootCount(id string, boots uint64, bootID string) error {
 	if boots == 0 {
 		return nil
 	}
@@ -164,8 +166,8 @@ func (t *Trust) checkBoots(id string, boots uint64, bootID string) error {
 		return boots < known || boots == known && bootID != knownBoot
 	}
 	last := uint64(0)
-	if before, ok := t.seen.Get(id); ok && earlier(before.boots, before.bootID) {
-		last = before.boots
+	if before, ok := t.lastHellos.Get(id); ok && earlier(before.bootCount, before.bootID) {
+		last = before.bootCount
 	}
 	if record, ok := t.Store.View().Replica(id); ok && earlier(record.Boots, record.BootID) {
 		last = max(last, record.Boots)
@@ -177,51 +179,52 @@ func (t *Trust) checkBoots(id string, boots uint64, bootID string) error {
 		"set it aside and let the replica join anew", peer.ErrDuplicate, boots, id, last)
 }
 
-// IsMember reports whether a caller is a member of this replica's cluster. A replica
-// that has just joined does not know the members yet, and takes those for members that
-// it asked itself.
+// IsMember reports whether a caller is a member of this replica's cluster. A replica that has just
+// joined has no Raft configuration yet. It treats the replicas that handled its Join request as
+// members.
 func (t *Trust) IsMember(hello *slimcppb.Hello) bool {
-	if hello.GetClusterId() == "" || hello.GetClusterId() != t.Dir.OwnCluster() {
+	if hello.GetClusterId() == "" || hello.GetClusterId() != t.Dir.OwnOrJoiningClusterID() {
 		return false
 	}
 	if len(t.Gate.Servers()) == 0 {
-		asked, _ := t.asked.Get(hello.GetReplicaId())
+		asked, _ := t.joinContacts.Get(hello.GetReplicaId())
 		return asked
 	}
 	return t.Gate.InConfiguration(hello.GetReplicaId())
 }
 
-// Asked notes a replica that this one asked to let it join, or the leader that did.
-func (t *Trust) Asked(id string) { t.asked.Set(id, true) }
+// AddJoinContact records a replica to which this one has sent a Join request, or the leader that accepted it.
+func (t *Trust) AddJoinContact(id string) { t.joinContacts.Set(id, true) }
 
-// hello is what this replica says at the start of a connection.
+// hello returns the message with which this replica identifies itself at the start of a connection.
 func (t *Trust) hello() *slimcppb.Hello {
 	return &slimcppb.Hello{
-		ClusterId: t.Dir.OwnCluster(),
+		ClusterId: t.Dir.OwnOrJoiningClusterID(),
 		ReplicaId: t.Dir.ReplicaID(),
 		BootId:    t.BootID,
 		Advertise: t.Advertise,
 		Version:   t.Version,
 		Schema:    t.Store.Schema(),
-		Boots:     t.Dir.Boots(),
+		Boots:     t.Dir.BootCount(),
 
 		SendsParts: true,
 	}
 }
 
-// SendsLong reports whether a member may be of a version that sends nothing in parts.
-func (t *Trust) SendsLong(hello *slimcppb.Hello) bool {
+// SendsUnsplitMessages reports whether a member may run an older version, which cannot send long
+// messages in parts.
+func (t *Trust) SendsUnsplitMessages(hello *slimcppb.Hello) bool {
 	return !hello.GetSendsParts() && t.Store.View().ActiveSchema() < fsm.HistorySchema
 }
 
-// CopiedDirectory says what an operator can do about two processes with one id.
-func CopiedDirectory(id, at, running string) string {
+// CopiedDirectoryMessage returns the error text, with the remedy, for two processes that use one replica id.
+func CopiedDirectoryMessage(id, at, running string) string {
 	return fmt.Sprintf("%s, at %s, runs already at %s: its data directory was copied; start the copy with an empty one", id, at, running)
 }
 
-// LivesAt reports whether another process with a replica's id runs at an address.
-func (t *Trust) LivesAt(ctx context.Context, address, id, bootID string) bool {
-	ctx, cancel := context.WithTimeout(ctx, cloneProbe)
+// OtherProcessAt reports whether a process with the given replica id, but another boot id, runs at an address.
+func (t *Trust) OtherProcessAt(ctx context.Context, address, id, bootID string) bool {
+	ctx, cancel := context.WithTimeout(ctx, duplicateProbeTimeout)
 	defer cancel()
 	answer := t.Port.Ask(ctx, address)
 	return answer.GetReplicaId() == id && answer.GetBootId() != bootID

@@ -19,7 +19,7 @@ func starting(t *testing.T) *Trust {
 	t.Helper()
 	dir, err := datadir.Open(datadir.Options{Name: "a"})
 	if err == nil {
-		err = dir.Adopt("c")
+		err = dir.AdoptClusterID("c")
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -57,7 +57,7 @@ func TestWhoMayConnect(t *testing.T) {
 // Before it knows the members, a replica takes those for members that it asked itself.
 func TestWhoIsAMemberForAJoiner(t *testing.T) {
 	trust := starting(t)
-	trust.Asked("b")
+	trust.AddJoinContact("b")
 	for hello, want := range map[*slimcppb.Hello]bool{
 		{ReplicaId: "b", ClusterId: "c"}:     true,
 		{ReplicaId: "b", ClusterId: "other"}: false,
@@ -80,7 +80,7 @@ func TestWhereAReplicaIsLookedFor(t *testing.T) {
 		{"b", "c", []string{"x:1", "join:1"}},
 		{"d", "c", []string{"join:1"}},
 	} {
-		if err := trust.met(&slimcppb.HelloAnswer{ReplicaId: step.answers, ClusterId: step.cluster}, "x:1"); err != nil {
+		if err := trust.recordAnsweredAddress(&slimcppb.HelloAnswer{ReplicaId: step.answers, ClusterId: step.cluster}, "x:1"); err != nil {
 			t.Fatal(err)
 		}
 		if got := trust.addressesOf("b", trust.Join); !slices.Equal(got, step.want) {
@@ -105,8 +105,8 @@ func TestWhoseRefusalStopsAReplica(t *testing.T) {
 		var stopped error
 		trust := starting(t)
 		trust.LeaderKnown = func() (bool, time.Time) { return false, time.Time{} }
-		trust.Stop = func(err error) { stopped = err }
-		trust.refused(&slimcppb.HelloAnswer{ReplicaId: "b", ClusterId: c.cluster}, c.refusal)
+		trust.StopReplica = func(err error) { stopped = err }
+		trust.onDialRefused(&slimcppb.HelloAnswer{ReplicaId: "b", ClusterId: c.cluster}, c.refusal)
 		if !errors.Is(stopped, c.want) {
 			t.Errorf("%v from cluster %q: stopped with %v", c.refusal, c.cluster, stopped)
 		}

@@ -9,10 +9,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sameorigin"
 )
 
-// Resource is what a caller needs a role for. Probes and the files of the console need none.
+// Resource is a part of the admin API that a caller needs a role to read. Probes and the console's
+// static files need no role.
 type Resource string
 
-// The resources, as denials name them.
+// The resources that need a role. Their values appear in the text of an access denial.
 const (
 	Metrics  Resource = "metrics"
 	Console  Resource = "console"
@@ -20,15 +21,15 @@ const (
 	Profiles Resource = "pprof"
 )
 
-// Refusal is the answer to a caller who may not have a resource.
+// Refusal is the HTTP response to a caller who may not read a resource.
 type Refusal struct {
 	Status int
 	Text   string
-	Scheme string // of the credentials that would do, with status 401
+	Scheme string // with status 401: the authentication scheme for the WWW-Authenticate header
 }
 
-// authorized serves a resource to those who may have it.
-func (s *Server) authorized(resource Resource, next http.Handler) http.Handler {
+// requireRole wraps next so that it serves only callers who are authorized for resource.
+func (s *Server) requireRole(resource Resource, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		conn := connOf(r)
 		refusal := s.authorize(r, conn.RemoteAddr(), resource)
@@ -39,8 +40,8 @@ func (s *Server) authorized(resource Resource, next http.Handler) http.Handler {
 			http.Error(w, refusal.Text, refusal.Status)
 			return
 		}
-		if resource == Profiles { // one at a time, and only for admins
-			defer s.spare(conn)()
+		if resource == Profiles { // a profile is never closed in favour of a new connection: only admins get profiles, and one at a time
+			defer s.exemptFromEviction(conn)()
 		}
 		next.ServeHTTP(w, r)
 	})
@@ -52,9 +53,10 @@ func isLoopback(address net.Addr) bool {
 	return err == nil && parsed.Addr().Unmap().IsLoopback()
 }
 
-// guard refuses what browsers send for the pages of others. loopback: the listener is
-// on a loopback address, so every honest request names one.
-func guard(next http.Handler, loopback bool) http.Handler {
+// rejectUnsafeRequests refuses cross-site requests of browsers, and all methods but GET and HEAD. If
+// loopback is true, the listener is on a loopback address, and the Host header of a plaintext request
+// must name such an address too.
+func rejectUnsafeRequests(next http.Handler, loopback bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = connOf(r).tlsState()
 		switch {
@@ -71,8 +73,8 @@ func guard(next http.Handler, loopback bool) http.Handler {
 	})
 }
 
-// isConsoleFile reports whether a path is that of the console's page or one of its files.
-// They hold no data, and other sites may link to them.
+// isConsoleFile reports whether a URL path leads to the console's page or one of its static files.
+// These files contain no data, so other websites may link to them.
 func isConsoleFile(name string) bool {
 	folder, _ := path.Split(name)
 	return folder == consolePath || name == "/" || name+"/" == consolePath

@@ -12,18 +12,17 @@ type Check struct {
 	Name string
 	// Problem says why the check fails, "" if it does not.
 	Problem string
-	// Optional checks count only for a request that names them.
+	// Optional is true if the check runs only when the request names it, in its path or with ?include=.
 	Optional bool
 }
 
-// maxExcluded bounds how many names a request may exclude.
+// maxExcluded bounds how many checks a request may skip with ?exclude=.
 const maxExcluded = 64
 
-// report answers with the results of checks as Kubernetes' API server does: "ok", or
-// all of them by name if one fails or the caller asks. Unlike there the status of a
-// failure is 503, the reason is named, and a name that cannot be excluded is always
-// answered.
-func report(w http.ResponseWriter, r *http.Request, probe string, checks []Check) {
+// writeCheckResults responds as the health endpoints of Kubernetes' API server do: with "ok", or with
+// each check by name if one fails or the request is verbose. Unlike in Kubernetes, a failure has status
+// 503 and includes its reason, and an excluded name that matches no check is always reported.
+func writeCheckResults(w http.ResponseWriter, r *http.Request, probe string, checks []Check) {
 	query := r.URL.Query()
 	excluded := query["exclude"]
 	if len(excluded) > maxExcluded {
@@ -66,21 +65,21 @@ func report(w http.ResponseWriter, r *http.Request, probe string, checks []Check
 	}
 }
 
-// oneLine keeps a reason from looking like the line of another check.
+// oneLine joins the lines of a failure's reason, so that none of them looks like the result of another check.
 func oneLine(text string) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// probe serves all checks under a path, and each under its name below.
-func probe(mux *http.ServeMux, name string, checks func() []Check) {
+// registerProbe serves all checks at /NAME, and each single check at /NAME/CHECK.
+func registerProbe(mux *http.ServeMux, name string, checks func() []Check) {
 	mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
 		included := r.URL.Query()["include"]
-		report(w, r, name, slices.DeleteFunc(slices.Clone(checks()), func(c Check) bool { return c.Optional && !slices.Contains(included, c.Name) }))
+		writeCheckResults(w, r, name, slices.DeleteFunc(slices.Clone(checks()), func(c Check) bool { return c.Optional && !slices.Contains(included, c.Name) }))
 	})
 	mux.HandleFunc("GET /"+name+"/{check}", func(w http.ResponseWriter, r *http.Request) {
 		for _, check := range checks() {
 			if check.Name == r.PathValue("check") {
-				report(w, r, check.Name, []Check{check})
+				writeCheckResults(w, r, check.Name, []Check{check})
 				return
 			}
 		}

@@ -28,12 +28,12 @@ func (c *counted) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(c.
 
 func (c *counted) Close() error {
 	c.closed = true
-	c.server.connState(c, http.StateClosed)
+	c.server.trackConnState(c, http.StateClosed)
 	return nil
 }
 
 func connections(limit int, hosts ...string) (*Server, []*counted) {
-	s := &Server{limit: limit}
+	s := &Server{maxOpen: limit}
 	var conns []*counted
 	for _, host := range hosts {
 		conns = append(conns, &counted{server: s, host: host})
@@ -67,7 +67,7 @@ func TestHostWithMostConnectionsMakesRoom(t *testing.T) {
 	} {
 		s, conns := connections(3, test.hosts...)
 		for _, conn := range conns {
-			s.connState(conn, http.StateNew)
+			s.trackConnState(conn, http.StateNew)
 		}
 		if got := closed(conns); !slices.Equal(got, test.want) {
 			t.Errorf("%s: closed are %v, want %v", name, got, test.want)
@@ -78,9 +78,9 @@ func TestHostWithMostConnectionsMakesRoom(t *testing.T) {
 func TestConnectionWithAProfileIsSpared(t *testing.T) {
 	const host = "127.0.0.1"
 	s, conns := connections(2, host, host, host)
-	defer s.spare(conns[0])()
+	defer s.exemptFromEviction(conns[0])()
 	for _, conn := range conns {
-		s.connState(conn, http.StateNew)
+		s.trackConnState(conn, http.StateNew)
 	}
 	if got := closed(conns); !slices.Equal(got, []int{1}) {
 		t.Errorf("closed are %v", got)
@@ -94,7 +94,7 @@ func TestAnswerThatNobodyReadsEnds(t *testing.T) {
 		check := func() []Check { return []Check{{Name: "ping", Problem: strings.Repeat("x", 10_000)}} }
 		s := Serve(listener, Options{Live: check, Ready: check, Metrics: prometheus.NewRegistry(), Logger: hclog.NewNullLogger(), Limit: 4})
 		defer func() { _ = s.Close() }()
-		for wait, want := range map[time.Duration]bool{answerTimeout - time.Second: true, answerTimeout + time.Second: false} {
+		for wait, want := range map[time.Duration]bool{responseTimeout - time.Second: true, responseTimeout + time.Second: false} {
 			conn, err := listener.DialContext(t.Context())
 			if err != nil {
 				t.Fatal(err)

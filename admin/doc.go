@@ -1,4 +1,4 @@
-// Package admin owns the HTTP listener for those who watch a replica. It changes nothing.
+// Package admin serves a replica's read-only HTTP endpoints:
 //
 //	/livez, /readyz    checks by name, in the form of Kubernetes' API server
 //	/livez/NAME        one check
@@ -6,13 +6,14 @@
 //	/console/          the console
 //	/debug/pprof/      profiles
 //
-// Everybody may read the probes; Options.Authorize decides about the rest. The port serves
-// both HTTP and HTTPS.
+// Everybody may read the probes and the console's static files, and call /ending (see Options.Ending);
+// Options.Authorize decides about the rest. The port serves both HTTP and HTTPS.
 //
-// On a loopback address it answers only plaintext requests that name such an address: a
-// page in a browser on this host may not read it by having its own name resolved to
-// 127.0.0.1. Requests that a browser makes for another site are refused on every address.
+// On a loopback address a plaintext request must name such an address in its Host header. That stops
+// DNS rebinding, in which a web page in a browser on this host has its own name resolved to 127.0.0.1.
+// Requests that a browser makes for another website are refused on every address.
 //
-// Connections, headers, times, and what metrics and profiles cost are bounded. When there
-// are too many connections, a new one takes the place of one that waits.
+// The number of connections, the size of headers, the duration of requests and the cost of metrics and
+// profiles are bounded. When there are too many connections, a waiting connection is closed in favour
+// of the new one.
 package admin

@@ -22,7 +22,7 @@ func (c slowCaller) Write(p []byte) (int, error) {
 func TestPauseBehindASlowCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mux := http.NewServeMux()
-		profiles(mux)
+		registerProfiles(mux)
 		ask := func() *httptest.ResponseRecorder {
 			answer := httptest.NewRecorder()
 			mux.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/debug/pprof/heap", nil))

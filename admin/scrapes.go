@@ -12,40 +12,39 @@ import (
 )
 
 const (
-	// gatherInterval is how often the metrics are gathered at most: scrapes in between
-	// get the same ones.
+	// gatherInterval is the minimum time between two gatherings of the metrics. Scrapes in between get
+	// the cached result.
 	gatherInterval = 250 * time.Millisecond
-	// scrapeTimeout bounds the making of an answer, and turnTimeout how long a scrape
-	// waits for those before it.
-	scrapeTimeout = 8 * time.Second
-	turnTimeout   = 5 * time.Second
-	// maxStuckScrapes bounds those that a collector holds up for longer.
+	// scrapeTimeout bounds the time to produce a scrape's response, and scrapeQueueTimeout how long a
+	// scrape waits for earlier scrapes.
+	scrapeTimeout      = 8 * time.Second
+	scrapeQueueTimeout = 5 * time.Second
+	// maxStuckScrapes bounds how many scrapes that have timed out may still be blocked in a metrics collector.
 	maxStuckScrapes = 4
 )
 
-// scrapes serves the metrics. However many ask, one answer is made at a time, each in
-// its turn.
-func scrapes(metrics prometheus.Gatherer, logger hclog.Logger) http.Handler {
-	next := promhttp.HandlerFor(prometheus.GathererFunc(shared(metrics.Gather)), promhttp.HandlerOpts{
-		ErrorLog: log.New(lineLogger{logger}, "", 0), ErrorHandling: promhttp.ContinueOnError,
+// metricsHandler serves the metrics, one scrape at a time, in the order of arrival.
+func metricsHandler(metrics prometheus.Gatherer, logger hclog.Logger) http.Handler {
+	next := promhttp.HandlerFor(prometheus.GathererFunc(cacheGather(metrics.Gather)), promhttp.HandlerOpts{
+		ErrorLog: log.New(collectErrorLogger{logger}, "", 0), ErrorHandling: promhttp.ContinueOnError,
 		MaxRequestsInFlight: maxStuckScrapes, Timeout: scrapeTimeout,
 	})
-	turn := make(chan struct{}, 1) // who waits to send is served in order
+	semaphore := make(chan struct{}, 1) // blocked senders are served in FIFO order
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case turn <- struct{}{}:
-			defer func() { <-turn }()
+		case semaphore <- struct{}{}:
+			defer func() { <-semaphore }()
 			next.ServeHTTP(w, r)
-		case <-time.After(turnTimeout):
+		case <-time.After(scrapeQueueTimeout):
 			http.Error(w, "other scrapes take too long", http.StatusServiceUnavailable)
 		case <-r.Context().Done():
 		}
 	})
 }
 
-// shared gathers once for all who ask within a gatherInterval. Nobody changes what it
-// returns.
-func shared[T any](gather func() (T, error)) func() (T, error) {
+// cacheGather wraps gather so that all calls within a gatherInterval share one result. Callers must not
+// modify the result.
+func cacheGather[T any](gather func() (T, error)) func() (T, error) {
 	var (
 		mu   sync.Mutex
 		at   time.Time
@@ -63,10 +62,11 @@ func shared[T any](gather func() (T, error)) func() (T, error) {
 	}
 }
 
-// lineLogger is where the library says that a metric cannot be collected.
-type lineLogger struct{ logger hclog.Logger }
+// collectErrorLogger is the writer to which promhttp reports that a metric cannot be collected. It logs
+// a warning.
+type collectErrorLogger struct{ logger hclog.Logger }
 
-func (l lineLogger) Write(line []byte) (int, error) {
+func (l collectErrorLogger) Write(line []byte) (int, error) {
 	l.logger.Warn("a metric cannot be collected", "problem", string(line))
 	return len(line), nil
 }

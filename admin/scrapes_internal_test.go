@@ -16,7 +16,7 @@ import (
 func TestGatheredMetricsAreFresh(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gathered := 0
-		get := shared(func() (int, error) {
+		get := cacheGather(func() (int, error) {
 			gathered++
 			return gathered, errors.New("some are missing")
 		})
@@ -45,7 +45,7 @@ func TestScrapesEndInTime(t *testing.T) {
 		release := make(chan struct{})
 		registry := prometheus.NewRegistry()
 		registry.MustRegister(blocked{release})
-		handler := scrapes(registry, hclog.NewNullLogger())
+		handler := metricsHandler(registry, hclog.NewNullLogger())
 		scrape := func(want int, after time.Duration) {
 			begun, answer := time.Now(), httptest.NewRecorder()
 			handler.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
@@ -59,7 +59,7 @@ func TestScrapesEndInTime(t *testing.T) {
 			scrape(http.StatusServiceUnavailable, scrapeTimeout)
 		}()
 		synctest.Wait()
-		scrape(http.StatusServiceUnavailable, turnTimeout)
+		scrape(http.StatusServiceUnavailable, scrapeQueueTimeout)
 		<-ended
 		close(release)
 		synctest.Wait()

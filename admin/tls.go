@@ -13,15 +13,15 @@ import (
 // tlsHandshake is the first byte of a TLS connection. No HTTP request starts with it.
 const tlsHandshake = 0x16
 
-// dualListener accepts HTTP and HTTPS on one port. Probes have no certificate, and must be
-// answered while the replica has none either.
-type dualListener struct {
+// dualProtocolListener accepts HTTP and HTTPS on one port. Plain HTTP is needed for health probes: they
+// have no certificate, and must be answered even before the replica has one.
+type dualProtocolListener struct {
 	net.Listener
 	tls *tls.Config
 }
 
-func newDualListener(inner net.Listener, settings func(*tls.ClientHelloInfo) (*tls.Config, error)) net.Listener {
-	return dualListener{inner, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
+func newDualProtocolListener(inner net.Listener, settings func(*tls.ClientHelloInfo) (*tls.Config, error)) net.Listener {
+	return dualProtocolListener{inner, &tls.Config{MinVersion: tls.VersionTLS12, GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
 		config, err := settings(hello)
 		if err != nil {
 			return nil, err
@@ -32,18 +32,19 @@ func newDualListener(inner net.Listener, settings func(*tls.ClientHelloInfo) (*t
 	}}}
 }
 
-// Accept implements net.Listener. It does not wait for the first byte.
-func (l dualListener) Accept() (net.Conn, error) {
+// Accept implements net.Listener. It returns at once: the connection's first read detects whether the
+// client uses TLS.
+func (l dualProtocolListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	return &dualConn{Conn: conn.(*budget.Conn), stream: sync.OnceValue(func() net.Conn {
+	return &dualProtocolConn{Conn: conn.(*budget.Conn), detectedConn: sync.OnceValue(func() net.Conn {
 		first := make([]byte, 1)
 		if _, err := io.ReadFull(conn, first); err != nil {
-			return conn // the next read fails, too
+			return conn // the caller's own read will fail too
 		}
-		whole := replayed{conn, io.MultiReader(bytes.NewReader(first), conn)}
+		whole := replayConn{conn, io.MultiReader(bytes.NewReader(first), conn)}
 		if first[0] == tlsHandshake {
 			return tls.Server(whole, l.tls)
 		}
@@ -51,34 +52,36 @@ func (l dualListener) Accept() (net.Conn, error) {
 	})}, nil
 }
 
-// dualConn is a connection whose first read finds out whether it uses TLS. The deadline of
-// the request's headers covers that, and the handshake.
-type dualConn struct {
+// dualProtocolConn is a connection whose first read detects whether it uses TLS. The deadline for the request's
+// headers also covers that read and the handshake.
+type dualProtocolConn struct {
 	*budget.Conn
-	stream func() net.Conn
-	cancel func() // ends its requests
+	detectedConn func() net.Conn
+	cancel       func() // cancels the context of the connection's requests
 }
 
-// Close also ends the request under way. net/http does not if more bytes have followed it.
-func (c *dualConn) Close() error {
+// Close closes the connection and cancels the request in flight. net/http would not cancel that request
+// itself if the client has already sent more bytes after it.
+func (c *dualProtocolConn) Close() error {
 	c.cancel()
 	return c.Conn.Close()
 }
 
-func (c *dualConn) Read(p []byte) (int, error)  { return c.stream().Read(p) }
-func (c *dualConn) Write(p []byte) (int, error) { return c.stream().Write(p) }
+func (c *dualProtocolConn) Read(p []byte) (int, error)  { return c.detectedConn().Read(p) }
+func (c *dualProtocolConn) Write(p []byte) (int, error) { return c.detectedConn().Write(p) }
 
-// tlsState is nil for plaintext.
-func (c *dualConn) tlsState() *tls.ConnectionState {
-	if secured, ok := c.stream().(*tls.Conn); ok {
+// tlsState returns the connection's TLS state, or nil for plaintext.
+func (c *dualProtocolConn) tlsState() *tls.ConnectionState {
+	if secured, ok := c.detectedConn().(*tls.Conn); ok {
 		return new(secured.ConnectionState())
 	}
 	return nil
 }
 
-type replayed struct {
+// replayConn is a connection whose reads begin with bytes that were already read from it.
+type replayConn struct {
 	net.Conn
-	all io.Reader
+	reader io.Reader
 }
 
-func (r replayed) Read(p []byte) (int, error) { return r.all.Read(p) }
+func (r replayConn) Read(p []byte) (int, error) { return r.reader.Read(p) }

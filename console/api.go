@@ -20,67 +20,69 @@ import (
 )
 
 const (
-	// turnTimeout bounds the wait for a turn, and queryTimeout a search or a call.
-	turnTimeout  = 8 * time.Second
+	// queueTimeout bounds how long a query waits for earlier queries, and queryTimeout how long it runs.
+	queueTimeout = 8 * time.Second
 	queryTimeout = 3 * time.Second
-	// freshFor is how long an answer serves everybody who asks the same.
-	freshFor = 500 * time.Millisecond
+	// cacheTTL is how long a response is reused for identical queries.
+	cacheTTL = 500 * time.Millisecond
 )
 
-// query makes one answer.
+// query computes the result of one API request from its URL arguments.
 type query func(ctx context.Context, arguments url.Values) (any, error)
 
-// API serves the data of the console that needs the role reader.
+// API serves the console's JSON data, which callers with the role "reader" may read.
 type API struct {
 	http.ServeMux
 
-	service slimcppb.ClusterServiceServer
-	fleet   slimcppb.FleetServiceServer
-	store   *fsm.Store
-	audit   http.Handler
-	// diagnoser gives the map what status has.
-	diagnoser diagnoser
-	// diagnosed is the result of latest.
-	diagnosed *diagnosed
+	service      slimcppb.ClusterServiceServer
+	fleet        slimcppb.FleetServiceServer
+	store        *fsm.Store
+	auditHandler http.Handler
+	// diagnoser supplies the input of package diagnose, so that the map of groups agrees with "slim-cp status".
+	diagnoser diagnosisSource
+	// cachedView is the last result of latestView.
+	cachedView *diagnosedView
 }
 
-// NewAPI returns the API of one replica. The pages of nodes and the events need a service that
-// is a slimcppb.FleetServiceServer too, as northbound.Service is. The history is not used.
+// NewAPI returns the API of one replica. The node pages and the event list work only if service also
+// implements slimcppb.FleetServiceServer, as northbound.Service does. The third parameter is ignored.
 func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.History) *API {
 	api := &API{service: service, store: store, fleet: slimcppb.UnimplementedFleetServiceServer{}}
-	api.diagnoser = diagnoserOf(service, store)
+	api.diagnoser = diagnosisSourceOf(service, store)
 	if fleet, ok := service.(slimcppb.FleetServiceServer); ok {
 		api.fleet = fleet
 	}
-	// The members are asked over the network, and a dead one must not hold up the map.
-	api.Handle("/cluster", serve(make(turns, 1), func(ctx context.Context, _ url.Values) (any, error) {
+	// ClusterStatus queries the other replicas over the network. It has its own semaphore, so that a
+	// dead replica does not delay the console's other queries.
+	api.Handle("/cluster", queryHandler(make(querySemaphore, 1), func(ctx context.Context, _ url.Values) (any, error) {
 		return service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 	}))
-	state := make(turns, 1)
-	for path, ask := range map[string]query{
-		"/status": api.status, "/explain": api.explain, "/help": help,
-		"/map":   func(context.Context, url.Values) (any, error) { return newMap(api.latest()), nil },
-		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
-		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),
-		"/names": api.table((*table).names), "/instances": api.table((*table).instances), "/routes": api.table((*table).routes),
-		"/segments": api.table((*table).segments), "/rules": api.table((*table).rules), "/events": api.table(func(t *table) { t.events(api.fleet) }),
+	state := make(querySemaphore, 1)
+	for path, runQuery := range map[string]query{
+		"/status": api.status, "/explain": api.explain, "/help": troubleshootingQuery,
+		"/map":   func(context.Context, url.Values) (any, error) { return newMap(api.latestView()), nil },
+		"/group": api.groupPage, "/node": api.nodePage, "/link": api.linkPage, "/name": api.servicePage,
+		"/groups": api.tableQuery((*table).addGroupRows), "/nodes": api.tableQuery((*table).addNodeRows), "/links": api.tableQuery((*table).addLinkRows),
+		"/names": api.tableQuery((*table).addNameRows), "/instances": api.tableQuery((*table).addInstanceRows), "/routes": api.tableQuery((*table).addRouteRows),
+		"/segments": api.tableQuery((*table).addSegmentRows), "/rules": api.tableQuery((*table).addRuleRows), "/events": api.tableQuery(func(t *table) { t.addEventRows(api.fleet) }),
 	} {
-		api.Handle(path, serve(state, ask))
+		api.Handle(path, queryHandler(state, runQuery))
 	}
-	api.audit = serve(state, api.table((*table).audit))
+	api.auditHandler = queryHandler(state, api.tableQuery((*table).addAuditRows))
 	return api
 }
 
-// Audit serves the audit list. It needs a higher role, so no path of the API leads to it.
-func (api *API) Audit() http.Handler { return api.audit }
+// Audit returns the handler that lists the audit log. That log needs a higher role than reader, so API
+// does not serve it under any of its own paths.
+func (api *API) Audit() http.Handler { return api.auditHandler }
 
-func (api *API) table(fill func(*table)) query {
+func (api *API) tableQuery(fill func(*table)) query {
 	return func(ctx context.Context, arguments url.Values) (any, error) {
-		view := api.latest()
+		view := api.latestView()
 		t := newTable(ctx, view.View, arguments)
 		t.diagnosis = view
 		fill(t)
-		t.close()
+		t.buildPage()
 		return t, t.err
 	}
 }
@@ -109,18 +111,19 @@ func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withMentions(api.store.View(), explanation, append(textsOf(explanation.GetFindings()), explanation.GetLines()...))
+	return withMentions(api.store.View(), explanation, append(causesAndRemedies(explanation.GetFindings()), explanation.GetLines()...))
 }
 
-// turns lets one query run at a time.
-type turns chan struct{}
+// querySemaphore lets one query run at a time.
+type querySemaphore chan struct{}
 
-// run waits for a turn. The next one starts after a rest as long as this one took, which
-// leaves the console half a processor at most.
-func (t turns) run(ctx context.Context, do func()) bool {
+// run acquires the semaphore and calls do. It returns false if ctx ends or queueTimeout passes first.
+// The semaphore is released after a pause as long as do took, which limits the console to half a
+// processor.
+func (t querySemaphore) run(ctx context.Context, do func()) bool {
 	select {
 	case t <- struct{}{}:
-	case <-time.After(turnTimeout):
+	case <-time.After(queueTimeout):
 		return false
 	case <-ctx.Done():
 		return false
@@ -131,26 +134,27 @@ func (t turns) run(ctx context.Context, do func()) bool {
 	return true
 }
 
-// answer is the encoded result of a query.
-type answer struct {
-	asked string
-	at    time.Time
-	body  []byte
-	err   error
+// cachedResponse is the encoded result of a query.
+type cachedResponse struct {
+	rawQuery  string
+	createdAt time.Time
+	body      []byte
+	err       error
 }
 
-func serve(turn turns, ask query) http.Handler {
-	var last answer // guarded by turn
+func queryHandler(semaphore querySemaphore, runQuery query) http.Handler {
+	var last cachedResponse // guarded by semaphore
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		var got answer
+		var got cachedResponse
 		arrived := time.Now()
-		served := turn.run(r.Context(), func() {
-			if last.asked != r.URL.RawQuery || arrived.Sub(last.at) > freshFor {
-				// Others get this answer, too: it must not end with its first caller.
+		served := semaphore.run(r.Context(), func() {
+			if last.rawQuery != r.URL.RawQuery || arrived.Sub(last.createdAt) > cacheTTL {
+				// Other requests share this result, so the query must not be cancelled with the request
+				// that started it.
 				ctx, cancel := context.WithTimeout(northbound.Local(context.WithoutCancel(r.Context())), queryTimeout)
 				defer cancel()
-				last.body, last.err = encode(ask(ctx, r.URL.Query()))
-				last.asked, last.at = r.URL.RawQuery, time.Now()
+				last.body, last.err = encodeResult(runQuery(ctx, r.URL.Query()))
+				last.rawQuery, last.createdAt = r.URL.RawQuery, time.Now()
 			}
 			got = last
 		})
@@ -159,7 +163,7 @@ func serve(turn turns, ask query) http.Handler {
 		case !served:
 			http.Error(w, "the console is busy", http.StatusServiceUnavailable)
 		case errors.As(got.err, &missing):
-			body, _ := json.Marshal(missing) // it holds only strings
+			body, _ := json.Marshal(missing) // cannot fail: it has only strings
 			writeJSON(w, http.StatusNotFound, body)
 		case got.err != nil:
 			http.Error(w, status.Convert(got.err).Message(), http.StatusBadRequest)
@@ -177,7 +181,7 @@ func writeJSON(w http.ResponseWriter, code int, body []byte) {
 	_, _ = w.Write(body) // the caller may be gone
 }
 
-func encode(result any, err error) ([]byte, error) {
+func encodeResult(result any, err error) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}

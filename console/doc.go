@@ -1,9 +1,10 @@
 // Package console is the web console: its files, which are part of the binary, and the
 // read-only JSON API behind them. Package admin decides who may read it.
 //
-// The page asks every second instead of holding a connection, since the admin listener has
-// few. Answers come from the replica's own copy of the state, so they need no leader. They
-// are bounded, and callers take turns: many browsers cost no more than one that never rests.
+// The page polls every second instead of keeping a request open, since the admin listener allows few
+// connections. Answers come from the replica's own copy of the state, so they need no leader. Their
+// size is bounded, and queries run one at a time: many browsers cost no more than one that polls
+// without a pause.
 //
 // The API serves the page alone, and may change with every version.
 package console

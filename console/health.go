@@ -10,7 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// health is the colour of something on the map, from the best to the worst.
+// health is the colour in which the console shows a group, node, link or other object. A greater value is worse.
 type health = int
 
 const (
@@ -22,78 +22,82 @@ const (
 
 var healthStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "NO_NODES", bad: "FAILING"}
 
-// diagnosed is a view with its diagnosis, which is made when the first colour is needed.
-type diagnosed struct {
+// diagnosedView is a view of the state with its diagnosis, which is computed on first use.
+type diagnosedView struct {
 	*fsm.View
-	input  diagnose.Input
-	at     time.Time
-	health func() *diagnose.Health
-	stalls func() map[string]string
-	hubs   func() map[string]diagnose.Hub
+	input             diagnose.Input
+	createdAt         time.Time
+	health            func() *diagnose.Health
+	stallLabelByGroup func() map[string]string
+	hubByGroup        func() map[string]diagnose.Hub
 }
 
-// diagnoser is a service that says what a diagnosis needs, as northbound.Service does.
-type diagnoser interface {
+// diagnosisSource builds the input that package diagnose needs for a view of the state.
+// northbound.Service implements it.
+type diagnosisSource interface {
 	DiagnosisOf(view *fsm.View) diagnose.Input
 }
 
-// diagnoserOf returns the service itself if it can be. For any other service the diagnosis has no keys, and
-// goes by the state's own clock.
-func diagnoserOf(service slimcppb.ClusterServiceServer, store *fsm.Store) diagnoser {
-	if own, ok := service.(diagnoser); ok {
+// diagnosisSourceOf returns service itself if it implements diagnosisSource. Otherwise it returns a
+// fallback that has no keys to decrypt secrets, and takes the time from the replicated state.
+func diagnosisSourceOf(service slimcppb.ClusterServiceServer, store *fsm.Store) diagnosisSource {
+	if own, ok := service.(diagnosisSource); ok {
 		return own
 	}
 	return northbound.NewService(northbound.Options{Now: func() time.Time { return store.View().Clock() }})
 }
 
-func (api *API) withDiagnosis(view *fsm.View) *diagnosed {
+func (api *API) withDiagnosis(view *fsm.View) *diagnosedView {
 	input := api.diagnoser.DiagnosisOf(view)
 	report := sync.OnceValue(func() *diagnose.Report { return diagnose.Faults(input) })
-	return &diagnosed{
-		View: view, input: input, at: time.Now(),
-		health: sync.OnceValue(func() *diagnose.Health { return report().Health() }),
-		stalls: sync.OnceValue(func() map[string]string { return stallsIn(report()) }),
-		hubs:   sync.OnceValue(func() map[string]diagnose.Hub { return diagnose.Hubs(view) }),
+	return &diagnosedView{
+		View: view, input: input, createdAt: time.Now(),
+		health:            sync.OnceValue(func() *diagnose.Health { return report().Health() }),
+		stallLabelByGroup: sync.OnceValue(func() map[string]string { return stallLabelsByGroup(report()) }),
+		hubByGroup:        sync.OnceValue(func() map[string]diagnose.Hub { return diagnose.Hubs(view) }),
 	}
 }
 
-// latest returns the present view with its diagnosis. The queries of a page come together, and share one.
-// It does not last as long as the view, since stalls come and go without a change of the state.
-// The caller has the turn for the state.
-func (api *API) latest() *diagnosed {
-	if view := api.store.View(); api.diagnosed == nil || api.diagnosed.View != view || time.Since(api.diagnosed.at) > freshFor {
-		api.diagnosed = api.withDiagnosis(view)
+// latestView returns the current view of the state with its diagnosis. A console page sends several
+// queries at once, and they share one diagnosis. The diagnosis is cached for cacheTTL at most, since
+// stalls begin and end without a change of the state. The caller must have acquired the semaphore that
+// all queries but /cluster share.
+func (api *API) latestView() *diagnosedView {
+	if view := api.store.View(); api.cachedView == nil || api.cachedView.View != view || time.Since(api.cachedView.createdAt) > cacheTTL {
+		api.cachedView = api.withDiagnosis(view)
 	}
-	return api.diagnosed
+	return api.cachedView
 }
 
-// colour is that of something whose worst finding this is. It may be nil.
-func colour(worst *diagnose.Finding) health {
+// healthOf returns the colour of an object, given its worst finding, which may be nil.
+func healthOf(worst *diagnose.Finding) health {
 	return [...]health{diagnose.Working: good, diagnose.Degraded: waiting, diagnose.Failing: bad}[worst.Level()]
 }
 
-func (d *diagnosed) nodeHealth(id string) health {
+func (d *diagnosedView) nodeHealth(id string) health {
 	node, ok := d.Node(id)
 	if !ok {
 		return absent
 	}
-	return colour(d.health().Node(node))
+	return healthOf(d.health().Node(node))
 }
 
-// pairHealth shows a link that does not exist as absent, unless that puts messages at risk.
-func (d *diagnosed) pairHealth(a, b string) health {
+// pairHealth returns the colour of the link between groups a and b. If there is no link the colour is
+// absent, unless the missing link puts messages at risk.
+func (d *diagnosedView) pairHealth(a, b string) health {
 	worst := d.health().Link(a, b)
 	if _, linked := d.LinkBetween(a, b); !linked && (worst == nil || worst.Impact == diagnose.None) {
 		return absent
 	}
-	return colour(worst)
+	return healthOf(worst)
 }
 
-// sidecarVersion has the words of "node list -o wide". It is empty for a node without a sidecar.
-func (d *diagnosed) sidecarVersion(node *fsm.Node) string {
+// sidecarVersion returns the version of a node's sidecar as "node list -o wide" prints it, or "" for a
+// node without a sidecar.
+func (d *diagnosedView) sidecarVersion(node *fsm.Node) string {
 	var report *slimcppb.SidecarReport
-	if d.input.Sidecar != nil {
-		report = d.input.Sidecar(node)
+	if d.input.SidecarReportOf != nil {
+		report = d.input.SidecarReportOf(node)
 	}
 	return diagnose.SidecarVersion(node.HasSidecar(), report)
 }

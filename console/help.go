@@ -9,8 +9,9 @@ import (
 	"github.com/slim-cp/slim-cp/internal/troubleshooting"
 )
 
-// help returns a section of Troubleshooting. Without the argument "section" it lists all, without their content.
-func help(_ context.Context, arguments url.Values) (any, error) {
+// troubleshootingQuery returns the section of the troubleshooting manual that the URL argument
+// "section" names. Without that argument it lists all sections, without their content.
+func troubleshootingQuery(_ context.Context, arguments url.Values) (any, error) {
 	all := slices.Clone(troubleshooting.Sections())
 	name := arguments.Get("section")
 	if name == "" {

@@ -7,52 +7,54 @@ import (
 	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
-// Bounds of the map. Beyond them a picture shows nothing that a list does not.
+// Bounds on the size of the console's map of groups. A larger picture would be no more useful than a list.
 const (
 	maxGroups = 1000
 	maxPairs  = 20_000
 )
 
-// fleetMap is the graph of groups.
+// fleetMap is the graph of groups and their links that the console draws.
 type fleetMap struct {
-	Groups []group `json:"groups"`
-	Pairs  []pair  `json:"pairs"`
-	// Traffic has that of the pairs for which it is known, by their positions in Pairs.
-	Traffic map[int]traffic `json:"traffic"`
-	// More: groups or pairs are left out.
+	Groups []groupSummary `json:"groups"`
+	Pairs  []mapEdge      `json:"pairs"`
+	// Traffic maps an index into Pairs to that pair's traffic, where it is known.
+	Traffic map[int]linkTraffic `json:"traffic"`
+	// More is true if groups or pairs were left out.
 	More bool `json:"more"`
 
-	positions map[string]int
+	indexByGroup map[string]int
 }
 
-type group struct {
+type groupSummary struct {
 	Name      string `json:"name"`
 	Health    health `json:"health"`
 	Nodes     int    `json:"nodes"`
 	Connected int    `json:"connected"`
-	// Only the map has these two. Stall is the group's part in a stall.
-	Hub   *hub   `json:"hub,omitempty"`
-	Stall string `json:"stall,omitempty"`
+	// Hub is set if the group is a hub. Stall is "stalled" or "waits" if the group causes or suffers a
+	// stall. Both are set only in a fleetMap.
+	Hub   *hubRole `json:"hub,omitempty"`
+	Stall string   `json:"stall,omitempty"`
 }
 
-// hub is diagnose.Hub as the page reads it.
-type hub struct {
+// hubRole is the JSON form of diagnose.Hub: whether a hub carries messages, and why routes avoid it.
+type hubRole struct {
 	Duty string `json:"duty"`
 	Mark string `json:"mark"`
 }
 
-// pair is two positions in Groups, the health of their link, and that of its two gateways.
-type pair [5]int
+// mapEdge is an edge of the map: the indexes of two groups in Groups, the health of their link, and the
+// health of each gateway.
+type mapEdge [5]int
 
-func newMap(view *diagnosed) *fleetMap {
-	m := &fleetMap{Groups: []group{}, Pairs: []pair{}, Traffic: map[int]traffic{}, positions: map[string]int{}}
-	for _, name := range slices.SortedFunc(nearest.Names(view.Groups(), func(g *fsm.Group) string { return g.Name }), natural) {
+func newMap(view *diagnosedView) *fleetMap {
+	m := &fleetMap{Groups: []groupSummary{}, Pairs: []mapEdge{}, Traffic: map[int]linkTraffic{}, indexByGroup: map[string]int{}}
+	for _, name := range slices.SortedFunc(nearest.Names(view.Groups(), func(g *fsm.Group) string { return g.Name }), naturalCompare) {
 		if name != "" {
-			m.position(view, name)
+			m.addGroup(view, name)
 		}
 	}
 	for a, b := range view.WantedPairs() {
-		p := pair{m.position(view, a), m.position(view, b), view.pairHealth(a, b), absent, absent}
+		p := mapEdge{m.addGroup(view, a), m.addGroup(view, b), view.pairHealth(a, b), absent, absent}
 		if link, ok := view.LinkBetween(a, b); ok {
 			p[3], p[4] = view.nodeHealth(link.End(a)), view.nodeHealth(link.End(b))
 		}
@@ -61,7 +63,7 @@ func newMap(view *diagnosed) *fleetMap {
 		}
 	}
 	if len(m.Pairs) > maxPairs {
-		slices.SortStableFunc(m.Pairs, func(a, b pair) int { return b[2] - a[2] }) // keep the worst
+		slices.SortStableFunc(m.Pairs, func(a, b mapEdge) int { return b[2] - a[2] }) // least healthy links first, so that they survive the cut
 		m.Pairs, m.More = m.Pairs[:maxPairs], true
 	}
 	for i, p := range m.Pairs {
@@ -72,35 +74,35 @@ func newMap(view *diagnosed) *fleetMap {
 	return m
 }
 
-// position adds a group to the map if it is new. It returns -1 if the map is full.
-func (m *fleetMap) position(view *diagnosed, name string) int {
-	if at, ok := m.positions[name]; ok {
+// addGroup adds a group to the map if it is new, and returns its index in Groups, or -1 if the map is full.
+func (m *fleetMap) addGroup(view *diagnosedView, name string) int {
+	if at, ok := m.indexByGroup[name]; ok {
 		return at
 	}
 	if len(m.Groups) == maxGroups {
 		m.More = true
 		return -1
 	}
-	m.positions[name] = len(m.Groups)
-	g := newGroup(view, name)
-	g.Stall = view.stalls()[name]
-	if role, isHub := view.hubs()[name]; isHub {
-		g.Hub = new(hub(role))
+	m.indexByGroup[name] = len(m.Groups)
+	g := newGroupSummary(view, name)
+	g.Stall = view.stallLabelByGroup()[name]
+	if role, isHub := view.hubByGroup()[name]; isHub {
+		g.Hub = new(hubRole(role))
 	}
 	m.Groups = append(m.Groups, g)
-	return m.positions[name]
+	return m.indexByGroup[name]
 }
 
-func newGroup(view *diagnosed, name string) group {
-	g := group{Name: name, Health: absent}
+func newGroupSummary(view *diagnosedView, name string) groupSummary {
+	g := groupSummary{Name: name, Health: absent}
 	if record, ok := view.Group(name); ok {
-		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, colour(view.health().Group(name))
+		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, healthOf(view.health().Group(name))
 	}
 	return g
 }
 
-// state is the word for a group's colour.
-func (g group) state() string {
+// healthLabel returns the label that the console shows for a group's health.
+func (g groupSummary) healthLabel() string {
 	switch {
 	case g.Connected == 0 && g.Health == bad:
 		return "DOWN"

@@ -10,16 +10,17 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// mentions has, for each word of some texts that names something with a page, the view of that
-// page and its arguments.
-type mentions map[string]row
+// pagesByWord maps each word of a text that names a group, node, replica, link or service to the
+// console page of that object, given as the page's view name and arguments.
+type pagesByWord map[string]row
 
-// mentionsIn splits texts into words as prose in web/parts.js does.
-func mentionsIn(view *fsm.View, texts []string) mentions {
-	found := mentions{}
+// mentionsIn returns the console page for each word in texts that names an object with such a page. It
+// splits words as the JavaScript function "prose" in web/parts.js does.
+func mentionsIn(view *fsm.View, texts []string) pagesByWord {
+	found := pagesByWord{}
 	for _, text := range texts {
 		for word := range strings.FieldsFuncSeq(text, func(r rune) bool { return strings.ContainsRune(" ,:;()=\"", r) }) {
-			if page := pageOf(view, word); page != nil {
+			if page := consolePageFor(view, word); page != nil {
 				found[word] = page
 			}
 		}
@@ -27,7 +28,7 @@ func mentionsIn(view *fsm.View, texts []string) mentions {
 	return found
 }
 
-func pageOf(view *fsm.View, word string) row {
+func consolePageFor(view *fsm.View, word string) row {
 	if _, ok := view.Group(word); ok {
 		return row{"view": "group", "group": word}
 	}
@@ -48,13 +49,14 @@ func pageOf(view *fsm.View, word string) row {
 	return nil
 }
 
-// withMentions returns a message beside what its texts mention.
+// withMentions returns a response that has the message as JSON, and the console page of each object
+// that texts mention.
 func withMentions(view *fsm.View, message proto.Message, texts []string) (row, error) {
-	encoded, err := encode(message, nil)
+	encoded, err := encodeResult(message, nil)
 	return row{"answer": json.RawMessage(encoded), "mentions": mentionsIn(view, texts)}, err
 }
 
-func textsOf(findings []*slimcppb.Finding) (texts []string) {
+func causesAndRemedies(findings []*slimcppb.Finding) (texts []string) {
 	for _, finding := range findings {
 		texts = append(texts, finding.GetCause(), finding.GetRemedy())
 	}

@@ -12,13 +12,13 @@ import (
 
 // The tables of this file list names, their instances, rules and routes.
 
-// ofService reports whether a name is of the service that is asked for, if one is.
-func (t *table) ofService(name fsm.Name) bool {
+// matchesService reports whether name belongs to the requested service, or no service is requested.
+func (t *table) matchesService(name fsm.Name) bool {
 	wanted := t.arguments.Get("name")
 	return wanted == "" || strings.HasSuffix(wanted, name.C2) && wanted == fsm.ServiceOf(name)
 }
 
-// refusalState returns the state of what a rule refuses.
+// refusalState returns the colour and label of an announcement that a rule refuses.
 func refusalState(refusal fsm.Refusal) (health, string) {
 	if refusal.Enforced {
 		return bad, "REFUSED"
@@ -26,11 +26,13 @@ func refusalState(refusal fsm.Refusal) (health, string) {
 	return waiting, "WOULD_BE_REFUSED"
 }
 
-func (t *table) names() {
-	asked := func(a fsm.Announcer) bool { return t.passes("group", a.Group) && t.passes("node", a.NodeID) }
+func (t *table) addNameRows() {
+	asked := func(a fsm.Announcer) bool {
+		return t.matchesArgument("group", a.Group) && t.matchesArgument("node", a.NodeID)
+	}
 	for record := range t.view.Names() {
 		rule, _ := t.view.RuleOf(record.Name)
-		if !t.passes("rule", rule.Match) || !slices.ContainsFunc(record.Announcers, asked) {
+		if !t.matchesArgument("rule", rule.Match) || !slices.ContainsFunc(record.Announcers, asked) {
 			continue
 		}
 		h, state, detail := good, "ANNOUNCED", ""
@@ -43,16 +45,16 @@ func (t *table) names() {
 		}
 		nodes, text := watch.Announcers(record)
 		finish := func(r row) { r["nodes"], r["count"] = nodes, len(record.Announcers) }
-		if !t.add(h, finish, "name", record.Name.String(), "state", state, "nodes", text, "rule", rule.Match, "detail", detail) {
+		if !t.addRow(h, finish, "name", record.Name.String(), "state", state, "nodes", text, "rule", rule.Match, "detail", detail) {
 			return
 		}
 	}
 }
 
-// instances has a row for each announcement.
-func (t *table) instances() {
+// addInstanceRows adds a row for each announcement.
+func (t *table) addInstanceRows() {
 	for record := range t.view.Names() {
-		if !t.ofService(record.Name) {
+		if !t.matchesService(record.Name) {
 			continue
 		}
 		for _, announcer := range record.Announcers {
@@ -61,14 +63,14 @@ func (t *table) instances() {
 				h, state = refusalState(refusal)
 				detail = "It " + refusal.Reason()
 			}
-			if !t.add(h, nil, "node", announcer.NodeID, "group", announcer.Group, "state", state, "instance", record.Name.ID.String(), "detail", detail) {
+			if !t.addRow(h, nil, "node", announcer.NodeID, "group", announcer.Group, "state", state, "instance", record.Name.ID.String(), "detail", detail) {
 				return
 			}
 		}
 	}
 }
 
-func (t *table) rules() {
+func (t *table) addRuleRows() {
 	config := t.view.Fleet().GetNames()
 	mode := "ENFORCED"
 	switch {
@@ -103,21 +105,21 @@ func (t *table) rules() {
 			prefer = "nearest"
 		}
 		finish := func(r row) { r["announce"], r["export"] = groupListOf(announce), groupListOf(export) }
-		if !t.add(h, finish, "rule", rule.GetMatch(), "mode", mode, "announce", strings.Join(announce, " "), "export", strings.Join(export, " "),
+		if !t.addRow(h, finish, "rule", rule.GetMatch(), "mode", mode, "announce", strings.Join(announce, " "), "export", strings.Join(export, " "),
 			"prefer", prefer, "names", strconv.Itoa(matched[rule.GetMatch()]), "refused", strconv.Itoa(refused[rule.GetMatch()])) {
 			return
 		}
 	}
 }
 
-// groupList is the beginning of a rule's list of groups.
+// groupList has the first maxListed groups of a list, and the list's length.
 type groupList struct {
 	Groups []string `json:"groups"`
 	Count  int      `json:"count"`
 }
 
 func groupListOf(groups []string) groupList {
-	return groupList{Groups: append([]string{}, listed(groups)...), Count: len(groups)}
+	return groupList{Groups: append([]string{}, truncateToMaxListed(groups)...), Count: len(groups)}
 }
 
 var routeStates = [...]struct {
@@ -125,33 +127,34 @@ var routeStates = [...]struct {
 	text   string
 }{fsm.RoutePending: {waiting, "PENDING"}, fsm.RouteApplied: {good, "APPLIED"}, fsm.RouteFailed: {bad, "FAILED"}}
 
-// routes lists what the headline counts. Names of one class have the same paths, so the pass
-// costs the routes that it yields, and not each name at each node.
-func (t *table) routes() {
+// addRouteRows adds a row for each route that the total in the page's headline counts. Paths are
+// computed once for all names that share them (an fsm.Class), so the cost grows with the number of
+// routes, and not with names times nodes.
+func (t *table) addRouteRows() {
 	for _, class := range t.view.NameClasses() {
 		var records []*fsm.NameRecord
 		var texts []string
 		for _, record := range class.Records {
-			if t.ofService(record.Name) {
+			if t.matchesService(record.Name) {
 				records, texts = append(records, record), append(texts, record.Name.String())
 			}
 		}
-		if t.More = t.ctx.Err() != nil; t.More || len(records) > 0 && !t.routesOf(class.Class, records, texts) {
+		if t.More = t.ctx.Err() != nil; t.More || len(records) > 0 && !t.addRouteRowsOfClass(class.Class, records, texts) {
 			return
 		}
 	}
 }
 
-func (t *table) routesOf(class fsm.Class, records []*fsm.NameRecord, texts []string) bool {
+func (t *table) addRouteRowsOfClass(class fsm.Class, records []*fsm.NameRecord, texts []string) bool {
 	for id, link := range t.view.Forwarders(t.view.Paths(class)) {
 		node, ok := t.view.Node(id)
-		if !ok || !t.passes("node", id) || !t.passes("group", node.Group) ||
-			!t.passes("a", link.SourceGroup, link.DestGroup) || !t.passes("b", link.SourceGroup, link.DestGroup) {
+		if !ok || !t.matchesArgument("node", id) || !t.matchesArgument("group", node.Group) ||
+			!t.matchesArgument("a", link.SourceGroup, link.DestGroup) || !t.matchesArgument("b", link.SourceGroup, link.DestGroup) {
 			continue
 		}
 		for i, record := range records {
 			status, message := t.view.StatusOfRoute(link, node, record)
-			if state := routeStates[status]; !t.add(state.health, nil, "name", texts[i], "node", id, "group", node.Group,
+			if state := routeStates[status]; !t.addRow(state.health, nil, "name", texts[i], "node", id, "group", node.Group,
 				"to", link.PeerGroup(node.Group), "state", state.text, "detail", message) {
 				return false
 			}

@@ -15,9 +15,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// The queries of this file make the head of the page of one group, node, link or name.
+// The queries of this file return the header data for the page of one group, node, link or name.
 
-// notFoundError says that something is not known, and what may have been meant.
+// notFoundError reports an unknown object, and the known name that is most like the requested one.
 type notFoundError struct {
 	Kind    string `json:"kind"`
 	Asked   string `json:"asked"`
@@ -30,32 +30,32 @@ func notFound(kind, asked string, known iter.Seq[string]) error {
 	return &notFoundError{Kind: kind, Asked: asked, Nearest: nearest.Match(asked, known)}
 }
 
-// checkGroups refuses a group that has no node, and that the topology does not link.
-func checkGroups(view *fsm.View, names ...string) error {
+// checkGroupsExist returns a notFoundError for a group that has no node and that the topology does not link.
+func checkGroupsExist(view *fsm.View, names ...string) error {
 	for _, name := range names {
 		if _, ok := view.Group(name); ok && name != "" {
 			continue
 		}
-		if all := tallies(view); all[name] == nil {
+		if all := countsByGroup(view); all[name] == nil {
 			return notFound("group", name, slices.Values(slices.Sorted(maps.Keys(all))))
 		}
 	}
 	return nil
 }
 
-func (api *API) group(_ context.Context, arguments url.Values) (any, error) {
+func (api *API) groupPage(_ context.Context, arguments url.Values) (any, error) {
 	view, name := api.store.View(), arguments.Get("group")
-	if err := checkGroups(view, name); err != nil {
+	if err := checkGroupsExist(view, name); err != nil {
 		return nil, err
 	}
-	g, count := newGroup(api.latest(), name), tallies(view)[name]
+	g, count := newGroupSummary(api.latestView(), name), countsByGroup(view)[name]
 	return row{
-		"state": g.state(), "nodes": g.Nodes, "connected": g.Connected,
+		"state": g.healthLabel(), "nodes": g.Nodes, "connected": g.Connected,
 		"links": count.links, "applied": count.applied, "names": count.names,
 	}, nil
 }
 
-func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
+func (api *API) nodePage(ctx context.Context, arguments url.Values) (any, error) {
 	view, id := api.store.View(), arguments.Get("node")
 	if _, ok := view.Node(id); !ok && (id == "" || view.Lockouts(view.Clock()).Of(id, "") == nil) {
 		return nil, notFound("node", id, nearest.Names(view.Nodes(), func(node *fsm.Node) string { return node.ID }))
@@ -64,17 +64,17 @@ func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The tables of the page have the rest.
+	// Names, events and most links are left out: the page's tables query them separately.
 	info.Names, info.Events = nil, nil
 	info.Links = slices.DeleteFunc(info.Links, func(link *slimcppb.NodeLink) bool { return link.GetStays() == "" })
-	page, err := withMentions(view, info, append(textsOf(info.GetFindings()), info.GetDrain().GetWaitsFor()))
+	page, err := withMentions(view, info, append(causesAndRemedies(info.GetFindings()), info.GetDrain().GetWaitsFor()))
 	page["sidecar"] = diagnose.SidecarVersion(info.GetHeld(), info.GetSidecar())
 	return page, err
 }
 
-func (api *API) link(_ context.Context, arguments url.Values) (any, error) {
-	view, a, b := api.latest(), arguments.Get("a"), arguments.Get("b")
-	if err := checkGroups(view.View, a, b); err != nil {
+func (api *API) linkPage(_ context.Context, arguments url.Values) (any, error) {
+	view, a, b := api.latestView(), arguments.Get("a"), arguments.Get("b")
+	if err := checkGroupsExist(view.View, a, b); err != nil {
 		return nil, err
 	}
 	link, ok := view.LinkBetween(a, b)
@@ -87,8 +87,9 @@ func (api *API) link(_ context.Context, arguments url.Values) (any, error) {
 	}, nil
 }
 
-// name describes a service. It takes the name of one of its instances, too.
-func (api *API) name(_ context.Context, arguments url.Values) (any, error) {
+// servicePage returns the header data of a service's page. The URL argument "name" is the service or
+// one of its instances.
+func (api *API) servicePage(_ context.Context, arguments url.Values) (any, error) {
 	view, asked := api.store.View(), arguments.Get("name")
 	for record := range view.Names() {
 		if strings.HasPrefix(asked, record.Name.C0) && (asked == fsm.ServiceOf(record.Name) || asked == record.Name.String()) {
@@ -118,7 +119,7 @@ func describeService(view *fsm.View, name fsm.Name) row {
 	}
 	page := row{
 		"name": fsm.ServiceOf(name), "instances": instances, "announcements": announcements, "refused": refused,
-		"groups": groupListOf(slices.SortedFunc(maps.Keys(groups), natural)),
+		"groups": groupListOf(slices.SortedFunc(maps.Keys(groups), naturalCompare)),
 	}
 	if rule, ok := view.RuleOf(name); ok {
 		page["rule"] = row{

@@ -11,111 +11,113 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// A page of a table costs one pass over its rows, which queryTimeout ends, and the memory of
-// twice the rows up to its end.
+// Building one page of a table costs one pass over all rows, bounded by queryTimeout. For page n it
+// keeps at most 2*n*pageRows rows in memory.
 const (
 	pageRows = 50
-	// maxPages is how deep one can page. A search or the reverse order finds the rest.
+	// maxPages is the highest page number that can be requested. Users reach later rows by searching or
+	// by reversing the sort order.
 	maxPages = 200
 	maxWords = 8
 )
 
-// row holds the cells by the keys of their columns.
+// row is one table row, or another JSON object of a response. It maps column keys to cells.
 type row map[string]any
 
-// entry is a row that may end up on the page.
-type entry struct {
-	health health
-	number int // in the order in which rows were added
-	key    string
-	pairs  []string
-	finish func(row)
+// candidateRow is a row that may end up on the requested page.
+type candidateRow struct {
+	health        health
+	sequence      int // position in the order in which rows were added; breaks ties
+	sortKey       string
+	keysAndCells  []string
+	addExtraCells func(row)
 }
 
 // table counts the rows that match a search, and keeps one page of them.
 type table struct {
 	Rows []row `json:"rows"`
-	// Page counts from 1. Pages are those that can be asked for.
+	// Page is the number of this page, from 1. Pages is the number of pages that can be requested.
 	Page     int `json:"page"`
 	Pages    int `json:"pages"`
 	PageRows int `json:"pageRows"`
-	// All rows were looked at, and Total of them match.
+	// All is the number of rows examined, and Total the number of rows that match.
 	All   int `json:"all"`
 	Total int `json:"total"`
-	// States counts the rows that match the words, whichever state is asked for.
+	// States counts, by state, the rows that match the search words. It ignores the state filter.
 	States map[string]int `json:"states"`
-	// More: not all rows were looked at, so the counts and the order are those of a part.
+	// More is true if not all rows were examined, so that the counts and the order cover only a part.
 	More bool `json:"more"`
-	// Note is about the table as a whole.
-	Note     string   `json:"note"`
-	Mentions mentions `json:"mentions"`
+	// Note is a remark on the table as a whole.
+	Note     string      `json:"note"`
+	Mentions pagesByWord `json:"mentions"`
 
-	ctx        context.Context
-	view       *fsm.View
-	diagnosis  *diagnosed
-	arguments  url.Values
-	words      []string // in lower case; each must be in some cell
-	state      string   // only this one; "": all
-	sort       string   // the key of a column; "": those in trouble first
-	descending bool
-	asAdded    bool // the rows come in their usual order
-	kept       []entry
-	next       []string // the cells of the row that is being added
-	err        error    // why the rows could not be had
-	last       *entry   // no row after it can be on the page
+	ctx                 context.Context
+	view                *fsm.View
+	diagnosis           *diagnosedView
+	arguments           url.Values
+	searchWords         []string // in lower case; each must be in some cell
+	stateFilter         string   // only rows in this state match; "" for all
+	sortColumn          string   // key of the column to sort by; "" puts the least healthy rows first
+	descending          bool
+	keepsInsertionOrder bool // rows that the sort column does not order stay in the order in which they were added
+	candidates          []candidateRow
+	scratchRow          []string      // the cells of the row that is being added
+	err                 error         // why the rows could not be read
+	cutoffRow           *candidateRow // no row that sorts after this one can be on the page
 }
 
 func newTable(ctx context.Context, view *fsm.View, arguments url.Values) *table {
 	words := strings.Fields(strings.ToLower(arguments.Get("q")))
-	page, _ := strconv.Atoi(arguments.Get("page")) // anything else means the first
+	page, _ := strconv.Atoi(arguments.Get("page")) // a missing or invalid number means page 1
 	sort, descending := strings.CutPrefix(arguments.Get("sort"), "-")
 	return &table{
 		Rows: []row{}, Page: min(max(page, 1), maxPages), PageRows: pageRows, States: map[string]int{},
-		ctx: ctx, view: view, arguments: arguments, words: words[:min(len(words), maxWords)],
-		state: arguments.Get("state"), sort: sort, descending: descending,
+		ctx: ctx, view: view, arguments: arguments, searchWords: words[:min(len(words), maxWords)],
+		stateFilter: arguments.Get("state"), sortColumn: sort, descending: descending,
 	}
 }
 
-// passes reports whether an argument is absent, or one of some values.
-func (t *table) passes(argument string, values ...string) bool {
+// matchesArgument reports whether the named URL argument is absent or equals one of values.
+func (t *table) matchesArgument(argument string, values ...string) bool {
 	wanted := t.arguments.Get(argument)
 	return wanted == "" || slices.Contains(values, wanted)
 }
 
-// add takes a row as pairs of key and cell, and reports whether to go on. If the row is on the
-// page, finish may add what is neither searched nor sorted by.
-func (t *table) add(h health, finish func(row), pairs ...string) bool {
+// addRow adds a row, given as alternating column keys and cells, and reports whether the caller should go
+// on. If the row ends up on the page, finish may add cells that are neither searched nor sorted by.
+func (t *table) addRow(h health, finish func(row), pairs ...string) bool {
 	if t.ctx.Err() != nil {
 		t.More = true
 		return false
 	}
-	if t.All++; !t.matches(pairs) {
+	if t.All++; !t.matchesSearch(pairs) {
 		return true
 	}
-	state := cell(pairs, "state")
+	state := cellByKey(pairs, "state")
 	if state != "" {
 		t.States[state]++
 	}
-	if t.state != "" && t.state != state {
+	if t.stateFilter != "" && t.stateFilter != state {
 		return true
 	}
 	t.Total++
-	// Most rows are dropped here. The copy into t.next keeps their cells off the heap.
-	t.next = append(t.next[:0], pairs...)
-	e := entry{health: h, number: t.Total, key: cell(t.next, t.sort), pairs: t.next, finish: finish}
-	if t.last != nil && t.compare(e, *t.last) > 0 {
+	// Most rows are not on the requested page. Copying their cells into the reused t.scratchRow saves
+	// an allocation for each.
+	t.scratchRow = append(t.scratchRow[:0], pairs...)
+	e := candidateRow{health: h, sequence: t.Total, sortKey: cellByKey(t.scratchRow, t.sortColumn), keysAndCells: t.scratchRow, addExtraCells: finish}
+	if t.cutoffRow != nil && t.compare(e, *t.cutoffRow) > 0 {
 		return true
 	}
-	e.pairs = slices.Clone(t.next)
-	t.kept = append(t.kept, e)
-	if wanted := t.Page * pageRows; len(t.kept) == 2*wanted {
-		slices.SortFunc(t.kept, t.compare)
-		t.kept, t.last = t.kept[:wanted], new(t.kept[wanted-1])
+	e.keysAndCells = slices.Clone(t.scratchRow)
+	t.candidates = append(t.candidates, e)
+	if wanted := t.Page * pageRows; len(t.candidates) == 2*wanted {
+		slices.SortFunc(t.candidates, t.compare)
+		t.candidates, t.cutoffRow = t.candidates[:wanted], new(t.candidates[wanted-1])
 	}
 	return true
 }
 
-func cell(pairs []string, key string) string {
+func cellByKey(pairs []string, key string) string {
 	for i := 0; i < len(pairs); i += 2 {
 		if pairs[i] == key {
 			return pairs[i+1]
@@ -124,8 +126,8 @@ func cell(pairs []string, key string) string {
 	return ""
 }
 
-func (t *table) matches(pairs []string) bool {
-	return !slices.ContainsFunc(t.words, func(word string) bool {
+func (t *table) matchesSearch(pairs []string) bool {
+	return !slices.ContainsFunc(t.searchWords, func(word string) bool {
 		for i := 1; i < len(pairs); i += 2 {
 			if strings.Contains(strings.ToLower(pairs[i]), word) {
 				return false
@@ -135,43 +137,43 @@ func (t *table) matches(pairs []string) bool {
 	})
 }
 
-// compare is a total order, so that no row is on two pages.
-func (t *table) compare(a, b entry) int {
-	order := natural(a.key, b.key)
-	if t.sort == "" || t.sort == "state" {
+// compare orders two rows. The order is total, so that no row is on two pages.
+func (t *table) compare(a, b candidateRow) int {
+	order := naturalCompare(a.sortKey, b.sortKey)
+	if t.sortColumn == "" || t.sortColumn == "state" {
 		order = cmp.Or(b.health-a.health, order)
 	}
 	if t.descending {
 		order = -order
 	}
-	for i := 1; order == 0 && !t.asAdded && i < len(a.pairs); i += 2 {
-		order = natural(a.pairs[i], b.pairs[i])
+	for i := 1; order == 0 && !t.keepsInsertionOrder && i < len(a.keysAndCells); i += 2 {
+		order = naturalCompare(a.keysAndCells[i], b.keysAndCells[i])
 	}
-	return cmp.Or(order, a.number-b.number)
+	return cmp.Or(order, a.sequence-b.sequence)
 }
 
-// close makes the page that was asked for, or the last one if there are fewer.
-func (t *table) close() {
-	slices.SortFunc(t.kept, t.compare)
+// buildPage fills Rows with the requested page, or with the last page if the requested one is past the end.
+func (t *table) buildPage() {
+	slices.SortFunc(t.candidates, t.compare)
 	t.Pages = min(max((t.Total+pageRows-1)/pageRows, 1), maxPages)
 	t.Page = min(t.Page, t.Pages)
 	var details []string
-	for _, e := range t.kept[(t.Page-1)*pageRows : min(t.Page*pageRows, len(t.kept))] {
+	for _, e := range t.candidates[(t.Page-1)*pageRows : min(t.Page*pageRows, len(t.candidates))] {
 		cells := row{}
-		for pair := range slices.Chunk(e.pairs, 2) {
+		for pair := range slices.Chunk(e.keysAndCells, 2) {
 			cells[pair[0]] = pair[1]
 		}
-		if e.finish != nil {
-			e.finish(cells)
+		if e.addExtraCells != nil {
+			e.addExtraCells(cells)
 		}
-		t.Rows, details = append(t.Rows, cells), append(details, cell(e.pairs, "detail"))
+		t.Rows, details = append(t.Rows, cells), append(details, cellByKey(e.keysAndCells, "detail"))
 	}
 	t.Mentions = mentionsIn(t.view, details)
 }
 
-// natural orders texts as people do: "node-2" before "node-10", and "a" before "B". Only equal
+// naturalCompare orders texts as people do: "node-2" before "node-10", and "a" before "B". Only equal
 // texts compare as equal.
-func natural(a, b string) int {
+func naturalCompare(a, b string) int {
 	if a == b {
 		return 0
 	}

@@ -18,7 +18,7 @@ func TestNaturalOrder(t *testing.T) {
 	}
 	for i, a := range ordered {
 		for j, b := range ordered {
-			if got := natural(a, b); (got < 0) != (i < j) || (got == 0) != (i == j) {
+			if got := naturalCompare(a, b); (got < 0) != (i < j) || (got == 0) != (i == j) {
 				t.Errorf("natural(%q, %q) = %d", a, b, got)
 			}
 		}
@@ -33,12 +33,12 @@ func TestPagesHoldEveryRowOnceAndInOrder(t *testing.T) {
 		for page := 1; page <= (count+pageRows-1)/pageRows; page++ {
 			table := newTable(t.Context(), &fsm.View{}, url.Values{"sort": {sort}, "page": {strconv.Itoa(page)}})
 			for _, n := range numbers {
-				table.add(n%2, nil, "node", fmt.Sprint("node-", n))
-				if len(table.kept) > 2*page*pageRows {
-					t.Fatalf("page %d keeps %d rows", page, len(table.kept))
+				table.addRow(n%2, nil, "node", fmt.Sprint("node-", n))
+				if len(table.candidates) > 2*page*pageRows {
+					t.Fatalf("page %d keeps %d rows", page, len(table.candidates))
 				}
 			}
-			table.close()
+			table.buildPage()
 			for _, r := range table.Rows {
 				got = append(got, fmt.Sprint(r["node"]))
 			}
@@ -57,11 +57,11 @@ func TestTableEndsWithItsTimeAndItsDepth(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	table := newTable(ctx, &fsm.View{}, url.Values{"page": {"1000000"}})
 	for n := range 30_000 {
-		table.add(good, nil, "node", strconv.Itoa(n))
+		table.addRow(good, nil, "node", strconv.Itoa(n))
 	}
 	cancel()
-	goesOn := table.add(good, nil, "node", "late")
-	table.close()
+	goesOn := table.addRow(good, nil, "node", "late")
+	table.buildPage()
 	if got := fmt.Sprint(goesOn, table.More, table.Total, table.Pages, table.Rows[pageRows-1]); got != "false true 30000 200 map[node:9999]" {
 		t.Error(got)
 	}
@@ -83,10 +83,10 @@ func BenchmarkMillionRows(b *testing.B) {
 				table := newTable(b.Context(), &fsm.View{}, arguments)
 				for _, node := range nodes {
 					for _, name := range names {
-						table.add(good, nil, "name", name, "node", node, "group", "group-1", "to", "group-2", "state", "APPLIED", "detail", "")
+						table.addRow(good, nil, "name", name, "node", node, "group", "group-1", "to", "group-2", "state", "APPLIED", "detail", "")
 					}
 				}
-				table.close()
+				table.buildPage()
 			}
 		})
 	}

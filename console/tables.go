@@ -12,23 +12,24 @@ import (
 
 // The tables of this file list groups, nodes, links and segments.
 
-// maxListed bounds a list within one cell.
+// maxListed bounds the number of items listed in one cell.
 const maxListed = 8
 
-func listed(items []string) []string { return items[:min(len(items), maxListed)] }
+func truncateToMaxListed(items []string) []string { return items[:min(len(items), maxListed)] }
 
-// tinted gives a row the colour of its diagnosis, since a node that is connected can still lose messages.
-func tinted(h health) func(row) { return func(r row) { r["health"] = h } }
+// healthCellSetter returns a function that adds the colour h to a row. The row's state does not imply
+// its colour, since a connected node can still lose messages.
+func healthCellSetter(h health) func(row) { return func(r row) { r["health"] = h } }
 
-// tally counts what a group has beside its nodes.
-type tally struct{ links, applied, names int }
+// groupCounts counts a group's wanted links, applied links and names.
+type groupCounts struct{ links, applied, names int }
 
-// tallies has every group that has a node, or that the topology links.
-func tallies(view *fsm.View) map[string]*tally {
-	all := map[string]*tally{}
-	of := func(group string) *tally {
+// countsByGroup returns the counts of every group that has a node or that the topology links.
+func countsByGroup(view *fsm.View) map[string]*groupCounts {
+	all := map[string]*groupCounts{}
+	of := func(group string) *groupCounts {
 		if all[group] == nil {
-			all[group] = &tally{}
+			all[group] = &groupCounts{}
 		}
 		return all[group]
 	}
@@ -36,8 +37,8 @@ func tallies(view *fsm.View) map[string]*tally {
 		of(record.Name)
 	}
 	for a, b := range view.WantedPairs() {
-		for _, count := range []*tally{of(a), of(b)} {
-			if count.links++; applied(view, a, b) {
+		for _, count := range []*groupCounts{of(a), of(b)} {
+			if count.links++; isLinkApplied(view, a, b) {
 				count.applied++
 			}
 		}
@@ -51,13 +52,13 @@ func tallies(view *fsm.View) map[string]*tally {
 	return all
 }
 
-func applied(view *fsm.View, a, b string) bool {
+func isLinkApplied(view *fsm.View, a, b string) bool {
 	link, ok := view.LinkBetween(a, b)
 	return ok && link.Status == fsm.LinkApplied
 }
 
-// segment returns the segment that the arguments ask for, and whether they ask for one.
-func (t *table) segment() (segment fsm.SegmentInfo, asked bool) {
+// requestedSegment returns the segment that the URL arguments name, and whether they name one.
+func (t *table) requestedSegment() (segment fsm.SegmentInfo, asked bool) {
 	name := t.arguments.Get("segment")
 	if name == "" {
 		return segment, false
@@ -69,24 +70,24 @@ func (t *table) segment() (segment fsm.SegmentInfo, asked bool) {
 	return segment, true
 }
 
-func (t *table) groups() {
-	segment, asked := t.segment()
-	for name, count := range tallies(t.view) {
+func (t *table) addGroupRows() {
+	segment, asked := t.requestedSegment()
+	for name, count := range countsByGroup(t.view) {
 		if _, found := slices.BinarySearch(segment.Groups, name); asked && !found {
 			continue
 		}
-		g := newGroup(t.diagnosis, name)
+		g := newGroupSummary(t.diagnosis, name)
 		finish := func(r row) { r["connected"], r["applied"] = g.Connected, count.applied }
-		if !t.add(g.Health, finish, "group", name, "state", g.state(),
+		if !t.addRow(g.Health, finish, "group", name, "state", g.healthLabel(),
 			"nodes", strconv.Itoa(g.Nodes), "links", strconv.Itoa(count.links), "names", strconv.Itoa(count.names)) {
 			return
 		}
 	}
 }
 
-func (t *table) nodes() {
+func (t *table) addNodeRows() {
 	for node := range t.view.Nodes() {
-		if !t.passes("group", node.Group) {
+		if !t.matchesArgument("group", node.Group) {
 			continue
 		}
 		session, _ := node.CommandSession()
@@ -107,7 +108,7 @@ func (t *table) nodes() {
 		if node.Drained() {
 			mark = strings.TrimPrefix(mark+", drained", ", ")
 		}
-		if !t.add(h, tinted(h), "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
+		if !t.addRow(h, healthCellSetter(h), "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
 			"sidecar", t.diagnosis.sidecarVersion(node),
 			"links", strconv.Itoa(links), "names", strconv.Itoa(names),
 			"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint) {
@@ -116,17 +117,17 @@ func (t *table) nodes() {
 	}
 }
 
-// links has a row for each pair of groups that has a link, or should have one.
-func (t *table) links() {
-	for a, b := range t.pairs() {
-		if !t.passes("group", a, b) {
+// addLinkRows adds a row for each pair of groups that has a link, or should have one.
+func (t *table) addLinkRows() {
+	for a, b := range t.requestedPairs() {
+		if !t.matchesArgument("group", a, b) {
 			continue
 		}
-		// The group that is asked for comes first, so that its rows are in the order of the others.
-		if natural(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
+		// The requested group goes into the first column, so that the rows are sorted by the other group.
+		if naturalCompare(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
 			a, b = b, a
 		}
-		link, state := &fsm.Link{}, "PENDING" // The terminal calls a pair without a link so.
+		link, state := &fsm.Link{}, "PENDING" // The CLI also shows a pair without a link as PENDING.
 		if live, ok := t.view.LinkBetween(a, b); ok {
 			link, state = live, live.Status.String()
 		}
@@ -135,19 +136,20 @@ func (t *table) links() {
 			detail = worst.Cause
 		}
 		finish := func(r row) { r["health"], r["traffic"] = h, t.diagnosis.trafficBetween(a, b) }
-		order := "" // Nobody sees this cell, so it is there only when the order needs it.
-		if t.sort == "traffic" {
-			order = trafficOrder(t.diagnosis.trafficBetween(a, b))
+		order := "" // This hidden cell is filled only to sort by traffic.
+		if t.sortColumn == "traffic" {
+			order = trafficSortKey(t.diagnosis.trafficBetween(a, b))
 		}
-		if !t.add(h, finish, "a", a, "b", b, "state", state, "source", link.SourceNode, "dest", link.DestNode,
+		if !t.addRow(h, finish, "a", a, "b", b, "state", state, "source", link.SourceNode, "dest", link.DestNode,
 			"detail", detail, "id", link.ID, "traffic", order) {
 			return
 		}
 	}
 }
 
-// pairs yields the pairs of the node or the segment that is asked for, or else all.
-func (t *table) pairs() iter.Seq2[string, string] {
+// requestedPairs yields the pairs of linked groups for the node or segment that the URL arguments name.
+// Without such an argument it yields all pairs that the topology links.
+func (t *table) requestedPairs() iter.Seq2[string, string] {
 	edges := func(pairs [][2]string) iter.Seq2[string, string] {
 		return func(yield func(string, string) bool) {
 			for _, pair := range pairs {
@@ -157,7 +159,7 @@ func (t *table) pairs() iter.Seq2[string, string] {
 			}
 		}
 	}
-	if segment, asked := t.segment(); asked {
+	if segment, asked := t.requestedSegment(); asked {
 		return edges(segment.Edges)
 	}
 	id := t.arguments.Get("node")
@@ -173,7 +175,7 @@ func (t *table) pairs() iter.Seq2[string, string] {
 	return edges(own)
 }
 
-func (t *table) segments() {
+func (t *table) addSegmentRows() {
 	t.Note = "Commands manage the topology."
 	if t.view.ConfigManaged() {
 		t.Note = "The fleet configuration gives the topology."
@@ -184,15 +186,15 @@ func (t *table) segments() {
 		}
 		h, working := good, 0
 		for _, edge := range segment.Edges {
-			if applied(t.view, edge[0], edge[1]) {
+			if isLinkApplied(t.view, edge[0], edge[1]) {
 				working++
 			}
-			h = max(h, colour(t.diagnosis.health().Link(edge[0], edge[1])))
+			h = max(h, healthOf(t.diagnosis.health().Link(edge[0], edge[1])))
 		}
 		finish := func(r row) {
-			r["applied"], r["members"] = working, listed(slices.SortedFunc(slices.Values(segment.Groups), natural))
+			r["applied"], r["members"] = working, truncateToMaxListed(slices.SortedFunc(slices.Values(segment.Groups), naturalCompare))
 		}
-		if !t.add(h, finish, "segment", segment.Name, "state", healthStates[h],
+		if !t.addRow(h, finish, "segment", segment.Name, "state", healthStates[h],
 			"groups", strconv.Itoa(len(segment.Groups)), "links", strconv.Itoa(len(segment.Edges))) {
 			return
 		}

@@ -7,26 +7,27 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// The words for a group that does not take its messages, for one whose messages wait for that, and for a
-// flow that could be no faster. A flow is stalled if it is a part of a stall.
+// Labels for congestion. A group is "stalled" if it does not read its messages, and "waits" if its
+// messages are queued behind such a group. One direction of a link is "stalled" if it is part of a
+// stall, and "saturated" if it carries as much as it can.
 const (
 	stalled   = "stalled"
 	waits     = "waits"
 	saturated = "saturated"
 )
 
-// flow is what passes one way in a second.
+// flow is the traffic per second in one direction of a link.
 type flow struct {
 	Messages   float32 `json:"messages"`
 	Bytes      float32 `json:"bytes"`
 	Congestion string  `json:"congestion,omitempty"`
 }
 
-// traffic is the flow from the first of two groups to the second, and the one back. Nil means unknown.
-type traffic *[2]flow
+// linkTraffic is the flow from the first of two groups to the second, and the flow back. Nil means unknown.
+type linkTraffic *[2]flow
 
-// stallsIn returns the word for each group that has a part in a stall.
-func stallsIn(report *diagnose.Report) map[string]string {
+// stallLabelsByGroup maps each group that is involved in a stall to its label, stalled or waits.
+func stallLabelsByGroup(report *diagnose.Report) map[string]string {
 	words := map[string]string{}
 	for _, f := range report.Findings {
 		if f.Reason != slimcppb.Reason_REASON_MESSAGES_STALLED {
@@ -42,7 +43,7 @@ func stallsIn(report *diagnose.Report) map[string]string {
 	return words
 }
 
-func (d *diagnosed) trafficBetween(a, b string) traffic {
+func (d *diagnosedView) trafficBetween(a, b string) linkTraffic {
 	link, ok := d.LinkBetween(a, b)
 	if !ok {
 		return nil
@@ -58,11 +59,11 @@ func (d *diagnosed) trafficBetween(a, b string) traffic {
 	return &[2]flow{there, back}
 }
 
-func (d *diagnosed) flowTo(receiver string, counted *slimcppb.Flow) flow {
+func (d *diagnosedView) flowTo(receiver string, counted *slimcppb.Flow) flow {
 	f := flow{Messages: counted.GetMessagesPerSecond(), Bytes: counted.GetBytesPerSecond()}
 	switch congestion := counted.GetCongestion(); {
 	case congestion == slimcppb.Congestion_CONGESTION_NONE:
-	case congestion == slimcppb.Congestion_CONGESTION_SATURATED && d.stalls()[receiver] != stalled:
+	case congestion == slimcppb.Congestion_CONGESTION_SATURATED && d.stallLabelByGroup()[receiver] != stalled:
 		f.Congestion = saturated
 	default:
 		f.Congestion = stalled
@@ -70,8 +71,9 @@ func (d *diagnosed) flowTo(receiver string, counted *slimcppb.Flow) flow {
 	return f
 }
 
-// trafficOrder is the cell by which a table sorts links. Unknown traffic comes before none.
-func trafficOrder(t traffic) string {
+// trafficSortKey returns the cell by which a table sorts links by traffic. Unknown traffic sorts before
+// zero traffic.
+func trafficSortKey(t linkTraffic) string {
 	if t == nil {
 		return ""
 	}

@@ -14,33 +14,34 @@ import (
 )
 
 const (
-	// greetingTime and greetingBytes bound the opening of a link between two processes.
-	greetingTime  = 10 * time.Second
-	greetingBytes = 16 << 10
+	// handshakeTimeout and maxHandshakeBytes bound the handshake of a link between two processes.
+	handshakeTimeout  = 10 * time.Second
+	maxHandshakeBytes = 16 << 10
 )
 
-// bridge lets nodes of several processes link with each other. Each process has a Unix socket
-// in one folder, and each link is a connection that lasts as long. It carries no messages.
+// bridge lets nodes of several processes link with each other. Each process has a Unix socket in a
+// shared folder. A link is a connection to such a socket, open for as long as the link lives. It
+// carries no messages.
 type bridge struct {
-	network *Network
-	socket  string
+	network    *Network
+	socketPath string
 }
 
-// greeting opens a link. The answer has Node only.
-type greeting struct {
+// bridgeHandshake is the message that opens a link between processes. The reply sets only Node.
+type bridgeHandshake struct {
 	Node, Address, LinkID string
 	TLS                   bool
 }
 
-// Bridge joins the network with those of other processes that name the same folder. A group
-// must be in one process, and a Matrix does not follow a link to another one. Call it before any
-// node starts, and close the result at the end.
+// Bridge connects the network with the networks of other processes that use the same folder. All nodes
+// of a group must be in one process, and a Matrix does not follow a link to another process. Call
+// Bridge before any node starts, and close the result at the end.
 func (w *Network) Bridge(folder string) (io.Closer, error) {
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
-	b := &bridge{network: w, socket: filepath.Join(folder, uuid.NewString()[:8]+".bridge")}
-	listener, err := net.Listen("unix", b.socket)
+	b := &bridge{network: w, socketPath: filepath.Join(folder, uuid.NewString()[:8]+".bridge")}
+	listener, err := net.Listen("unix", b.socketPath)
 	if err != nil {
 		return nil, fmt.Errorf("bridge: %w", err)
 	}
@@ -57,21 +58,21 @@ func (w *Network) Bridge(folder string) (io.Closer, error) {
 	return listener, nil
 }
 
-// dial asks each other process for the endpoint, and reports whether one has it.
+// dial offers a link to each other process, and reports whether one of them has the endpoint and accepted it.
 func (b *bridge) dial(ctx context.Context, source *memoryDatapath, config ClientConfig) bool {
-	entries, _ := os.ReadDir(filepath.Dir(b.socket)) // without the folder nobody is reached
+	entries, _ := os.ReadDir(filepath.Dir(b.socketPath)) // without the folder no process is reached
 	for _, entry := range entries {
-		socket := filepath.Join(filepath.Dir(b.socket), entry.Name())
-		if socket == b.socket || filepath.Ext(socket) != filepath.Ext(b.socket) {
+		socket := filepath.Join(filepath.Dir(b.socketPath), entry.Name())
+		if socket == b.socketPath || filepath.Ext(socket) != filepath.Ext(b.socketPath) {
 			continue
 		}
-		conn, err := (&net.Dialer{Timeout: greetingTime}).DialContext(ctx, "unix", socket)
+		conn, err := (&net.Dialer{Timeout: handshakeTimeout}).DialContext(ctx, "unix", socket)
 		if err != nil {
 			continue
 		}
-		_ = json.NewEncoder(conn).Encode(greeting{source.id, config.address(), config.LinkID, config.tls()}) // the read fails too
-		answer, err := readGreeting(conn)
-		if err == nil && b.attach(source, conn, Connection{Type: remote, Direction: outgoing, LinkID: config.LinkID, Peer: answer.Node, Config: source.network.describe(config)}) {
+		_ = json.NewEncoder(conn).Encode(bridgeHandshake{source.id, config.address(), config.LinkID, config.usesTLS()}) // if this fails, the read below fails too
+		answer, err := readHandshake(conn)
+		if err == nil && b.addBridgedConn(source, conn, Connection{Type: remote, Direction: outgoing, LinkID: config.LinkID, Peer: answer.Node, Config: source.network.listedConfigData(config)}) {
 			return true
 		}
 		_ = conn.Close()
@@ -79,43 +80,44 @@ func (b *bridge) dial(ctx context.Context, source *memoryDatapath, config Client
 	return false
 }
 
-// accept reports whether a node of this process takes a link.
+// accept handles a link request from another process, and reports whether a node of this process accepted it.
 func (b *bridge) accept(conn net.Conn) bool {
-	asked, err := readGreeting(conn)
+	asked, err := readHandshake(conn)
 	if err != nil {
 		return false
 	}
 	b.network.mu.RLock()
-	target := b.network.listeners[asked.Address]
-	listens := target != nil && !target.refusing && target.external == asked.Address && target.tls == asked.TLS
+	target := b.network.listenerByAddr[asked.Address]
+	listens := target != nil && !target.refusesConnections && target.externalAddr == asked.Address && target.tls == asked.TLS
 	b.network.mu.RUnlock()
 	return listens &&
-		b.attach(target, conn, Connection{Type: remote, Direction: incoming, LinkID: asked.LinkID, Peer: asked.Node, Config: "{}"}) &&
-		json.NewEncoder(conn).Encode(greeting{Node: target.id}) == nil
+		b.addBridgedConn(target, conn, Connection{Type: remote, Direction: incoming, LinkID: asked.LinkID, Peer: asked.Node, Config: "{}"}) &&
+		json.NewEncoder(conn).Encode(bridgeHandshake{Node: target.id}) == nil
 }
 
-func readGreeting(conn net.Conn) (read greeting, err error) {
-	defer time.AfterFunc(greetingTime, func() { _ = conn.Close() }).Stop()
-	err = json.NewDecoder(io.LimitReader(conn, greetingBytes)).Decode(&read)
+func readHandshake(conn net.Conn) (read bridgeHandshake, err error) {
+	defer time.AfterFunc(handshakeTimeout, func() { _ = conn.Close() }).Stop()
+	err = json.NewDecoder(io.LimitReader(conn, maxHandshakeBytes)).Decode(&read)
 	return read, err
 }
 
-// attach gives a running node its end of a link, until the connection ends.
-func (b *bridge) attach(d *memoryDatapath, conn net.Conn, view Connection) bool {
+// addBridgedConn adds to a running node its end of a link to another process, and removes that end when
+// conn closes. It returns false if the node is stopped.
+func (b *bridge) addBridgedConn(d *memoryDatapath, conn net.Conn, view Connection) bool {
 	w := b.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !d.running {
 		return false
 	}
-	p := d.addPort(view)
-	p.wire = conn
+	p := d.addConn(view)
+	p.bridgeConn = conn
 	d.observer.LinkNegotiated(view.LinkID)
 	go func() {
 		_, _ = io.Copy(io.Discard, conn)
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.close(p)
+		w.closeConn(p)
 	}()
 	return true
 }

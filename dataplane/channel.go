@@ -16,28 +16,28 @@ import (
 // registrationTimeout bounds the wait for a RegisterNodeResponse.
 const registrationTimeout = 10 * time.Second
 
-// channel is a controller's side of one control plane: the stream that there is
-// now, and the next one when it ends.
-type channel struct {
-	c      *controller
-	server Server
+// controlClient connects a node's controller to one control plane. It runs one stream at a time, and
+// opens the next when that ends.
+type controlClient struct {
+	controller *controller
+	server     Server
 
-	connected   chan struct{} // closed when the first stream stands
-	failedStart chan struct{} // closed when that will never be
+	connected   chan struct{} // closed when the first stream is open
+	failedStart chan struct{} // closed if the first stream fails to open
 	done        chan struct{} // closed when run has returned
-	// deregistered is closed by a DeregisterNodeResponse.
-	deregistered chan struct{}
-	began, left  sync.Once
+	// deregistered is closed when a successful DeregisterNodeResponse arrives.
+	deregistered                    chan struct{}
+	connectedOnce, deregisteredOnce sync.Once
 
 	// The controller's mu guards the following.
-	phase   Phase
-	failure error
-	session *session // nil: no stream
+	phase     Phase
+	gaveUpErr error
+	stream    *controlStream // nil: no stream
 }
 
-func newChannel(c *controller, server Server) *channel {
-	return &channel{
-		c:            c,
+func newControlClient(c *controller, server Server) *controlClient {
+	return &controlClient{
+		controller:   c,
 		server:       server,
 		connected:    make(chan struct{}),
 		failedStart:  make(chan struct{}),
@@ -47,39 +47,39 @@ func newChannel(c *controller, server Server) *channel {
 	}
 }
 
-// run connects, registers and obeys until the process ends or the node gives this
-// control plane up.
-func (ch *channel) run() {
+// run connects, registers and executes commands until the process ends or the node gives up on this
+// control plane.
+func (ch *controlClient) run() {
 	defer close(ch.done)
-	defer ch.closeSession()
-	for first := true; ch.c.ctx.Err() == nil; first = false {
-		err := ch.live(first)
+	defer ch.closeStream()
+	for first := true; ch.controller.ctx.Err() == nil; first = false {
+		err := ch.runStream(first)
 		switch {
-		case ch.c.ctx.Err() != nil, ch.c.stopping.Load(), ch.c.isLeaving(): // a leaving node does not reconnect
+		case ch.controller.ctx.Err() != nil, ch.controller.stopping.Load(), ch.controller.isDeregistering(): // a leaving node does not reconnect
 			return
 		case err == nil:
 			continue // real nodes reconnect at once, without any back-off
-		case !ch.c.node.options.ReconnectForever || errors.Is(err, ErrPanicked):
+		case !ch.controller.node.options.ReconnectForever || errors.Is(err, ErrPanicked):
 			ch.setPhase(Lost, err)
-			ch.c.node.logger.Warn("gave up on the control plane", "error", err)
+			ch.controller.node.logger.Warn("gave up on the control plane", "error", err)
 			if errors.Is(err, ErrStart) {
 				close(ch.failedStart)
 			}
-			ch.linger(errors.Is(err, ErrPanicked))
+			ch.idleAfterGivingUp(errors.Is(err, ErrPanicked))
 			return
 		}
-		ch.closeSession()
-		if pause, _ := (Backoff{}).wait(2); !sleep.For(ch.c.ctx, pause) {
+		ch.closeStream()
+		if pause, _ := (Backoff{}).delayBefore(2); !sleep.For(ch.controller.ctx, pause) {
 			return
 		}
 	}
 }
 
-// live is one stream from dialling to its end. It returns nil if the stream
-// ended after the registration, and otherwise what makes a real node give up.
-func (ch *channel) live(first bool) error {
+// runStream runs one stream from the dial to its end. It returns nil if the stream ended after the
+// registration, and otherwise the error on which a real node gives up.
+func (ch *controlClient) runStream(first bool) error {
 	ch.setPhase(Connecting, nil)
-	ch.c.dropOutgoing()
+	ch.controller.dropOutgoingLinks()
 	kind := ErrReconnect
 	if first {
 		kind = ErrStart
@@ -88,29 +88,29 @@ func (ch *channel) live(first bool) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", kind, err)
 	}
-	ch.began.Do(func() { close(ch.connected) })
+	ch.connectedOnce.Do(func() { close(ch.connected) })
 	ch.setPhase(Joining, nil)
 	response, err := ch.register(s)
 	if err != nil {
 		return err
 	}
-	ch.c.node.logger.Debug("registered")
+	ch.controller.node.logger.Debug("registered")
 	ch.setPhase(Registered, nil)
-	if err := ch.c.adopt(s, response); err != nil {
+	if err := ch.controller.applyRegistrationState(s, response); err != nil {
 		return err
 	}
-	ch.c.replay(s)
+	ch.controller.announceAllNames(s)
 	if err := ch.serve(s); err != nil {
 		return err
 	}
-	ch.closeSession()
+	ch.closeStream()
 	return nil
 }
 
-// register sends the registration and what was queued, and waits for the answer.
-// Everything else that comes before it is skipped, without an acknowledgement.
-func (ch *channel) register(s *session) (*controllerpb.RegisterNodeResponse, error) {
-	ch.openSession(s, ch.c.registration())
+// register sends the registration and the queued notices (claims, announcements and withdrawals), and
+// waits for the response. Any other message that arrives first is skipped, without an acknowledgement.
+func (ch *controlClient) register(s *controlStream) (*controllerpb.RegisterNodeResponse, error) {
+	ch.useStream(s, ch.controller.registrationRequest())
 	timeout := time.NewTimer(registrationTimeout)
 	defer timeout.Stop()
 	for {
@@ -129,27 +129,27 @@ func (ch *channel) register(s *session) (*controllerpb.RegisterNodeResponse, err
 			return response, nil
 		case <-timeout.C:
 			return nil, fmt.Errorf("%w: timed out", ErrHandshake)
-		case <-ch.c.ctx.Done():
-			return nil, ch.c.ctx.Err()
+		case <-ch.controller.ctx.Done():
+			return nil, ch.controller.ctx.Err()
 		}
 	}
 }
 
-// serve handles one message at a time until the stream ends. While it handles
-// one it neither reads nor notices the end of the stream.
-func (ch *channel) serve(s *session) error {
-	stall, ctx := &ch.c.node.stall, ch.c.ctx
+// serve handles the control plane's messages, one at a time, until the stream ends. While it handles a
+// message it neither reads nor notices the end of the stream.
+func (ch *controlClient) serve(s *controlStream) error {
+	stall, ctx := &ch.controller.node.commandGate, ch.controller.ctx
 	for {
-		if stall.pass(ctx) != nil {
+		if stall.waitOpen(ctx) != nil {
 			return nil
 		}
 		select {
 		case got := <-s.incoming:
 			if got.err != nil {
-				ch.c.node.logger.Debug("control stream ended", "error", got.err)
+				ch.controller.node.logger.Debug("control stream ended", "error", got.err)
 				return nil
 			}
-			if stall.pass(ctx) != nil {
+			if stall.waitOpen(ctx) != nil {
 				return nil
 			}
 			if err := ch.handle(s, got.message); err != nil {
@@ -161,74 +161,75 @@ func (ch *channel) serve(s *session) error {
 	}
 }
 
-func (ch *channel) handle(s *session, message *controllerpb.ControlMessage) error {
+func (ch *controlClient) handle(s *controlStream, message *controllerpb.ControlMessage) error {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommand:
-		return ch.c.obey(s, message.GetMessageId(), payload.ConfigCommand)
+		return ch.controller.executeCommand(s, message.GetMessageId(), payload.ConfigCommand)
 	case *controllerpb.ControlMessage_ConnectionListRequest:
-		ch.c.listConnections(s, message.GetMessageId())
+		ch.controller.listConnections(s, message.GetMessageId())
 	case *controllerpb.ControlMessage_RouteListRequest:
-		ch.c.listRoutes(s, message.GetMessageId())
+		ch.controller.listRoutes(s, message.GetMessageId())
 	case *controllerpb.ControlMessage_DeregisterNodeResponse:
-		if payload.DeregisterNodeResponse.GetSuccess() && ch.c.isLeaving() {
-			ch.left.Do(func() { close(ch.deregistered) })
+		if payload.DeregisterNodeResponse.GetSuccess() && ch.controller.isDeregistering() {
+			ch.deregisteredOnce.Do(func() { close(ch.deregistered) })
 		}
 	}
-	return nil // everything else means nothing to a node
+	return nil // a node ignores all other messages
 }
 
-// linger is what is left of a channel that was given up: it keeps an open stream,
-// goes on announcing on it and answers nothing. A dead control task does not even
-// see the stream's end.
-func (ch *channel) linger(panicked bool) {
-	s := ch.currentSession()
+// idleAfterGivingUp blocks until the node's process ends, after the node has given up on this control
+// plane. An open stream stays open and still carries announcements, but no request is answered. After a
+// simulated panic the node does not even notice the stream's end.
+func (ch *controlClient) idleAfterGivingUp(panicked bool) {
+	s := ch.currentStream()
 	for s != nil && !panicked {
 		select {
 		case got := <-s.incoming:
 			if got.err != nil {
-				ch.closeSession()
+				ch.closeStream()
 				s = nil
 			}
-		case <-ch.c.ctx.Done():
+		case <-ch.controller.ctx.Done():
 			return
 		}
 	}
-	<-ch.c.ctx.Done()
+	<-ch.controller.ctx.Done()
 }
 
-func (ch *channel) setPhase(phase Phase, failure error) {
-	ch.c.mu.Lock()
-	defer ch.c.mu.Unlock()
-	ch.phase, ch.failure = phase, failure
-	close(ch.c.changed)
-	ch.c.changed = make(chan struct{})
+func (ch *controlClient) setPhase(phase Phase, failure error) {
+	ch.controller.mu.Lock()
+	defer ch.controller.mu.Unlock()
+	ch.phase, ch.gaveUpErr = phase, failure
+	close(ch.controller.phaseChanged)
+	ch.controller.phaseChanged = make(chan struct{})
 }
 
-// sayGoodbye sends a deregistration.
-func (ch *channel) sayGoodbye() error {
-	ch.c.mu.Lock()
-	s, phase := ch.session, ch.phase
-	ch.c.mu.Unlock()
+// sendDeregistration sends a DeregisterNodeRequest. It returns ErrStreamEnded unless the node is
+// registered with this control plane.
+func (ch *controlClient) sendDeregistration() error {
+	ch.controller.mu.Lock()
+	s, phase := ch.stream, ch.phase
+	ch.controller.mu.Unlock()
 	if s == nil || phase != Registered {
 		return ErrStreamEnded
 	}
 	s.send(&controllerpb.ControlMessage{
 		MessageId: uuid.NewString(),
 		Payload: &controllerpb.ControlMessage_DeregisterNodeRequest{DeregisterNodeRequest: &controllerpb.DeregisterNodeRequest{
-			Node: &controllerpb.Node{Id: ch.c.node.options.ID},
+			Node: &controllerpb.Node{Id: ch.controller.node.options.ID},
 		}},
 	})
 	return nil
 }
 
-// awaitGoodbye waits for the answer to a deregistration.
-func (ch *channel) awaitGoodbye(ctx context.Context) error {
+// awaitDeregistration waits for the response to a deregistration.
+func (ch *controlClient) awaitDeregistration(ctx context.Context) error {
 	select {
 	case <-ch.deregistered:
 		return nil
 	case <-ch.done:
 		select {
-		case <-ch.deregistered: // the answer was the stream's last word
+		case <-ch.deregistered: // the response was the stream's last message
 			return nil
 		default:
 			return ErrStreamEnded

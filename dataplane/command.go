@@ -15,17 +15,18 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Nodes take turns with commands of more than manyRoutes. Hundreds that competed for the
-// network's lock at each route would all answer late.
+// Only one simulated node at a time applies a delta that sets more than manyRoutes routes, unless the
+// node has to wait for its datapath or its peers. If hundreds of nodes competed for the network's lock
+// at each route, all would answer late.
 const manyRoutes = 100
 
-// obey carries out a command and acknowledges each of its items. The error is
-// ErrPanicked or the end of the process.
-func (c *controller) obey(s *session, messageID string, command *controllerpb.ConfigurationCommand) error {
+// executeCommand carries out a command and acknowledges each of its items. It returns ErrPanicked, or
+// the context's error if the process has ended.
+func (c *controller) executeCommand(s *controlStream, messageID string, command *controllerpb.ConfigurationCommand) error {
 	ack := &controllerpb.ConfigurationCommandAck{OriginalMessageId: messageID}
-	apply := c.applyIncrement
+	apply := c.applyDelta
 	if command.GetReconcile() {
-		apply = c.applyState
+		apply = c.applyFullState
 	}
 	if err := apply(command, ack); err != nil {
 		return err
@@ -40,8 +41,9 @@ func (c *controller) obey(s *session, messageID string, command *controllerpb.Co
 	return nil
 }
 
-// applyIncrement carries out the four sections in their fixed order.
-func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, ack *controllerpb.ConfigurationCommandAck) error {
+// applyDelta applies a command that is not a full state. In this order, it deletes links, creates
+// links, sets routes and deletes routes.
+func (c *controller) applyDelta(command *controllerpb.ConfigurationCommand, ack *controllerpb.ConfigurationCommandAck) error {
 	for _, linkID := range command.GetConnectionsToDelete() {
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(linkID, c.deleteLink(linkID)))
 	}
@@ -49,10 +51,10 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 		err := c.createLink(connection)
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(connection.GetLinkId(), err))
 	}
-	if len(command.GetRoutesToSet()) > manyRoutes && c.node.datapathHeld.open() && c.peerRoundTrip() == 0 {
-		turn := c.node.datapath.network.turn
-		turn <- struct{}{}
-		defer func() { <-turn }()
+	if len(command.GetRoutesToSet()) > manyRoutes && c.node.datapathGate.isOpen() && c.peerRoundTrip() == 0 {
+		semaphore := c.node.datapath.network.manyRoutesSemaphore
+		semaphore <- struct{}{}
+		defer func() { <-semaphore }()
 	}
 	if err := c.changeRoutes(command.GetRoutesToSet(), c.subscribe, ack); err != nil {
 		return err
@@ -60,7 +62,8 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 	return cmp.Or(c.changeRoutes(command.GetRoutesToDelete(), c.unsubscribe, ack), c.ctx.Err())
 }
 
-// changeRoutes sets or deletes routes one after the other. The error is ErrPanicked.
+// changeRoutes sets or deletes routes one after the other, and adds each result to ack. It fails only
+// with ErrPanicked, for a route with an incomplete name.
 func (c *controller) changeRoutes(routes []*controllerpb.Route, change func(time.Time, *dataplanepb.Name, uint64) error, ack *controllerpb.ConfigurationCommandAck) error {
 	for _, r := range routes {
 		connection, found := c.datapath.Lookup(r.GetLinkId())
@@ -68,10 +71,10 @@ func (c *controller) changeRoutes(routes []*controllerpb.Route, change func(time
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, linkNotFound(r)))
 			continue
 		}
-		if !complete(r.GetName()) {
+		if !isCompleteName(r.GetName()) {
 			return fmt.Errorf("%w: route without the parts of a name", ErrPanicked)
 		}
-		err := change(c.subscriptionWait(), r.GetName(), connection.ID)
+		err := change(c.subscriptionDeadline(), r.GetName(), connection.ID)
 		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, err))
 		if err == nil {
 			c.awaitPeers()
@@ -80,15 +83,15 @@ func (c *controller) changeRoutes(routes []*controllerpb.Route, change func(time
 	return nil
 }
 
-// applyState makes links and routes equal to the command, which states them all.
-func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack *controllerpb.ConfigurationCommandAck) error {
+// applyFullState makes the node's links and routes equal to those of a full state.
+func (c *controller) applyFullState(command *controllerpb.ConfigurationCommand, ack *controllerpb.ConfigurationCommandAck) error {
 	c.removeUnlistedLinks(command.GetConnectionsToCreate(), ack)
 	for _, connection := range command.GetConnectionsToCreate() {
 		if linkID := connection.GetLinkId(); linkID != "" {
 			ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(linkID, c.ensureLink(connection)))
 		}
 	}
-	wanted := make(map[route]bool)
+	wanted := make(map[routeKey]bool)
 	var set []*controllerpb.RouteAck
 	for _, r := range command.GetRoutesToSet() {
 		connection, found := c.datapath.Lookup(r.GetLinkId())
@@ -96,18 +99,18 @@ func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack 
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, ErrNoConnection))
 			continue
 		}
-		if !complete(r.GetName()) {
+		if !isCompleteName(r.GetName()) {
 			return fmt.Errorf("%w: route without the parts of a name", ErrPanicked)
 		}
-		key := route{identityOf(r.GetName()), connection.ID}
+		key := routeKey{identityOf(r.GetName()), connection.ID}
 		if wanted[key] {
-			continue // two of the same are one, with one acknowledgement
+			continue // a repeated route is set and acknowledged once
 		}
 		wanted[key] = true
 		set = append(set, &controllerpb.RouteAck{Route: r})
 	}
-	c.countRemovedByDial(command, c.removeUnlistedRoutes(wanted, ack))
-	wait, added := c.subscriptionWait(), false // all wait at the same time
+	c.countRoutesRemovedByDial(command, c.removeUnlistedRoutes(wanted, ack))
+	deadline, added := c.subscriptionDeadline(), false // one deadline for all routes: they wait concurrently
 	for _, pending := range set {
 		connection, found := c.datapath.Lookup(pending.GetRoute().GetLinkId())
 		if !found {
@@ -115,8 +118,8 @@ func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack 
 			continue
 		}
 		var err error
-		if !c.isTracked(pending.GetRoute().GetName(), connection.ID) {
-			err, added = c.subscribe(wait, pending.GetRoute().GetName(), connection.ID), true
+		if !c.isRouteTracked(pending.GetRoute().GetName(), connection.ID) {
+			err, added = c.subscribe(deadline, pending.GetRoute().GetName(), connection.ID), true
 		}
 		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(pending.GetRoute(), err))
 	}
@@ -136,32 +139,33 @@ func (c *controller) removeUnlistedLinks(listed []*controllerpb.Connection, ack 
 		if connection.Type != remote || connection.Direction != outgoing || connection.LinkID == "" || keep[connection.LinkID] {
 			continue
 		}
-		c.forget(connection.ID)
+		c.untrackConnection(connection.ID)
 		err := c.datapath.Disconnect(connection.ID)
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(connection.LinkID, err))
 	}
 }
 
-// removeUnlistedRoutes ends the routes that are tracked and not wanted. It
-// cannot see any others. The acknowledgements name no link. It returns the connection of each route that was there:
-// a pin is still tracked when its route has ended with its connection.
-func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controllerpb.ConfigurationCommandAck) (connections []uint64) {
+// removeUnlistedRoutes deletes the routes that are not in wanted. It sees only the routes that the
+// controller still tracks, and its acknowledgements name no link. It returns the connection id of each
+// deleted route that was still in the forwarding table. Not all are: a pin stays tracked after its
+// connection, and so its route, has ended.
+func (c *controller) removeUnlistedRoutes(wanted map[routeKey]bool, ack *controllerpb.ConfigurationCommandAck) (connections []uint64) {
 	c.mu.Lock()
-	stale := make(map[nameKey][]subscription)
-	for key, subscriptions := range c.tracked {
+	stale := make(map[nameKey][]trackedRoute)
+	for key, subscriptions := range c.trackedRoutes {
 		for _, s := range subscriptions {
-			if !wanted[s.route()] {
+			if !wanted[s.routeKey()] {
 				stale[key] = append(stale[key], s)
 			}
 		}
 	}
 	c.mu.Unlock()
-	wait := c.subscriptionWait() // all wait at the same time
+	deadline := c.subscriptionDeadline() // one deadline for all routes: they wait concurrently
 	for _, key := range slices.SortedFunc(maps.Keys(stale), compareKeys) {
-		slices.SortStableFunc(stale[key], func(a, b subscription) int { return cmp.Compare(a.connection, b.connection) })
+		slices.SortStableFunc(stale[key], func(a, b trackedRoute) int { return cmp.Compare(a.connection, b.connection) })
 		for _, s := range stale[key] {
 			name, connection := s.name, s.connection
-			existed, err := c.removeTracked(wait, name, connection)
+			existed, err := c.removeRouteForFullState(deadline, name, connection)
 			if existed {
 				connections = append(connections, connection)
 			}
@@ -174,29 +178,29 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 	return connections
 }
 
-// removeTracked is unsubscribe in a full state. That succeeds if the connection has ended, and goes on tracking a
-// route that it has failed to remove.
-func (c *controller) removeTracked(wait time.Time, name *dataplanepb.Name, connection uint64) (existed bool, _ error) {
-	var tracked []subscription
+// removeRouteForFullState deletes a route that a full state does not list. Unlike unsubscribe, it also
+// succeeds if the route's connection has ended, and it keeps tracking a route that it failed to remove.
+func (c *controller) removeRouteForFullState(deadline time.Time, name *dataplanepb.Name, connection uint64) (existed bool, _ error) {
+	var tracked []trackedRoute
 	c.mu.Lock()
-	if at := c.trackedAt(name, connection); at >= 0 {
-		tracked = append(tracked, c.tracked[keyOf(name)][at])
+	if at := c.trackedRouteIndex(name, connection); at >= 0 {
+		tracked = append(tracked, c.trackedRoutes[keyOf(name)][at])
 	}
 	c.mu.Unlock()
-	err := c.unsubscribe(wait, name, connection)
-	if err == nil || !slices.ContainsFunc(c.datapath.Connections(), func(held Connection) bool { return held.ID == connection }) {
+	err := c.unsubscribe(deadline, name, connection)
+	if err == nil || !slices.ContainsFunc(c.datapath.Connections(), func(listed Connection) bool { return listed.ID == connection }) {
 		return err == nil, nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(tracked) > 0 {
-		c.tracked[keyOf(name)] = append(c.tracked[keyOf(name)], tracked...)
+		c.trackedRoutes[keyOf(name)] = append(c.trackedRoutes[keyOf(name)], tracked...)
 	}
 	return false, err
 }
 
-// deleteLink ends a link. The accepting end says yes, forgets the link's routes
-// and does nothing else.
+// deleteLink closes a link. At the link's accepting end it reports success and makes the controller
+// forget the link's routes, but the link stays up.
 func (c *controller) deleteLink(linkID string) error {
 	if linkID == "" {
 		return errors.New("link_id cannot be empty")
@@ -205,15 +209,16 @@ func (c *controller) deleteLink(linkID string) error {
 	if !found {
 		return fmt.Errorf("Connection with link_id %s not found", linkID) //nolint:staticcheck // a node's own words
 	}
-	c.forget(connection.ID)
+	c.untrackConnection(connection.ID)
 	return c.datapath.Disconnect(connection.ID)
 }
 
-// createLink is for the form of increments: all is in the JSON, the link id too.
+// createLink opens a link that a delta requests. All settings are in the JSON of config_data, including
+// the link id.
 func (c *controller) createLink(connection *controllerpb.Connection) error {
-	config, err := parseClientConfig(connection.GetConfigData())
+	config, err := parseDeltaConfig(connection.GetConfigData())
 	if err != nil {
-		return parseError(err)
+		return wrapParseError(err)
 	}
 	if config.LinkID == "" || config.Type != remote {
 		config.LinkID = uuid.NewString()
@@ -221,36 +226,36 @@ func (c *controller) createLink(connection *controllerpb.Connection) error {
 	if _, live := c.datapath.Lookup(config.LinkID); live {
 		return nil
 	}
-	return c.open(config)
+	return c.dialWithRetries(config)
 }
 
-// ensureLink is for the form of full states. A link that lives is left alone,
-// whatever its configuration says.
+// ensureLink opens a link that a full state lists. A link that is already up is left alone, even if its
+// configuration differs.
 func (c *controller) ensureLink(connection *controllerpb.Connection) error {
 	if _, live := c.datapath.Lookup(connection.GetLinkId()); live {
 		return nil
 	}
-	config, err := parseServerConfig(connection.GetLinkId(), connection.GetConfigData(), c.hasCredentials)
+	config, err := parseFullStateConfig(connection.GetLinkId(), connection.GetConfigData(), c.hasCredentials)
 	if err != nil {
 		return err
 	}
 	if c.node.options.BoundedDials {
 		config.Backoff.Bounded, config.Backoff.Retries = true, 1
-		config.timeout = cmp.Or(config.timeout, ownConnectTimeout)
+		config.timeout = cmp.Or(config.timeout, boundedDialTimeout)
 	}
-	return c.open(config)
+	return c.dialWithRetries(config)
 }
 
-// ownConnectTimeout is that of a node with BoundedDials, unless a full state names another.
-const ownConnectTimeout = 2 * time.Second
+// boundedDialTimeout is the connect timeout of a node with BoundedDials, unless a full state sets another.
+const boundedDialTimeout = 2 * time.Second
 
 func (c *controller) hasCredentials(endpoint string) bool {
 	return slices.Contains(c.node.options.OutboundCredentials, endpoint)
 }
 
-// open dials until it works, for ever unless the configuration bounds it; the
-// node does nothing else meanwhile.
-func (c *controller) open(config ClientConfig) error {
+// dialWithRetries dials until it succeeds, without limit unless config bounds the retries. The node
+// handles no other request meanwhile.
+func (c *controller) dialWithRetries(config ClientConfig) error {
 	for retry := uint64(1); ; retry++ {
 		err := c.dial(config)
 		if err == nil {
@@ -259,7 +264,7 @@ func (c *controller) open(config ClientConfig) error {
 		if errors.Is(err, errRequestTimeout) {
 			return fmt.Errorf("Connection failed: %w", err) //nolint:staticcheck // a node's own words
 		}
-		pause, again := config.Backoff.wait(retry)
+		pause, again := config.Backoff.delayBefore(retry)
 		if !again || !errors.Is(err, ErrUnreachable) {
 			return errors.New("Connection failed: configuration error") //nolint:staticcheck // a node's own words
 		}
@@ -269,7 +274,7 @@ func (c *controller) open(config ClientConfig) error {
 	}
 }
 
-// dial is one attempt to connect. It begins with the lookup of the endpoint's name.
+// dial makes one attempt to connect. It begins with the simulated DNS lookup of the endpoint.
 func (c *controller) dial(config ClientConfig) error {
 	lookup := c.node.options.LookupTime
 	if 0 < config.timeout && config.timeout < lookup {
@@ -279,29 +284,31 @@ func (c *controller) dial(config ClientConfig) error {
 	if lookup > 0 && !sleep.For(c.ctx, lookup) {
 		return c.ctx.Err()
 	}
-	if config.own {
+	if config.usesNodeSettings {
 		config.tls12 = c.node.options.TLS12
 	}
-	if d := c.node.datapath; !d.network.agreesOnTLS(config) && !d.network.drops(d, config) { // Only an endpoint that answers can refuse.
+	if d := c.node.datapath; !d.network.agreesOnTLS(config) && !d.network.dropsDial(d, config) { // an endpoint that does not answer cannot refuse the TLS version
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
 	return c.datapath.Connect(c.ctx, config)
 }
 
-// agreesOnTLS reports whether a dial speaks the one version of TLS that its endpoint speaks.
+// agreesOnTLS reports whether a dial uses the one TLS version that its endpoint accepts. It is also
+// true without TLS, and for an unknown endpoint.
 func (w *Network) agreesOnTLS(config ClientConfig) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	target := w.listeners[config.address()]
-	return target == nil || !config.tls() || w.nodes[target.fullID].options.TLS12 == config.tls12
+	target := w.listenerByAddr[config.address()]
+	return target == nil || !config.usesTLS() || w.nodes[target.fullID].options.TLS12 == config.tls12
 }
 
-// subscribe adds a record under a new id. It does not look for an older one, so
-// a route that is set twice leaves one that nothing can delete.
-func (c *controller) subscribe(wait time.Time, name *dataplanepb.Name, connection uint64) error {
-	id := c.drawID()
-	name = c.node.datapath.network.names.share(name)
-	if err := c.awaitDatapath(wait); err != nil {
+// subscribe sets a route as a subscription with a new id, and remembers that id for the deletion. A
+// route that is set twice gets two subscriptions, and the older can never be deleted, because its id is
+// overwritten.
+func (c *controller) subscribe(deadline time.Time, name *dataplanepb.Name, connection uint64) error {
+	id := c.nextSubscriptionID()
+	name = c.node.datapath.network.names.intern(name)
+	if err := c.awaitDatapath(deadline); err != nil {
 		return fmt.Errorf("Failed to subscribe: %w", err) //nolint:staticcheck // a node's own words
 	}
 	if err := c.datapath.Subscribe(connection, name, id); err != nil {
@@ -309,52 +316,52 @@ func (c *controller) subscribe(wait time.Time, name *dataplanepb.Name, connectio
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key, set := keyOf(name), subscription{name, connection, id}
-	if at := c.trackedAt(name, connection); at >= 0 {
-		c.tracked[key][at] = set
+	key, set := keyOf(name), trackedRoute{name, connection, id}
+	if at := c.trackedRouteIndex(name, connection); at >= 0 {
+		c.trackedRoutes[key][at] = set
 	} else {
-		c.tracked[key] = append(c.tracked[key], set)
+		c.trackedRoutes[key] = append(c.trackedRoutes[key], set)
 	}
 	return nil
 }
 
-// trackedAt returns where a route is among the tracked ones of its key, or -1. mu
-// is held.
-func (c *controller) trackedAt(name *dataplanepb.Name, connection uint64) int {
-	wanted := route{identityOf(name), connection}
-	return slices.IndexFunc(c.tracked[keyOf(name)], func(s subscription) bool { return s.route() == wanted })
+// trackedRouteIndex returns the index of a route in c.trackedRoutes[keyOf(name)], or -1. mu is held.
+func (c *controller) trackedRouteIndex(name *dataplanepb.Name, connection uint64) int {
+	wanted := routeKey{identityOf(name), connection}
+	return slices.IndexFunc(c.trackedRoutes[keyOf(name)], func(s trackedRoute) bool { return s.routeKey() == wanted })
 }
 
-// untrack forgets what of the key's routes a predicate names. mu is held.
-func (c *controller) untrack(key nameKey, gone func(subscription) bool) {
-	if left := slices.DeleteFunc(c.tracked[key], gone); len(left) > 0 {
-		c.tracked[key] = left
+// untrackRoutesIf makes the controller forget those routes of a name for which gone returns true. mu is held.
+func (c *controller) untrackRoutesIf(key nameKey, gone func(trackedRoute) bool) {
+	if left := slices.DeleteFunc(c.trackedRoutes[key], gone); len(left) > 0 {
+		c.trackedRoutes[key] = left
 	} else {
-		delete(c.tracked, key)
+		delete(c.trackedRoutes, key)
 	}
 }
 
-// forgetName drops the ids of the routes whose name is equal in hashes and in text. mu is held.
-func (c *controller) forgetName(name *dataplanepb.Name) {
+// untrackName makes the controller forget the routes whose name equals name in both its hashed and its
+// text form. With NodeOptions.ForgetsByHashes only the hashes are compared. mu is held.
+func (c *controller) untrackName(name *dataplanepb.Name) {
 	withdrawn := identityOf(name)
-	c.untrack(keyOf(name), func(s subscription) bool { return c.node.options.ForgetsByHashes || identityOf(s.name) == withdrawn })
+	c.untrackRoutesIf(keyOf(name), func(s trackedRoute) bool { return c.node.options.ForgetsByHashes || identityOf(s.name) == withdrawn })
 }
 
-// unsubscribe removes the record of a tracked route. For any other the node
-// draws an id that the datapath does not know.
-func (c *controller) unsubscribe(wait time.Time, name *dataplanepb.Name, connection uint64) error {
+// unsubscribe deletes a route's subscription by the id that the controller remembers. If the controller
+// has forgotten the route it uses a new id, which the datapath does not know, so the deletion fails.
+func (c *controller) unsubscribe(deadline time.Time, name *dataplanepb.Name, connection uint64) error {
 	var id uint64
 	c.mu.Lock()
-	at := c.trackedAt(name, connection)
+	at := c.trackedRouteIndex(name, connection)
 	if at >= 0 {
-		id = c.tracked[keyOf(name)][at].id
-		c.untrack(keyOf(name), func(s subscription) bool { return s.id == id })
+		id = c.trackedRoutes[keyOf(name)][at].id
+		c.untrackRoutesIf(keyOf(name), func(s trackedRoute) bool { return s.id == id })
 	}
 	c.mu.Unlock()
 	if at < 0 {
-		id = c.drawID()
+		id = c.nextSubscriptionID()
 	}
-	if err := c.awaitDatapath(wait); err != nil {
+	if err := c.awaitDatapath(deadline); err != nil {
 		return fmt.Errorf("Failed to unsubscribe: %w", err) //nolint:staticcheck // a node's own words
 	}
 	if err := c.datapath.Unsubscribe(connection, name, id); err != nil {
@@ -363,45 +370,47 @@ func (c *controller) unsubscribe(wait time.Time, name *dataplanepb.Name, connect
 	return nil
 }
 
-// CanDelete reports whether the node still knows how to delete its route of a name over a connection, under any text.
+// CanDelete reports whether the node can delete its route of a name over a connection, which requires
+// that it still remembers the route's subscription id. Names are compared by their hashes, not by their
+// text.
 func (n *Node) CanDelete(name *dataplanepb.Name, connection uint64) bool {
 	process := n.process.Load()
 	if process == nil {
 		return false
 	}
 	process.mu.Lock()
-	tracked := slices.Clone(process.tracked[keyOf(name)])
+	tracked := slices.Clone(process.trackedRoutes[keyOf(name)])
 	process.mu.Unlock()
-	// A pin is still tracked when its connection has ended, and another one may have got that number.
-	return slices.ContainsFunc(tracked, func(s subscription) bool { return s.connection == connection && n.datapath.has(s) })
+	// The controller still remembers a pin after its connection has ended, and a new connection may
+	// reuse the connection id. So check the forwarding table too.
+	return slices.ContainsFunc(tracked, func(s trackedRoute) bool { return s.connection == connection && n.datapath.hasSubscription(s) })
 }
 
-func (c *controller) isTracked(name *dataplanepb.Name, connection uint64) bool {
+func (c *controller) isRouteTracked(name *dataplanepb.Name, connection uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.trackedAt(name, connection) >= 0
+	return c.trackedRouteIndex(name, connection) >= 0
 }
 
-// forget drops the ids of all routes over a connection.
-func (c *controller) forget(connection uint64) {
+// untrackConnection stops tracking all routes over a connection.
+func (c *controller) untrackConnection(connection uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for key := range c.tracked {
-		c.untrack(key, func(s subscription) bool { return s.connection == connection })
+	for key := range c.trackedRoutes {
+		c.untrackRoutesIf(key, func(s trackedRoute) bool { return s.connection == connection })
 	}
 }
 
-// drawID returns a subscription id that no record has. 0 belongs to peers and
-// applications.
-func (c *controller) drawID() uint64 {
+// nextSubscriptionID returns an unused subscription id. Id 0 is reserved for peers and applications.
+func (c *controller) nextSubscriptionID() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lastID++
-	return c.lastID
+	c.lastSubscriptionID++
+	return c.lastSubscriptionID
 }
 
-// complete reports whether a name has both its parts.
-func complete(name *dataplanepb.Name) bool {
+// isCompleteName reports whether a name has both its hashed and its text form.
+func isCompleteName(name *dataplanepb.Name) bool {
 	return name.GetName() != nil && name.GetStrName() != nil
 }
 

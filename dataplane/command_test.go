@@ -476,7 +476,7 @@ func TestLostClaim(t *testing.T) {
 func TestDiallingALinkThatIsDying(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		t := cp.t
-		network.teardown = time.Second
+		network.teardownDelay = time.Second
 		cp.join(network, "b", "node-1")
 		_, conv := cp.join(network, "a", "node-1")
 		conv.command(increment("link-1", "node-1.b.example:1"))

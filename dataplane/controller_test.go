@@ -294,7 +294,7 @@ func TestNoticesWaitInABoundedQueue(t *testing.T) {
 			t.Fatalf("the node sent %d messages, want the registration and 1000 notices", len(sent))
 		}
 		first := sent[1].GetConfigCommand().GetRoutesToSet()[0].GetName()
-		if got := keyOf(first).low; got != 200 {
+		if got := keyOf(first).idLow; got != 200 {
 			t.Errorf("the oldest notice kept is number %d, want 200", got)
 		}
 		again.accept()

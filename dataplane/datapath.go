@@ -10,56 +10,54 @@ import (
 
 // Errors of a Datapath.
 var (
-	// ErrUnreachable: nothing accepted the connection; trying again may help.
+	// ErrUnreachable means that nothing accepted the connection. A retry may succeed.
 	ErrUnreachable = errors.New("connection refused")
-	// ErrNoConnection: the connection does not exist, or no longer.
+	// ErrNoConnection means that the connection does not exist, or has ended.
 	ErrNoConnection = errors.New("connection not found")
-	// ErrNoSubscription: no record with that subscription id.
+	// ErrNoSubscription means that no subscription has the given id.
 	ErrNoSubscription = errors.New("subscription id not found")
-	// ErrEndpointInUse: another running node listens on the endpoint.
+	// ErrEndpointInUse means that another running node listens on the endpoint.
 	ErrEndpointInUse = errors.New("endpoint in use")
 )
 
 // Datapath is the message-forwarding half of a node, as its controller needs it.
 // Methods may be called from several goroutines.
 type Datapath interface {
-	// Start binds the node's endpoints and its applications' names. What happens
-	// from then on is told to the observer.
+	// Start binds the node's endpoints and its applications' names. Later events are reported to the observer.
 	Start(Observer) error
-	// Stop drops every connection without a word, as the end of a process does.
+	// Stop drops every connection without notice, as the end of a process does.
 	Stop()
-	// Connect makes one attempt to open a connection; ErrUnreachable is worth
-	// another one.
+	// Connect makes one attempt to open a connection. After ErrUnreachable a retry may succeed.
 	Connect(ctx context.Context, config ClientConfig) error
 	// Disconnect ends a connection, maybe some time later.
 	Disconnect(connection uint64) error
 	// Lookup finds the oldest connection with a link id.
 	Lookup(linkID string) (Connection, bool)
-	// Subscribe adds one record: messages to the name go over the connection.
-	// Records count: two of one name and connection need two calls of Unsubscribe.
+	// Subscribe adds a subscription: messages to the name go over the connection. Subscriptions are
+	// counted: two for one name and connection need two calls of Unsubscribe.
 	Subscribe(connection uint64, name *dataplanepb.Name, id uint64) error
-	// Unsubscribe removes the record with that id.
+	// Unsubscribe removes the subscription with the given id.
 	Unsubscribe(connection uint64, name *dataplanepb.Name, id uint64) error
-	// AttachName and DetachName are an application's subscribe and unsubscribe.
+	// AttachName subscribes an application of the node to a name, and DetachName unsubscribes it.
 	AttachName(name *dataplanepb.Name)
 	DetachName(name *dataplanepb.Name)
-	// Connections lists the connection table, by id.
+	// Connections lists the node's connections, sorted by id.
 	Connections() []Connection
-	// Served lists the names of the node's applications, in the order of Table.
+	// Served lists the names to which the node's applications subscribe, in the order of Table.
 	Served() []*dataplanepb.Name
 	// Table lists the forwarding table in a fixed order.
 	Table() []TableEntry
 }
 
-// Observer is told what happens in a Datapath. Calls come in order, possibly
-// with locks of the datapath held: they must not block nor call it.
+// Observer receives the events of a Datapath. Calls come in order, possibly with locks of the datapath
+// held, so they must not block or call the datapath.
 type Observer interface {
-	// LinkNegotiated: a remote connection is up; both ends are told.
+	// LinkNegotiated is called at both ends when a remote connection comes up.
 	LinkNegotiated(linkID string)
-	// NameAttached and NameDetached: an application came or went.
+	// NameAttached and NameDetached are called when an application subscribes to a name or leaves.
 	NameAttached(name *dataplanepb.Name)
 	NameDetached(name *dataplanepb.Name)
-	// ConnectionLost: a connection ended over which these names were reached.
+	// ConnectionLost is called when a connection ends, with the names that were routed over it.
 	ConnectionLost(names []*dataplanepb.Name)
 }
 
@@ -73,14 +71,14 @@ type Connection struct {
 	Config    string // JSON; {} for a connection that this node did not dial
 }
 
-// TableEntry is one name of a forwarding table and the connections that it is
-// reached over. Applications are LOCAL and EDGE connections.
+// TableEntry is one name of a forwarding table, with the connections over which the name is reached. An
+// application appears as a connection of type LOCAL (in the node's process) or EDGE (outside it).
 type TableEntry struct {
 	Name        *dataplanepb.Name
 	Connections []Connection
 }
 
-func (c Connection) entry() *controllerpb.ConnectionEntry {
+func (c Connection) toProto() *controllerpb.ConnectionEntry {
 	entry := &controllerpb.ConnectionEntry{
 		Id:             c.ID,
 		ConnectionType: c.Type,

@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// hopLimit ends a message that goes round in circles.
+	// hopLimit is the number of hops after which a message counts as looping.
 	hopLimit = 64
-	// copyLimit ends one that multiplies on its way.
+	// copyLimit is the number of copies after which a message counts as looping.
 	copyLimit = 4096
-	// pathLimit is how many nodes a message passes. Copies are followed beyond it, to tell a
-	// path that is too long from a circle or a missing route.
+	// pathLimit is the most nodes that a message may pass. The simulation follows copies beyond it, to
+	// distinguish a path that is too long from a loop or a missing route.
 	pathLimit = 6
 )
 
@@ -36,47 +36,50 @@ func (w *Network) Deliver(from string, name *dataplanepb.Name) (Delivery, error)
 	if d == nil || !d.running {
 		return Delivery{}, fmt.Errorf("%w: %q", ErrNodeDown, from)
 	}
-	var c courier
+	var c messageTracer
 	delivery := c.deliver(d, keyOf(name))
-	for _, id := range c.distant {
+	for _, id := range c.tooFarNodes {
 		delete(delivery.Arrived, id)
 	}
 	return delivery, nil
 }
 
-// copyOfMessage is a message on its way: at a node, come in over a port (nil: an
-// application's) after some hops.
-type copyOfMessage struct {
-	at   *memoryDatapath
-	in   *port
-	hops int
+// messageCopy is one copy of a message in transit: the node that it is at, the connection that it came
+// in on (nil if from an application), and its hops so far.
+type messageCopy struct {
+	node   *memoryDatapath
+	inConn *connEnd
+	hops   int
 }
 
-// Share returns which part of the messages from an application on the node arrive that are
-// meant for one application of the name, from 0 to 1. Deliver takes every route, as a message
-// to a channel does; these take one, and take turns where a node has several.
+// Share returns the fraction, from 0 to 1, of unicast messages that arrive when an application on node
+// from sends them to the name. A unicast message follows one route, chosen round robin where a node has
+// several. Deliver, in contrast, follows every route, as a message to a channel does.
 func (w *Network) Share(from string, name *dataplanepb.Name) float64 {
 	share, _ := w.Serve(from, name)
 	return share
 }
 
-// Serve is Share, and also returns the full ids of the nodes at which such messages arrive. For a
-// name without an instance id, these are the nodes from which a session's reply has to come back.
+// Serve returns the fraction of unicast messages that arrive, as Share does, and the full ids of the
+// nodes at which they arrive. For a name without an instance id, these are the nodes from which a
+// session's reply has to come back.
 func (w *Network) Serve(from string, name *dataplanepb.Name) (share float64, by []string) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if d := w.datapaths[from]; d != nil && d.running {
-		share = d.share(keyOf(name), nil, pathLimit, &by)
+		share = d.deliveredShare(keyOf(name), nil, pathLimit, &by)
 	}
 	return share, by
 }
 
-// share follows messages that came in over a port and may pass that many nodes yet.
-func (d *memoryDatapath) share(key nameKey, in *port, nodes int, by *[]string) float64 {
+// deliveredShare returns the fraction of unicast messages to key that reach an application, starting at
+// this node. The messages came in over the connection in, and may pass at most the given number of
+// nodes. It appends to *by the full ids of the nodes at which they arrive.
+func (d *memoryDatapath) deliveredShare(key nameKey, in *connEnd, nodes int, by *[]string) float64 {
 	if nodes == 0 {
 		return 0
 	}
-	next, served := d.choices(key, in)
+	next, served := d.unicastNextHops(key, in)
 	if served {
 		*by = append(*by, d.fullID)
 		return 1
@@ -84,91 +87,92 @@ func (d *memoryDatapath) share(key nameKey, in *port, nodes int, by *[]string) f
 	sum := 0.0
 	for _, p := range next {
 		if !p.silent {
-			sum += p.other.owner.share(key, p.other, nodes-1, by)
+			sum += p.farEnd.owner.deliveredShare(key, p.farEnd, nodes-1, by)
 		}
 	}
 	return sum / float64(max(1, len(next)))
 }
 
-// choices returns the ports that take turns for a message to one application, or that the node serves it.
-// A node prefers an application in its process, then links, then peers, then a connected application.
-func (d *memoryDatapath) choices(key nameKey, in *port) (next []*port, served bool) {
-	if slices.ContainsFunc(d.table.matches(key), func(e *entry) bool { return e.local > 0 }) {
+// unicastNextHops returns the connections among which the node chooses, round robin, for a unicast
+// message. served is true if the node delivers the message to its own application instead. A node
+// prefers an application in its process, then links, then peers, then a connected application.
+func (d *memoryDatapath) unicastNextHops(key nameKey, in *connEnd) (next []*connEnd, served bool) {
+	if slices.ContainsFunc(d.table.matches(key), func(e *tableEntry) bool { return e.localApps > 0 }) {
 		return nil, true
 	}
-	var c courier
-	served = c.forward(d, key, in)
-	if slices.ContainsFunc(c.next, func(p *port) bool { return p.view.Type == remote }) {
-		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
+	var c messageTracer
+	served = c.forwardAtNode(d, key, in)
+	if slices.ContainsFunc(c.nextHops, func(p *connEnd) bool { return p.info.Type == remote }) {
+		c.nextHops = slices.DeleteFunc(c.nextHops, func(p *connEnd) bool { return p.info.Type != remote })
 	}
-	return c.next, served && len(c.next) == 0
+	return c.nextHops, served && len(c.nextHops) == 0
 }
 
-// courier carries one message after another, with the memory of the one before.
-type courier struct {
-	pending []copyOfMessage
-	next    []*port
-	arrived map[string]int
-	distant []string // nodes that the message came to only after pathLimit others
-	forked  bool     // a node had more than one place for the message
+// messageTracer follows messages through the nodes' tables, one after another, and reuses its buffers.
+type messageTracer struct {
+	pending     []messageCopy
+	nextHops    []*connEnd
+	arrived     map[string]int
+	tooFarNodes []string // nodes that the message reached only after passing pathLimit others
+	forked      bool     // some node forwarded the message over more than one connection
 }
 
-// deliver carries one message. Its result is valid until the next call. mu of the
-// network is held.
-func (c *courier) deliver(from *memoryDatapath, key nameKey) Delivery {
+// deliver follows one message along every route. Its result is valid until the next call. The network's
+// mu is held.
+func (c *messageTracer) deliver(from *memoryDatapath, key nameKey) Delivery {
 	if c.arrived == nil {
 		c.arrived = make(map[string]int)
 	}
 	clear(c.arrived)
-	c.distant, c.forked = c.distant[:0], false
-	c.pending = append(c.pending[:0], copyOfMessage{at: from})
+	c.tooFarNodes, c.forked = c.tooFarNodes[:0], false
+	c.pending = append(c.pending[:0], messageCopy{node: from})
 	for handled := 0; handled < len(c.pending); handled++ {
 		message := c.pending[handled]
 		if message.hops >= hopLimit || handled >= copyLimit {
 			return Delivery{Arrived: c.arrived, Looped: true}
 		}
-		if c.forward(message.at, key, message.in) {
-			if c.arrived[message.at.fullID]++; message.hops >= pathLimit && c.arrived[message.at.fullID] == 1 {
-				c.distant = append(c.distant, message.at.fullID)
+		if c.forwardAtNode(message.node, key, message.inConn) {
+			if c.arrived[message.node.fullID]++; message.hops >= pathLimit && c.arrived[message.node.fullID] == 1 {
+				c.tooFarNodes = append(c.tooFarNodes, message.node.fullID)
 			}
 		}
-		c.forked = c.forked || len(c.next) > 1
-		for _, p := range c.next {
+		c.forked = c.forked || len(c.nextHops) > 1
+		for _, p := range c.nextHops {
 			if !p.silent {
-				c.pending = append(c.pending, copyOfMessage{at: p.other.owner, in: p.other, hops: message.hops + 1})
+				c.pending = append(c.pending, messageCopy{node: p.farEnd.owner, inConn: p.farEnd, hops: message.hops + 1})
 			}
 		}
 	}
 	return Delivery{Arrived: c.arrived}
 }
 
-// forward says what a node does with a message that came in over a port: whether
-// an application of its own gets it, and in next over which ports it goes on. It
-// never goes back where it came from, nor from one peer to another, since all
-// peers have it from the first.
-func (c *courier) forward(d *memoryDatapath, key nameKey, in *port) (arrived bool) {
-	c.next = c.next[:0]
+// forwardAtNode simulates node d's handling of a message that came in over the connection in. It
+// reports whether an application of d receives the message, and sets c.nextHops to the connections that
+// d sends it on. A message never goes back the way it came, nor from one peer to another, since the
+// first peer has sent it to all.
+func (c *messageTracer) forwardAtNode(d *memoryDatapath, key nameKey, in *connEnd) (arrived bool) {
+	c.nextHops = c.nextHops[:0]
 	for _, e := range d.table.matches(key) {
-		arrived = arrived || e.apps() > 0
-		for p := range e.ports() {
-			if p != in && p.other != nil && !slices.Contains(c.next, p) {
-				c.next = append(c.next, p)
+		arrived = arrived || e.appCount() > 0
+		for p := range e.conns() {
+			if p != in && p.farEnd != nil && !slices.Contains(c.nextHops, p) {
+				c.nextHops = append(c.nextHops, p)
 			}
 		}
 	}
-	if in != nil && in.view.Type == peer {
+	if in != nil && in.info.Type == peer {
 		return arrived
 	}
-	for _, t := range d.exchange.matches(key) {
-		for _, p := range d.peers {
-			if p.heard(t) && !slices.Contains(c.next, p) {
-				c.next = append(c.next, p)
+	for _, t := range d.peerNames.matches(key) {
+		for _, p := range d.peerConns {
+			if p.hasLearned(t) && !slices.Contains(c.nextHops, p) {
+				c.nextHops = append(c.nextHops, p)
 			}
 		}
 	}
-	for _, p := range d.peers {
-		if len(p.kept) > 0 && len(p.kept.matches(key)) > 0 && !slices.Contains(c.next, p) {
-			c.next = append(c.next, p)
+	for _, p := range d.peerConns {
+		if len(p.staleRoutes) > 0 && len(p.staleRoutes.matches(key)) > 0 && !slices.Contains(c.nextHops, p) {
+			c.nextHops = append(c.nextHops, p)
 		}
 	}
 	return arrived

@@ -8,60 +8,60 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// exchange holds what the nodes of one group have told their peers. Every peer
-// knows the same, so it is kept once: a copy in the table of each would grow with
-// the nodes of the group times the names of the fleet.
-type exchange struct {
-	table[*peerName]
-	members map[string]*memoryDatapath // that run, by full id
-	listed  atomic.Pointer[[]peerName] // nil: to be made
+// peerNameTable has the names that the nodes of one group have advertised to their peers. All peers
+// receive the same names, so they are stored once: a copy in each node's table would grow with the
+// nodes of the group times the names of the fleet.
+type peerNameTable struct {
+	table[*advertisedName]
+	members     map[string]*memoryDatapath       // the group's running nodes, by full id
+	sortedCache atomic.Pointer[[]advertisedName] // result of sortedNames; nil after a change
 }
 
-// peerName is a name that nodes of the group reach themselves.
-type peerName struct {
-	id   nameKey
-	name *dataplanepb.Name
-	by   []*memoryDatapath // by id; never written to
+// advertisedName is a name that some nodes of a group advertise to their peers, because they reach it
+// over a link or at an application of their own.
+type advertisedName struct {
+	id          nameKey
+	name        *dataplanepb.Name
+	advertisers []*memoryDatapath // sorted by full id; copied on write
 }
 
-func (t *peerName) key() nameKey { return t.id }
+func (t *advertisedName) key() nameKey { return t.id }
 
-func newExchange() *exchange {
-	return &exchange{table: make(table[*peerName]), members: map[string]*memoryDatapath{}}
+func newPeerNameTable() *peerNameTable {
+	return &peerNameTable{table: make(table[*advertisedName]), members: map[string]*memoryDatapath{}}
 }
 
-// all returns all names in order. mu is held; what is returned needs no lock.
-func (x *exchange) all() []peerName {
-	if listed := x.listed.Load(); listed != nil {
+// sortedNames returns all advertised names in key order. mu is held; the result may be read without it.
+func (x *peerNameTable) sortedNames() []advertisedName {
+	if listed := x.sortedCache.Load(); listed != nil {
 		return *listed
 	}
-	all := make([]peerName, 0, len(x.table))
+	all := make([]advertisedName, 0, len(x.table))
 	for _, t := range x.sorted() {
 		all = append(all, *t)
 	}
-	x.listed.Store(&all)
+	x.sortedCache.Store(&all)
 	return all
 }
 
-// exchangeOf returns the exchange of a group. A node in none has one of its own.
-// mu is held.
-func (w *Network) exchangeOf(group string) *exchange {
+// peerNamesOf returns the peerNameTable of a group. A node without a group gets a new one. mu is held.
+func (w *Network) peerNamesOf(group string) *peerNameTable {
 	if group == "" {
-		return newExchange()
+		return newPeerNameTable()
 	}
-	if w.exchanges[group] == nil {
-		w.exchanges[group] = newExchange()
+	if w.peerNamesByGroup[group] == nil {
+		w.peerNamesByGroup[group] = newPeerNameTable()
 	}
-	return w.exchanges[group]
+	return w.peerNamesByGroup[group]
 }
 
-// tell notes that a node reaches a name itself, or no longer.
-func (x *exchange) tell(d *memoryDatapath, key nameKey, name *dataplanepb.Name, present bool) {
-	x.listed.Store(nil)
+// setAdvertised records that node d advertises a name to its peers or, if present is false, has withdrawn it.
+func (x *peerNameTable) setAdvertised(d *memoryDatapath, key nameKey, name *dataplanepb.Name, present bool) {
+	x.sortedCache.Store(nil)
 	if present {
-		t := x.ensure(key, func() *peerName { return &peerName{id: key, name: name, by: d.alone} })
-		if at, found := t.search(d); !found {
-			t.by = slices.Insert(slices.Clone(t.by), at, d)
+		t := x.ensure(key, func() *advertisedName { return &advertisedName{id: key, name: name, advertisers: d.selfAsAdvertisers} })
+		if at, found := t.findAdvertiser(d); !found {
+			t.advertisers = slices.Insert(slices.Clone(t.advertisers), at, d)
 		}
 		return
 	}
@@ -69,34 +69,34 @@ func (x *exchange) tell(d *memoryDatapath, key nameKey, name *dataplanepb.Name, 
 	if t == nil {
 		return
 	}
-	if at, found := t.search(d); found && len(t.by) == 1 {
+	if at, found := t.findAdvertiser(d); found && len(t.advertisers) == 1 {
 		x.remove(key)
 	} else if found {
-		t.by = slices.Delete(slices.Clone(t.by), at, at+1)
+		t.advertisers = slices.Delete(slices.Clone(t.advertisers), at, at+1)
 	}
 }
 
-func (t *peerName) search(d *memoryDatapath) (at int, found bool) {
-	return slices.BinarySearchFunc(t.by, d, func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
+func (t *advertisedName) findAdvertiser(d *memoryDatapath) (at int, found bool) {
+	return slices.BinarySearchFunc(t.advertisers, d, func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
 }
 
-// announcedNames returns what a node has told its peers, in order. mu is held.
-func (d *memoryDatapath) announcedNames() []*dataplanepb.Name {
+// advertisedNames returns the names that the node has advertised to its peers, in key order. mu is held.
+func (d *memoryDatapath) advertisedNames() []*dataplanepb.Name {
 	if !d.running {
-		return d.lastAnnounced
+		return d.lastAdvertised
 	}
 	var names []*dataplanepb.Name
 	for _, e := range d.table.sorted() {
-		if e.shared {
+		if e.advertised {
 			names = append(names, e.name)
 		}
 	}
 	return names
 }
 
-// peersAmong returns the connections to those of the nodes that are peers, by id.
-func peersAmong(peers []*port, nodes []*memoryDatapath) []*port {
-	var ports []*port
+// connsLeadingTo returns those of the connections in peers that lead to one of nodes, ordered by id.
+func connsLeadingTo(peers []*connEnd, nodes []*memoryDatapath) []*connEnd {
+	var ports []*connEnd
 	for _, p := range peers {
 		if slices.Contains(nodes, p.sibling) {
 			ports = append(ports, p)

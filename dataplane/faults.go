@@ -7,38 +7,37 @@ import (
 	"time"
 )
 
-// subscriptionTimeout bounds a controller's wait for the datapath's word on a
-// subscription.
+// subscriptionTimeout bounds how long a controller waits for the datapath to acknowledge a subscription.
 const subscriptionTimeout = 30 * time.Second
 
 var errSubscriptionTimeout = errors.New("subscription ack timed out")
 
-// HoldSubscriptions makes the node's datapath keep quiet about subscriptions that
-// its controller asks for: the controller waits and reports each as failed.
-func (n *Node) HoldSubscriptions(on bool) { n.datapathHeld.set(on) }
+// HoldSubscriptions makes the node's datapath stop acknowledging its controller's subscription
+// requests. The controller waits, and reports each request as failed.
+func (n *Node) HoldSubscriptions(on bool) { n.datapathGate.setShut(on) }
 
-// subscriptionWait is until when a subscription asked for now may wait.
-func (c *controller) subscriptionWait() time.Time { return time.Now().Add(subscriptionTimeout) }
+// subscriptionDeadline returns the deadline for a subscription request that is made now.
+func (c *controller) subscriptionDeadline() time.Time { return time.Now().Add(subscriptionTimeout) }
 
-// awaitDatapath returns when the datapath answers, or an error at the time given.
+// awaitDatapath blocks until the datapath answers. It returns errSubscriptionTimeout if until passes first.
 func (c *controller) awaitDatapath(until time.Time) error {
-	if c.node.datapathHeld.open() {
+	if c.node.datapathGate.isOpen() {
 		return c.ctx.Err()
 	}
 	ctx, cancel := context.WithDeadline(c.ctx, until)
 	defer cancel()
-	err := c.node.datapathHeld.pass(ctx)
+	err := c.node.datapathGate.waitOpen(ctx)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return errSubscriptionTimeout
 	}
 	return err
 }
 
-// SetEndpoints gives a stopped node other endpoints, as a changed configuration
-// does; ErrRunning if its process runs.
+// SetEndpoints changes the endpoints of a stopped node, as a new configuration does. It returns
+// ErrRunning if the node is running.
 func (n *Node) SetEndpoints(endpoint, external string) error {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	if n.process.Load() != nil {
 		return fmt.Errorf("node %s: %w", n.ID(), ErrRunning)
 	}
@@ -46,15 +45,15 @@ func (n *Node) SetEndpoints(endpoint, external string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n.options.Endpoint, n.options.ExternalEndpoint = endpoint, external
-	n.datapath.internal, n.datapath.external = normalizeEndpoint(endpoint), normalizeEndpoint(external)
+	n.datapath.internalAddr, n.datapath.externalAddr = normalizeEndpoint(endpoint), normalizeEndpoint(external)
 	return nil
 }
 
 // ExternalEndpoint is the endpoint that nodes of other groups can dial; empty if
 // there is none.
 func (n *Node) ExternalEndpoint() string {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	return n.options.ExternalEndpoint
 }
 
@@ -65,9 +64,9 @@ func (w *Network) Break(linkID string) bool {
 	defer w.mu.Unlock()
 	broken := false
 	for _, d := range w.datapaths {
-		for _, p := range d.sortedPorts() {
-			if p.view.LinkID == linkID && p.view.Type == remote && p.view.Direction == outgoing {
-				w.close(p)
+		for _, p := range d.sortedConns() {
+			if p.info.LinkID == linkID && p.info.Type == remote && p.info.Direction == outgoing {
+				w.closeConn(p)
 				broken = true
 			}
 		}
@@ -75,8 +74,7 @@ func (w *Network) Break(linkID string) bool {
 	return broken
 }
 
-// Forget makes the node lose every route that it was told to set, without a word;
-// its links stay.
+// Forget makes the node silently lose every route that it was told to set. Its links stay.
 func (n *Node) Forget() {
 	if c := n.process.Load(); c != nil {
 		c.forgetRoutes()
@@ -87,22 +85,22 @@ func (n *Node) Forget() {
 func (c *controller) forgetRoutes() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	clear(c.tracked)
+	clear(c.trackedRoutes)
 }
 
 func (d *memoryDatapath) forgetRoutes() {
 	d.network.mu.Lock()
 	defer d.network.mu.Unlock()
-	for _, p := range d.ports {
-		if p.view.Type != remote {
+	for _, p := range d.connsByID {
+		if p.info.Type != remote {
 			continue
 		}
-		for e := range p.names { // any order: nobody is told
-			e.drop(p)
-			e.told = nil
-			d.settle(e)
+		for e := range p.tableEntries { // map order is fine here: the observer is not notified
+			e.removeSubscriptionsOf(p)
+			e.advertisedIDs = nil
+			d.syncEntry(e)
 		}
-		clear(p.names)
+		clear(p.tableEntries)
 	}
 }
 
@@ -112,10 +110,10 @@ func (w *Network) Duplicates() []Leftover {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	var doubled []Leftover
-	for _, d := range w.running() {
+	for _, d := range w.runningDatapaths() {
 		for _, e := range d.table.sorted() {
-			for i, r := range e.records { // those of one connection are neighbours
-				if r.port.view.Type == remote && i > 0 && e.records[i-1].port == r.port {
+			for i, r := range e.subscriptions { // the subscriptions of one connection are adjacent
+				if r.conn.info.Type == remote && i > 0 && e.subscriptions[i-1].conn == r.conn {
 					doubled = append(doubled, Leftover{Node: d.fullID, Name: FormatName(e.name)})
 				}
 			}

@@ -18,7 +18,7 @@ type FleetOptions struct {
 	NodesPerGroup int
 	Names         int    // per group, spread over its nodes
 	GroupPrefix   string // empty: "group-"; a number follows, from 1
-	// Node holds what all nodes share. Ids, group and endpoints are filled in.
+	// Node has the options that all nodes share. NewFleet fills in each node's id, group and endpoints.
 	Node NodeOptions
 	// Adjust, if it is set, changes the options of each node after they are filled in.
 	Adjust func(*NodeOptions)
@@ -33,7 +33,7 @@ type Fleet struct {
 	nodes   []*Node
 }
 
-// NewFleet makes the nodes of a fleet, stopped.
+// NewFleet creates the nodes of a fleet. It does not start them.
 func NewFleet(options FleetOptions) (*Fleet, error) {
 	if options.Groups < 1 || options.NodesPerGroup < 1 || options.Names < 0 {
 		return nil, fmt.Errorf("a fleet of %d groups with %d nodes and %d names each: want at least 1, 1 and 0",
@@ -75,7 +75,8 @@ func (f *Fleet) addGroup(options FleetOptions, group string) error {
 	return nil
 }
 
-// FleetEndpoint is the external endpoint of a fleet's node. Its domain is reserved, so no real node has it.
+// FleetEndpoint returns the external endpoint of a fleet's node. It lies in the reserved DNS domain
+// .example, so no real node has it.
 func FleetEndpoint(group, id string) string { return fmt.Sprintf("%s.%s.example:46357", id, group) }
 
 // FleetName is the name of a fleet's application, numbered from 1 in its group.
@@ -84,8 +85,8 @@ func FleetName(group string, number int) *dataplanepb.Name {
 	return InstanceName("org", group, fmt.Sprintf("app-%d", number))
 }
 
-// InstanceName is a name with an instance id made of its components, so that it
-// is the same in every run.
+// InstanceName returns a name whose instance id is derived from the three components, so that it is the
+// same in every run.
 func InstanceName(first, second, third string) *dataplanepb.Name {
 	sum := sha256.Sum256([]byte(first + "/" + second + "/" + third))
 	return NewName(first, second, third, binary.BigEndian.Uint64(sum[:8]), binary.BigEndian.Uint64(sum[8:16]))

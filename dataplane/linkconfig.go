@@ -21,23 +21,24 @@ const (
 	incoming = controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING
 )
 
-// ClientConfig says how to open a connection.
+// ClientConfig has the settings for opening a connection.
 type ClientConfig struct {
 	Endpoint string // with scheme; https means TLS
 	LinkID   string
 	Type     controllerpb.ConnectionType
 	Backoff  Backoff
 
-	timeout   time.Duration // of one attempt; 0: none
-	keepalive time.Duration // until a silent connection is given up; 0: none
-	// hasty: the request times out before any answer can come, so no connection is made.
-	hasty bool
-	own   bool // the node's own settings apply, as in a full state
-	tls12 bool // the dial speaks TLS 1.2, and not 1.3
+	timeout   time.Duration // of one attempt to connect; 0: none
+	keepalive time.Duration // time until a silent connection is closed; 0: no keepalive
+	// requestTimesOut is true if the request timeout is too short for any response, so that no
+	// connection is made.
+	requestTimesOut  bool
+	usesNodeSettings bool // the node's own configuration file applies to the dial, as for a link in a full state
+	tls12            bool // the dial speaks TLS 1.2, and not 1.3
 }
 
-// Backoff is the waiting between attempts to connect. The zero value is what
-// nodes do on their own: random waits, for ever.
+// Backoff sets the delay between attempts to connect. The zero value is the default of real nodes:
+// random delays, and no limit on retries.
 type Backoff struct {
 	Interval time.Duration // fixed wait; 0: random waits
 	First    time.Duration // longest first random wait; 0: 100 ms
@@ -46,9 +47,8 @@ type Backoff struct {
 	Retries  uint64
 }
 
-// wait returns the pause before the given retry, counted from 1, and false if
-// that retry is one too many.
-func (b Backoff) wait(retry uint64) (time.Duration, bool) {
+// delayBefore returns the delay before the given retry, counted from 1, or false if that retry exceeds the limit.
+func (b Backoff) delayBefore(retry uint64) (time.Duration, bool) {
 	switch {
 	case b.Bounded && retry > b.Retries:
 		return 0, false
@@ -61,9 +61,10 @@ func (b Backoff) wait(retry uint64) (time.Duration, bool) {
 	}
 }
 
-// clientConfigJSON is the form of config_data in increments. A connection that
-// does not say "remote" is an application's (edge), whatever the sender meant.
-type clientConfigJSON struct {
+// deltaConfigJSON is the JSON of a link's settings (config_data) in a command that is not a full state.
+// Without a connection_type the node treats the connection as an application's ("edge"), even if the
+// sender meant a link ("remote").
+type deltaConfigJSON struct {
 	Endpoint       *string         `json:"endpoint"`
 	LinkID         string          `json:"link_id"`
 	ConnectionType string          `json:"connection_type"`
@@ -76,20 +77,20 @@ type clientConfigJSON struct {
 	} `json:"tls"`
 }
 
-// keepaliveJSON is the keepalive in both forms of config_data.
+// keepaliveJSON has the keepalive settings of a link, in a deltaConfigJSON or a fullStateConfigJSON.
 type keepaliveJSON struct {
 	Interval string `json:"http2_keepalive"`
 	Timeout  string `json:"timeout"`
 }
 
-// notice is how long a silent connection lasts; 0 without a keepalive.
-func (k keepaliveJSON) notice() time.Duration {
-	interval, _ := parseDuration(k.Interval) // days and weeks are as good as none
+// detectionTime returns how long the keepalive takes to detect a silent connection, or 0 without a keepalive.
+func (k keepaliveJSON) detectionTime() time.Duration {
+	interval, _ := parseDuration(k.Interval) // a duration in days or weeks does not parse, and counts as 0
 	timeout, _ := parseDuration(k.Timeout)
 	return interval + timeout
 }
 
-// backoffJSON is the backoff in a clientConfigJSON.
+// backoffJSON is the backoff in a deltaConfigJSON.
 type backoffJSON struct {
 	Type        string  `json:"type"`
 	Interval    string  `json:"interval"`
@@ -98,8 +99,8 @@ type backoffJSON struct {
 	MaxAttempts *uint64 `json:"max_attempts"`
 }
 
-// serverConfigJSON is the form of config_data in full states.
-type serverConfigJSON struct {
+// fullStateConfigJSON is the JSON of a link's settings (config_data) in a full state.
+type fullStateConfigJSON struct {
 	Endpoint    *string         `json:"endpoint"`
 	TLSRequired *bool           `json:"tls_required"`
 	AuthMethod  json.RawMessage `json:"auth_method"`
@@ -108,18 +109,18 @@ type serverConfigJSON struct {
 	Keepalive   keepaliveJSON   `json:"keepalive"`
 }
 
-// connectionTypes holds the spellings of connection_type. Absent means edge.
+// connectionTypes maps the values of connection_type to their types. An absent value means edge.
 var connectionTypes = map[string]controllerpb.ConnectionType{
 	"": edge, "edge": edge, "remote": remote, "peer": peer, "local": local,
 }
 
-func parseClientConfig(text string) (ClientConfig, error) {
-	var parsed clientConfigJSON
+func parseDeltaConfig(text string) (ClientConfig, error) {
+	var parsed deltaConfigJSON
 	if err := decodeConfig(text, &parsed); err != nil {
 		return ClientConfig{}, err
 	}
 	if parsed.Endpoint == nil {
-		return ClientConfig{}, missingField("endpoint", text)
+		return ClientConfig{}, missingFieldError("endpoint", text)
 	}
 	kind, known := connectionTypes[parsed.ConnectionType]
 	if !known {
@@ -139,12 +140,12 @@ func parseClientConfig(text string) (ClientConfig, error) {
 	}
 	return ClientConfig{
 		Endpoint: *parsed.Endpoint, LinkID: parsed.LinkID, Type: kind, Backoff: backoff,
-		timeout: timeout, keepalive: parsed.Keepalive.notice(), hasty: request > 0 && request < time.Microsecond,
+		timeout: timeout, keepalive: parsed.Keepalive.detectionTime(), requestTimesOut: request > 0 && request < time.Microsecond,
 		tls12: parsed.TLS.Version == "tls1.2",
 	}, nil
 }
 
-// errRequestTimeout is what a node says if TCP and TLS succeed and its request times out.
+// errRequestTimeout is the error that a node reports if TCP and TLS succeed but its request times out.
 var errRequestTimeout = errors.New("grpc error")
 
 func parseBackoff(raw json.RawMessage, text string) (Backoff, error) {
@@ -174,8 +175,8 @@ func parseBackoff(raw json.RawMessage, text string) (Backoff, error) {
 	return backoff, err
 }
 
-// parseDuration reads the durations that Go and nodes have in common; empty and
-// the nodes' way to write nothing, "0y", are 0.
+// parseDuration parses the duration formats that Go and real nodes have in common. An empty text and
+// "0y", which nodes write for zero, are 0.
 func parseDuration(text string) (time.Duration, error) {
 	if text == "" || text == "0y" {
 		return 0, nil
@@ -183,30 +184,31 @@ func parseDuration(text string) (time.Duration, error) {
 	return time.ParseDuration(text)
 }
 
-// errCredentials is reported without the prefix of the other errors.
+// errCredentials means that the node has no credentials for an endpoint. Unlike the other configuration
+// errors, it is reported without a prefix such as "Failed to parse config".
 var errCredentials = errors.New("no local credentials configured")
 
-// parseServerConfig reads the form of full states. withCredentials says whether
+// parseFullStateConfig parses the config_data of a link in a full state. withCredentials reports whether
 // the node has credentials of its own for an endpoint.
-func parseServerConfig(linkID, text string, withCredentials func(endpoint string) bool) (ClientConfig, error) {
-	var parsed serverConfigJSON
+func parseFullStateConfig(linkID, text string, withCredentials func(endpoint string) bool) (ClientConfig, error) {
+	var parsed fullStateConfigJSON
 	if err := decodeConfig(text, &parsed); err != nil {
-		return ClientConfig{}, parseError(err)
+		return ClientConfig{}, wrapParseError(err)
 	}
 	switch {
 	case parsed.Endpoint == nil:
-		return ClientConfig{}, parseError(missingField("endpoint", text))
+		return ClientConfig{}, wrapParseError(missingFieldError("endpoint", text))
 	case parsed.TLSRequired == nil:
-		return ClientConfig{}, parseError(missingField("tls_required", text))
+		return ClientConfig{}, wrapParseError(missingFieldError("tls_required", text))
 	case len(parsed.AuthMethod) == 0:
-		return ClientConfig{}, parseError(missingField("auth_method", text))
+		return ClientConfig{}, wrapParseError(missingFieldError("auth_method", text))
 	}
 	if err := checkAuthMethod(parsed, withCredentials); err != nil {
 		return ClientConfig{}, err
 	}
 	config := ClientConfig{
 		Endpoint: *parsed.Endpoint, LinkID: linkID, Type: remote,
-		timeout: time.Duration(parsed.Timeout) * time.Millisecond, keepalive: parsed.Keepalive.notice(), own: true,
+		timeout: time.Duration(parsed.Timeout) * time.Millisecond, keepalive: parsed.Keepalive.detectionTime(), usesNodeSettings: true,
 	}
 	if parsed.Backoff != nil {
 		config.Backoff.Interval = time.Duration(*parsed.Backoff) * time.Millisecond
@@ -214,7 +216,7 @@ func parseServerConfig(linkID, text string, withCredentials func(endpoint string
 	return config, nil
 }
 
-func checkAuthMethod(parsed serverConfigJSON, withCredentials func(endpoint string) bool) error {
+func checkAuthMethod(parsed fullStateConfigJSON, withCredentials func(endpoint string) bool) error {
 	switch method := string(parsed.AuthMethod); {
 	case method == `"none"`:
 		return nil
@@ -229,7 +231,7 @@ func checkAuthMethod(parsed serverConfigJSON, withCredentials func(endpoint stri
 		}
 		return nil
 	default:
-		return parseError(fmt.Errorf("unknown variant %s, expected one of `none`, `basic`, `jwt`, `spire`, `oidc`", method))
+		return wrapParseError(fmt.Errorf("unknown variant %s, expected one of `none`, `basic`, `jwt`, `spire`, `oidc`", method))
 	}
 }
 
@@ -243,27 +245,28 @@ func decodeConfig(text string, into any) error {
 	return nil
 }
 
-func missingField(field, text string) error {
+func missingFieldError(field, text string) error {
 	return fmt.Errorf("missing field `%s` at line 1 column %d", field, len(text))
 }
 
-func parseError(err error) error {
+func wrapParseError(err error) error {
 	return fmt.Errorf("Failed to parse config: %w", err) //nolint:staticcheck // a node's own words
 }
 
-// realSettingsBytes is how long the settings are that a real node lists for a link without TLS.
+// realSettingsBytes is the size of the config_data that a real node lists for a link without TLS.
 const realSettingsBytes = 930
 
-// describe returns the config_data of a dialled connection. Spaces stand for what is not simulated.
-func (w *Network) describe(config ClientConfig) string {
-	if w.fullSettings {
-		return fmt.Sprintf("%-*s", realSettingsBytes, config.describe())
+// listedConfigData returns the settings (config_data) that a node lists for a connection that it
+// dialled. With NetworkOptions.FullSettings they are padded with spaces to a real node's size.
+func (w *Network) listedConfigData(config ClientConfig) string {
+	if w.padsListedSettings {
+		return fmt.Sprintf("%-*s", realSettingsBytes, config.configData())
 	}
-	return config.describe()
+	return config.configData()
 }
 
-// describe is the config_data that a node lists for a connection it dialled.
-func (c ClientConfig) describe() string {
+// configData returns the config_data that a node lists for a connection that it dialled.
+func (c ClientConfig) configData() string {
 	type tls struct {
 		Insecure bool `json:"insecure"`
 	}
@@ -277,14 +280,14 @@ func (c ClientConfig) describe() string {
 		LinkID    string    `json:"link_id"`
 		TLS       tls       `json:"tls"`
 		Keepalive *struct{} `json:"keepalive,omitempty"`
-	}{strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")), c.Endpoint, c.LinkID, tls{!c.tls()}, keepalive})
+	}{strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")), c.Endpoint, c.LinkID, tls{!c.usesTLS()}, keepalive})
 	if err != nil {
 		return "{}"
 	}
 	return string(text)
 }
 
-func (c ClientConfig) tls() bool {
+func (c ClientConfig) usesTLS() bool {
 	return strings.HasPrefix(strings.ToLower(c.Endpoint), "https://")
 }
 

@@ -13,9 +13,9 @@ import (
 // listChunk is the largest number of entries in one list message.
 const listChunk = 100
 
-// chunks calls send with at most listChunk entries at a time and whether they
-// are the last, at least once.
-func chunks[T any](entries []T, send func(chunk []T, done bool)) {
+// sendInChunks calls send with at most listChunk entries at a time, and sets done in the last call. It
+// calls send at least once.
+func sendInChunks[T any](entries []T, send func(chunk []T, done bool)) {
 	if len(entries) == 0 {
 		send(nil, true)
 	}
@@ -26,12 +26,12 @@ func chunks[T any](entries []T, send func(chunk []T, done bool)) {
 	}
 }
 
-func (c *controller) listConnections(s *session, request string) {
+func (c *controller) listConnections(s *controlStream, request string) {
 	var entries []*controllerpb.ConnectionEntry
 	for _, connection := range c.datapath.Connections() {
-		entries = append(entries, connection.entry())
+		entries = append(entries, connection.toProto())
 	}
-	chunks(entries, func(chunk []*controllerpb.ConnectionEntry, done bool) {
+	sendInChunks(entries, func(chunk []*controllerpb.ConnectionEntry, done bool) {
 		s.send(&controllerpb.ControlMessage{
 			MessageId: uuid.NewString(),
 			Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: &controllerpb.ConnectionListResponse{
@@ -41,26 +41,27 @@ func (c *controller) listConnections(s *session, request string) {
 	})
 }
 
-// Field numbers of the wire schema.
+// Protobuf field numbers, for encoding a route list by hand.
 const (
 	entriesField     = 2 // of RouteListResponse
 	nameField        = 1 // of RouteEntry
 	connectionsField = 2
 )
 
-// listRoutes puts its entries together from encoded names and connections. A fleet lists each
-// of them thousands of times, in the process that is to load a control plane.
-func (c *controller) listRoutes(s *session, request string) {
+// listRoutes answers a route list request. It assembles the entries from already encoded names and
+// connections, because a simulated fleet lists each of them thousands of times, and its process needs
+// the CPU time to put load on a control plane.
+func (c *controller) listRoutes(s *controlStream, request string) {
 	connections := map[uint64][]byte{}
 	var entry []byte
 	size := 0
-	chunks(c.datapath.Table(), func(chunk []TableEntry, done bool) {
+	sendInChunks(c.datapath.Table(), func(chunk []TableEntry, done bool) {
 		entries := make([]byte, 0, size+size/8)
 		for _, name := range chunk {
 			entry = appendField(entry[:0], nameField, c.node.datapath.network.names.encode(name.Name))
 			for _, connection := range name.Connections {
 				if connections[connection.ID] == nil {
-					connections[connection.ID] = encode(connection.entry())
+					connections[connection.ID] = marshalProto(connection.toProto())
 				}
 				entry = appendField(entry, connectionsField, connections[connection.ID])
 			}
@@ -68,7 +69,7 @@ func (c *controller) listRoutes(s *session, request string) {
 		}
 		size = len(entries)
 		list := &controllerpb.RouteListResponse{OriginalMessageId: request, Done: done}
-		list.ProtoReflect().SetUnknown(entries) // the encoder copies unknown fields
+		list.ProtoReflect().SetUnknown(entries) // the entries are already encoded, and protobuf sends unknown fields as they are
 		s.send(&controllerpb.ControlMessage{
 			MessageId: uuid.NewString(),
 			Payload:   &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: list},
@@ -80,7 +81,7 @@ func appendField(message []byte, number protowire.Number, value []byte) []byte {
 	return protowire.AppendBytes(protowire.AppendTag(message, number, protowire.BytesType), value)
 }
 
-func encode(message proto.Message) []byte {
-	encoded, _ := proto.Marshal(message) // the receiver refuses text that is not UTF-8
+func marshalProto(message proto.Message) []byte {
+	encoded, _ := proto.Marshal(message) // text that is not UTF-8 is left for the receiver to refuse
 	return encoded
 }

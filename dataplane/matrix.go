@@ -13,45 +13,46 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Matrix says, for every group that has a running node and every name that an
-// application subscribes to, where a message from that group arrives.
+// Matrix records, for every group that has a running node and every name that an application subscribes
+// to, where a message from that group arrives.
 type Matrix struct {
-	Groups []string // in order
-	Cells  []Cell   // by name, then sending group
-	// Of the Announced names, Checked have cells.
+	Groups []string // the sending groups, sorted
+	Cells  []Cell   // sorted by name, then by sending group
+	// Announced is the number of announced names, and Checked the number of those that have cells.
 	Announced, Checked int
-	// Services is what is wrong with messages without an instance id, which begin every session.
+	// Services has the defects of messages that are sent to a service, without an instance id. Every
+	// session of two applications begins with such a message.
 	Services []Defect
 }
 
-// Cell is one sending group and one name.
+// Cell records where the messages from one group to one name arrive.
 type Cell struct {
 	From       string // sending group
 	Name       string // a/b/c/UUID
 	Announcers []Arrivals
-	Looped     []string // senders whose message went round in circles
+	Looped     []string // senders whose message looped
 }
 
-// Arrivals counts, at one node that has an application with the name, the
-// arrivals of one message from each sender.
+// Arrivals records how often a message arrived at one node that announces the name: the lowest and the
+// highest count among the group's senders, which each send one message.
 type Arrivals struct {
 	Group, Node string // of the announcer; Node is the full id
 	Fewest      int
-	FewestFrom  string // a sender with that many
+	FewestFrom  string // a sender whose message arrived only Fewest times
 	Most        int
 	MostFrom    string
-	// TooFarFrom is a sender whose messages would have to pass more than six nodes. LossyFrom is
-	// one that loses some, since a node takes turns between a good route and a bad one.
+	// TooFarFrom is a sender whose messages would have to pass more than six nodes. LossyFrom is a
+	// sender that loses some messages, because a node alternates between a good route and a bad one.
 	TooFarFrom, LossyFrom string
 }
 
-// Senders says which nodes of a group send in a Matrix.
+// Senders selects which nodes of a group send in a Matrix.
 type Senders int
 
 // The choices of Senders.
 const (
 	EveryNode Senders = iota
-	OneNode           // the first one by id
+	OneNode           // the group's running node with the lowest id
 )
 
 // Matrix sends a message from every node to every announced name.
@@ -59,23 +60,24 @@ func (w *Network) Matrix() Matrix {
 	return w.MatrixFrom(EveryNode)
 }
 
-// MatrixFrom is Matrix with a choice of the senders. Messages to one name see
-// the tables as they are at one moment; those to different names may not.
+// MatrixFrom sends a message to every announced name from the nodes that senders selects. Messages to
+// one name see the tables as they are at one moment; those to different names may not.
 func (w *Network) MatrixFrom(senders Senders) Matrix {
 	return w.MatrixTo(senders, func(string) bool { return true })
 }
 
-// MatrixTo is MatrixFrom for some of the names, which are like a/b/c/UUID.
+// MatrixTo is like MatrixFrom, but sends only to the names for which wanted returns true. Names have
+// the form a/b/c/UUID.
 func (w *Network) MatrixTo(senders Senders, wanted func(name string) bool) Matrix {
-	return w.matrix(senders, func(all []*announcement) []*announcement {
-		return slices.DeleteFunc(all, func(a *announcement) bool { return !wanted(a.text) })
+	return w.buildMatrix(senders, func(all []*announcedName) []*announcedName {
+		return slices.DeleteFunc(all, func(a *announcedName) bool { return !wanted(a.text) })
 	})
 }
 
-// Sample is MatrixFrom for at most so many names, drawn at random.
+// Sample is like MatrixFrom, but sends only to a random sample of at most the given number of names.
 func (w *Network) Sample(senders Senders, names int) Matrix {
-	return w.matrix(senders, func(all []*announcement) []*announcement {
-		var drawn []*announcement
+	return w.buildMatrix(senders, func(all []*announcedName) []*announcedName {
+		var drawn []*announcedName
 		for i, a := range all {
 			if rand.N(len(all)-i) < names-len(drawn) {
 				drawn = append(drawn, a)
@@ -85,24 +87,24 @@ func (w *Network) Sample(senders Senders, names int) Matrix {
 	})
 }
 
-func (w *Network) matrix(senders Senders, choose func([]*announcement) []*announcement) Matrix {
+func (w *Network) buildMatrix(senders Senders, choose func([]*announcedName) []*announcedName) Matrix {
 	w.mu.RLock()
-	groups := w.senders(senders)
-	announcements := w.announced()
+	groups := w.sendersByGroup(senders)
+	announcements := w.announcements()
 	w.mu.RUnlock()
 	matrix := Matrix{Groups: slices.Sorted(maps.Keys(groups)), Announced: len(announcements)}
 	all := slices.Clone(announcements)
 	announcements = choose(announcements)
 	matrix.Services = w.serviceDefects(announcements, all, matrix.Groups, groups)
 	matrix.Checked = len(announcements)
-	cells := make([][]Cell, len(announcements)) // each by one of the workers
+	cells := make([][]Cell, len(announcements)) // each element is written by one worker
 	var next atomic.Int64
 	var workers sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
-			var c courier
+			var c messageTracer
 			for at := next.Add(1) - 1; at < int64(len(cells)); at = next.Add(1) - 1 {
-				cells[at] = w.measureAll(&c, announcements[at], matrix.Groups, groups)
+				cells[at] = w.measureFromGroups(&c, announcements[at], matrix.Groups, groups)
 			}
 		})
 	}
@@ -111,31 +113,31 @@ func (w *Network) matrix(senders Senders, choose func([]*announcement) []*announ
 	return matrix
 }
 
-// measureAll sends messages to one name from all groups.
-func (w *Network) measureAll(c *courier, to *announcement, groups []string, senders map[string][]*memoryDatapath) []Cell {
+// measureFromGroups sends messages to one name from all groups.
+func (w *Network) measureFromGroups(c *messageTracer, to *announcedName, groups []string, senders map[string][]*memoryDatapath) []Cell {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	announcers := to.present()
+	announcers := to.liveAnnouncers()
 	if len(announcers) == 0 {
 		return nil
 	}
 	cells := make([]Cell, 0, len(groups))
 	for _, group := range groups {
-		cells = append(cells, c.measure(group, senders[group], to, announcers))
+		cells = append(cells, c.measureFromGroup(group, senders[group], to, announcers))
 	}
 	return cells
 }
 
-// running returns the datapaths that run, in the order of their ids. mu is held.
-func (w *Network) running() []*memoryDatapath {
+// runningDatapaths returns the datapaths that run, in the order of their ids. mu is held.
+func (w *Network) runningDatapaths() []*memoryDatapath {
 	all := slices.SortedFunc(maps.Values(w.datapaths), func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
 	return slices.DeleteFunc(all, func(d *memoryDatapath) bool { return !d.running })
 }
 
-// senders returns the running nodes by group, each in order. mu is held.
-func (w *Network) senders(choice Senders) map[string][]*memoryDatapath {
+// sendersByGroup returns the running nodes that send, by group and sorted by id. mu is held.
+func (w *Network) sendersByGroup(choice Senders) map[string][]*memoryDatapath {
 	groups := make(map[string][]*memoryDatapath)
-	for _, d := range w.running() {
+	for _, d := range w.runningDatapaths() {
 		if choice == OneNode && len(groups[d.group]) > 0 {
 			continue
 		}
@@ -144,50 +146,50 @@ func (w *Network) senders(choice Senders) map[string][]*memoryDatapath {
 	return groups
 }
 
-// announcement is a name and the nodes with an application of that name.
-type announcement struct {
-	name *dataplanepb.Name
-	text string
-	by   []*memoryDatapath // in order
+// announcedName is a name and the nodes with an application of that name.
+type announcedName struct {
+	name       *dataplanepb.Name
+	text       string
+	announcers []*memoryDatapath // sorted by full id
 }
 
-// announced returns all names that applications subscribe to, in the order of
+// announcements returns all names that applications subscribe to, in the order of
 // their text. mu is held.
-func (w *Network) announced() []*announcement {
-	names := make(map[nameKey]*announcement)
-	for _, d := range w.running() {
+func (w *Network) announcements() []*announcedName {
+	names := make(map[nameKey]*announcedName)
+	for _, d := range w.runningDatapaths() {
 		for _, instances := range d.table {
 			for _, e := range instances {
-				if e.apps() == 0 {
+				if e.appCount() == 0 {
 					continue
 				}
 				key := keyOf(e.name)
 				if names[key] == nil {
-					names[key] = &announcement{name: e.name, text: FormatName(e.name)}
+					names[key] = &announcedName{name: e.name, text: FormatName(e.name)}
 				}
-				names[key].by = append(names[key].by, d)
+				names[key].announcers = append(names[key].announcers, d)
 			}
 		}
 	}
-	return slices.SortedFunc(maps.Values(names), func(a, b *announcement) int {
+	return slices.SortedFunc(maps.Values(names), func(a, b *announcedName) int {
 		return cmp.Or(cmp.Compare(a.text, b.text), compareKeys(keyOf(a.name), keyOf(b.name)))
 	})
 }
 
-// present returns those of the nodes that run and have the application still.
-// mu is held.
-func (a *announcement) present() []*memoryDatapath {
+// liveAnnouncers returns the announcers that are still running and still have the application. mu is held.
+func (a *announcedName) liveAnnouncers() []*memoryDatapath {
 	var present []*memoryDatapath
-	for _, d := range a.by {
-		if e := d.table.find(keyOf(a.name)); d.running && e != nil && e.apps() > 0 {
+	for _, d := range a.announcers {
+		if e := d.table.find(keyOf(a.name)); d.running && e != nil && e.appCount() > 0 {
 			present = append(present, d)
 		}
 	}
 	return present
 }
 
-// measure sends one message from each sender that still runs.
-func (c *courier) measure(group string, senders []*memoryDatapath, to *announcement, announcers []*memoryDatapath) Cell {
+// measureFromGroup sends one message to a name from each of a group's senders that still runs, and
+// records where the messages arrive.
+func (c *messageTracer) measureFromGroup(group string, senders []*memoryDatapath, to *announcedName, announcers []*memoryDatapath) Cell {
 	cell := Cell{From: group, Name: to.text}
 	key := keyOf(to.name)
 	for _, d := range announcers {
@@ -205,9 +207,9 @@ func (c *courier) measure(group string, senders []*memoryDatapath, to *announcem
 		for i := range cell.Announcers {
 			arrivals := &cell.Announcers[i]
 			count := delivery.Arrived[arrivals.Node]
-			if slices.Contains(c.distant, arrivals.Node) {
+			if slices.Contains(c.tooFarNodes, arrivals.Node) {
 				arrivals.TooFarFrom = sender.fullID
-			} else if len(announcers) == 1 && count > 0 && c.forked && sender.share(key, nil, hopLimit/4, new([]string)) < 1 {
+			} else if len(announcers) == 1 && count > 0 && c.forked && sender.deliveredShare(key, nil, hopLimit/4, new([]string)) < 1 {
 				arrivals.LossyFrom = sender.fullID
 			}
 			if first || count < arrivals.Fewest {
@@ -222,7 +224,7 @@ func (c *courier) measure(group string, senders []*memoryDatapath, to *announcem
 	return cell
 }
 
-// DefectKind says what is wrong with a delivery.
+// DefectKind classifies what is wrong with a delivery.
 type DefectKind string
 
 // The kinds of defects.
@@ -235,16 +237,16 @@ const (
 	TooFar    DefectKind = "too far"
 )
 
-// Defect is one delivery that is not as it must be.
+// Defect is a wrong delivery of one message.
 type Defect struct {
 	Kind   DefectKind
 	Sender string // full node id
 	Name   string
 	Node   string // where the message must, or must not, arrive; empty for a loop
-	Count  int    // arrivals there
+	Count  int    // number of arrivals at Node
 }
 
-// String says it in words.
+// String describes the defect in a sentence.
 func (d Defect) String() string {
 	switch d.Kind {
 	case Missing:
@@ -262,9 +264,9 @@ func (d Defect) String() string {
 	}
 }
 
-// Complete returns what is wrong with the matrix: every name must be reached
-// exactly once from each group that is allowed to reach the announcer's group,
-// never from another one. A group always reaches itself.
+// Complete returns the defects of the matrix. Every name must be reached exactly once from each group
+// that is allowed to reach the announcer's group, and never from any other group. A group always
+// reaches itself.
 func (m Matrix) Complete(allowed func(fromGroup, toGroup string) bool) []Defect {
 	defects := slices.Clone(m.Services)
 	for _, cell := range m.Cells {
@@ -275,7 +277,7 @@ func (m Matrix) Complete(allowed func(fromGroup, toGroup string) bool) []Defect 
 			reachable := cell.From == a.Group || allowed(cell.From, a.Group)
 			switch {
 			case a.FewestFrom == "":
-				continue // no sender of the group was left
+				continue // no sender of the group was still running
 			case reachable && a.Fewest == 0:
 				defects = append(defects, Defect{Missing, a.FewestFrom, cell.Name, a.Node, 0})
 			case reachable && a.Most > 1:
@@ -292,7 +294,7 @@ func (m Matrix) Complete(allowed func(fromGroup, toGroup string) bool) []Defect 
 	return defects
 }
 
-// Everything allows every group to reach every other one.
+// Everything allows every group to reach every other one. It is an argument for Matrix.Complete.
 func Everything(string, string) bool { return true }
 
 // Leftover is a route over a link for a name that no application has any more.
@@ -306,13 +308,13 @@ func (w *Network) Leftovers() []Leftover {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	alive := make(map[nameKey]bool)
-	for _, announcement := range w.announced() {
+	for _, announcement := range w.announcements() {
 		alive[keyOf(announcement.name)] = true
 	}
 	var left []Leftover
-	for _, d := range w.running() {
+	for _, d := range w.runningDatapaths() {
 		for _, e := range d.table.sorted() {
-			if !alive[keyOf(e.name)] && slices.ContainsFunc(e.records, func(r record) bool { return r.port.view.Type == remote }) {
+			if !alive[keyOf(e.name)] && slices.ContainsFunc(e.subscriptions, func(r connSubscription) bool { return r.conn.info.Type == remote }) {
 				left = append(left, Leftover{Node: d.fullID, Name: FormatName(e.name)})
 			}
 		}

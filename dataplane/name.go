@@ -18,7 +18,7 @@ import (
 // particular instance.
 const noInstance = ^uint64(0)
 
-// ErrName reports the text of a name that cannot be read.
+// ErrName means that a text cannot be parsed as a name.
 var ErrName = errors.New("not a name")
 
 // NewName builds the name of one application instance: three components and
@@ -63,65 +63,66 @@ func FormatName(name *dataplanepb.Name) string {
 		return text
 	}
 	var id uuid.UUID
-	binary.BigEndian.PutUint64(id[:8], key.high)
-	binary.BigEndian.PutUint64(id[8:], key.low)
+	binary.BigEndian.PutUint64(id[:8], key.idHigh)
+	binary.BigEndian.PutUint64(id[8:], key.idLow)
 	return text + "/" + id.String()
 }
 
-// hashComponent is XXH64 with seed 0 over the text and one byte 0xFF, which
-// keeps a text apart from its own prefix in a concatenation.
+// hashComponent returns the XXH64, with seed 0, of the text followed by the byte 0xFF. That terminator
+// keeps the components apart in a concatenation.
 func hashComponent(text string) uint64 {
 	return xxhash.Sum64(append([]byte(text), 0xFF))
 }
 
-// prefix is the part of a name that all its instances share.
-type prefix [3]uint64
+// serviceHashes has the hashes of a name's three components, which all instances of the service share.
+type serviceHashes [3]uint64
 
-// nameKey is what a data plane forwards by: hashes and id, never the strings.
+// nameKey is the part of a name by which a node forwards: the hashes of its components and its instance
+// id, but not its text.
 type nameKey struct {
-	prefix    prefix
-	high, low uint64
+	service       serviceHashes
+	idHigh, idLow uint64
 }
 
 func keyOf(name *dataplanepb.Name) nameKey {
 	encoded := name.GetName()
 	key := nameKey{
-		prefix: prefix{encoded.GetComponent_0(), encoded.GetComponent_1(), encoded.GetComponent_2()},
-		high:   noInstance,
-		low:    noInstance,
+		service: serviceHashes{encoded.GetComponent_0(), encoded.GetComponent_1(), encoded.GetComponent_2()},
+		idHigh:  noInstance,
+		idLow:   noInstance,
 	}
 	if id := encoded.GetNameId(); id != nil {
-		key.high, key.low = id.GetId_0(), id.GetId_1()
+		key.idHigh, key.idLow = id.GetId_0(), id.GetId_1()
 	}
 	return key
 }
 
 func (k nameKey) hasInstance() bool {
-	return k.high != noInstance || k.low != noInstance
+	return k.idHigh != noInstance || k.idLow != noInstance
 }
 
 func compareKeys(a, b nameKey) int {
-	if a.prefix != b.prefix {
-		return slices.Compare(a.prefix[:], b.prefix[:])
+	if a.service != b.service {
+		return slices.Compare(a.service[:], b.service[:])
 	}
-	return cmp.Or(cmp.Compare(a.high, b.high), cmp.Compare(a.low, b.low))
+	return cmp.Or(cmp.Compare(a.idHigh, b.idHigh), cmp.Compare(a.idLow, b.idLow))
 }
 
-// identity tells apart all names that differ anywhere, strings included, as the
-// book-keeping of routes does.
-type identity struct {
-	key     nameKey
-	hasID   bool
-	a, b, c string
+// nameIdentity is a comparable form of a whole name, including its text. A controller tracks its routes
+// by this form, so equal hashes with different texts count as different names.
+type nameIdentity struct {
+	key                                nameKey
+	hasInstanceID                      bool
+	component0, component1, component2 string
 }
 
-func identityOf(name *dataplanepb.Name) identity {
+func identityOf(name *dataplanepb.Name) nameIdentity {
 	s := name.GetStrName()
-	return identity{
-		key:   keyOf(name),
-		hasID: name.GetName().GetNameId() != nil,
-		a:     s.GetStrComponent_0(),
-		b:     s.GetStrComponent_1(),
-		c:     s.GetStrComponent_2(),
+	return nameIdentity{
+		key:           keyOf(name),
+		hasInstanceID: name.GetName().GetNameId() != nil,
+		component0:    s.GetStrComponent_0(),
+		component1:    s.GetStrComponent_1(),
+		component2:    s.GetStrComponent_2(),
 	}
 }

@@ -16,173 +16,176 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Network is the in-memory datapath network that simulated nodes share. Nodes
-// of one group are peers of each other without a control plane's doing.
+// Network is the in-memory datapath network that simulated nodes share. Nodes of one group become peers
+// of each other without a control plane.
 type Network struct {
-	teardown     time.Duration
-	dialTime     time.Duration
-	stale        bool // NetworkOptions.StalePeerRoutes
-	fullSettings bool
-	onRoute      func(node string, name *dataplanepb.Name)
-	names        nameCache
-	turn         chan struct{} // holds a token while a node sets many routes
-	bridge       *bridge       // nil: all nodes are in this process
+	teardownDelay       time.Duration
+	dialTime            time.Duration
+	stalePeerRoutes     bool // NetworkOptions.StalePeerRoutes
+	padsListedSettings  bool
+	onRoute             func(node string, name *dataplanepb.Name)
+	names               nameCache
+	manyRoutesSemaphore chan struct{} // taken by the one node that is applying a delta of more than manyRoutes routes
+	bridge              *bridge       // nil: all nodes are in this process
 
-	mu        sync.RWMutex // guards the following and all tables of the datapaths
-	listeners map[string]*memoryDatapath
-	datapaths map[string]*memoryDatapath // by full node id, running or not
-	nodes     map[string]*Node
-	exchanges map[string]*exchange        // by group
-	sequence  uint64                      // connections made so far
-	peerings  uint64                      // how often two peers have connected
-	blocked   map[[2]string]bool          // pairs of groups with a firewall between them, both ways
-	cutPeers  map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
-	powerless map[string]bool             // addresses of machines without power
+	mu                sync.RWMutex // guards the following and all tables of the datapaths
+	listenerByAddr    map[string]*memoryDatapath
+	datapaths         map[string]*memoryDatapath // by full node id, running or not
+	nodes             map[string]*Node
+	peerNamesByGroup  map[string]*peerNameTable   // by group
+	connectionCount   uint64                      // number of connections made so far
+	peeringCount      uint64                      // number of connections made between peers so far
+	blockedGroupPairs map[[2]string]bool          // pairs of groups with a firewall between them, stored in both orders
+	cutPeers          map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
+	poweredOffAddrs   map[string]bool             // addresses of machines without power
 }
 
 // NetworkOptions are the settings of a Network.
 type NetworkOptions struct {
-	// Teardown is how long a closed connection lives on in the tables, as those
-	// of real nodes do for moments. 0: it is gone at once.
+	// Teardown is how long a closed connection stays in the tables, as it briefly does in a real node.
+	// 0: it is gone at once.
 	Teardown time.Duration
-	// DialTime is how long a dial takes that is answered.
+	// DialTime is how long a dial takes if the endpoint answers.
 	DialTime time.Duration
-	// StalePeerRoutes makes a node's peers keep a route to it where real ones do. That happens if the
-	// name's link ends while the node still reaches the name, or if the name got a second link or a second
-	// application before it lost its first. Only the end of their connection removes such a route.
+	// StalePeerRoutes makes a node's peers keep their route to it for a name that it no longer reaches,
+	// in the cases where real peers do: if the link over which the node routes the name ends while the
+	// node still reaches the name otherwise, or if the name got a second link or a second application
+	// before it lost its first. Only the end of the connection between the peers removes such a route.
 	StalePeerRoutes bool
-	// FullSettings makes the listed settings of a dialled connection as long as a real node's. A route
-	// over it then takes about 1,100 bytes of a list.
+	// FullSettings pads the settings that a node lists for a dialled connection to the size of a real
+	// node's. A route over that connection then takes about 1,100 bytes in the node's route list.
 	FullSettings bool
-	// OnRoute, if not nil, is told of each route that a node sets. It must not block or call the network.
+	// OnRoute, if not nil, is called for each route that a node sets. It must not block or call the network.
 	OnRoute func(node string, name *dataplanepb.Name)
 }
 
 // NewNetwork makes an empty network.
 func NewNetwork(options NetworkOptions) *Network {
 	return &Network{
-		teardown:     options.Teardown,
-		dialTime:     options.DialTime,
-		stale:        options.StalePeerRoutes,
-		blocked:      make(map[[2]string]bool),
-		cutPeers:     make(map[[2]*memoryDatapath]bool),
-		powerless:    make(map[string]bool),
-		fullSettings: options.FullSettings,
-		onRoute:      options.OnRoute,
-		turn:         make(chan struct{}, 1),
-		listeners:    make(map[string]*memoryDatapath),
-		datapaths:    make(map[string]*memoryDatapath),
-		nodes:        make(map[string]*Node),
-		exchanges:    make(map[string]*exchange),
+		teardownDelay:       options.Teardown,
+		dialTime:            options.DialTime,
+		stalePeerRoutes:     options.StalePeerRoutes,
+		blockedGroupPairs:   make(map[[2]string]bool),
+		cutPeers:            make(map[[2]*memoryDatapath]bool),
+		poweredOffAddrs:     make(map[string]bool),
+		padsListedSettings:  options.FullSettings,
+		onRoute:             options.OnRoute,
+		manyRoutesSemaphore: make(chan struct{}, 1),
+		listenerByAddr:      make(map[string]*memoryDatapath),
+		datapaths:           make(map[string]*memoryDatapath),
+		nodes:               make(map[string]*Node),
+		peerNamesByGroup:    make(map[string]*peerNameTable),
 	}
 }
 
-// memoryDatapath is the Datapath of one node of a Network. The network's mu
-// guards everything below the options.
+// memoryDatapath is the Datapath of one node of a Network. The network's mu guards the field running
+// and all fields after it.
 type memoryDatapath struct {
-	network     *Network
-	id, group   string
-	fullID      string
-	internal    string // address that only the group's own nodes can dial
-	external    string // address that everybody can dial; may equal internal
-	tls         bool
-	appType     controllerpb.ConnectionType // EDGE or LOCAL
-	keepalive   time.Duration               // of incoming links
-	proxied     bool
-	staticPeers bool
-	peerGroup   string // whose nodes are its peers; empty: it has none
+	network      *Network
+	id, group    string
+	fullID       string
+	internalAddr string // address that only the group's own nodes can dial
+	externalAddr string // address that everybody can dial; may equal internalAddr
+	tls          bool
+	appType      controllerpb.ConnectionType // EDGE or LOCAL
+	keepalive    time.Duration               // time to notice that an incoming link is silent
+	proxied      bool
+	staticPeers  bool
+	peerGroup    string // the group whose nodes are this node's peers; empty: it has none
 
-	running       bool
-	refusing      bool
-	distrusted    bool                     // its certificate
-	met           map[*memoryDatapath]bool // siblings that have dialled this process
-	missedAcks    int                      // for the next link that it loses
-	observer      Observer
-	ports         map[uint64]*port
-	peers         []*port            // those of the siblings, by id
-	links         map[string][]*port // by link id, oldest first
-	freeID        uint64             // no id below it is free
-	app           *port              // the applications' connection; nil: none, or LOCAL
-	table         table[*entry]
-	exchange      *exchange           // of the group
-	alone         []*memoryDatapath   // itself, for all names that only it tells its peers
-	lastAnnounced []*dataplanepb.Name // what the peers lose while the process ends
+	running            bool
+	refusesConnections bool
+	certUntrusted      bool                     // no other node trusts this node's certificate
+	dialledBy          map[*memoryDatapath]bool // siblings that have dialled this process
+	peerAcksToMiss     int                      // number of peer acknowledgements to miss when the next link is lost
+	observer           Observer
+	connsByID          map[uint64]*connEnd
+	peerConns          []*connEnd            // the connections to siblings, sorted by id
+	connsByLinkID      map[string][]*connEnd // by link id, oldest first
+	minFreeConnID      uint64                // no connection id below it is free
+	appConn            *connEnd              // the connection to the node's applications; nil if there are none, or they are in the node's process
+	table              table[*tableEntry]
+	peerNames          *peerNameTable      // shared by the nodes of peerGroup
+	selfAsAdvertisers  []*memoryDatapath   // a slice of just this datapath, shared by all names that only this node advertises
+	lastAdvertised     []*dataplanepb.Name // set during Stop: the names that the peers lose
 }
 
-// port is one node's end of a connection.
-type port struct {
-	owner    *memoryDatapath
-	other    *port     // nil: an application, or a node of another process
-	wire     io.Closer // to that process
-	view     Connection
-	sequence uint64
-	closing  bool
-	// A silent connection carries nothing, its end included. keepalive is how long this end
-	// takes to notice that; 0: it has none.
-	silent    bool
-	keepalive time.Duration
-	names     map[*entry]struct{} // with records on this port
-	// The routes over a connection to a peer are those that the exchange has from that peer, unless
-	// this end is deaf, and the kept ones, which no withdrawal removes.
-	sibling *memoryDatapath // never changes, unlike other
-	peering uint64          // the network's peerings when the two last connected
-	deaf    bool
-	kept    table[*peerName]
+// connEnd is one node's end of a connection.
+type connEnd struct {
+	owner       *memoryDatapath
+	farEnd      *connEnd  // nil if the far end is an application, or a node of another process
+	bridgeConn  io.Closer // the connection to the other process, for a bridged link
+	info        Connection
+	creationSeq uint64
+	closing     bool
+	// silent is true if the connection carries nothing, not even its own close. keepalive is how long
+	// this end takes to notice that; 0: it has no keepalive.
+	silent       bool
+	keepalive    time.Duration
+	tableEntries map[*tableEntry]struct{} // the forwarding table's entries that have a subscription over this connection
+	// The following fields are for a connection to a peer. The node routes over it the names that the
+	// peer has advertised (unless missesPeerNames is set), and staleRoutes, which no withdrawal
+	// removes.
+	sibling         *memoryDatapath // the node at the far end; unlike farEnd it never changes
+	peeringSeq      uint64          // the network's peeringCount when the two nodes last connected
+	missesPeerNames bool
+	staleRoutes     table[*advertisedName]
 }
 
 // newDatapath adds a node's datapath to the network.
 func (w *Network) newDatapath(options NodeOptions) *memoryDatapath {
 	return &memoryDatapath{
-		network:     w,
-		id:          options.ID,
-		group:       options.Group,
-		fullID:      options.fullID(),
-		internal:    normalizeEndpoint(options.Endpoint),
-		external:    normalizeEndpoint(options.ExternalEndpoint),
-		tls:         options.TLSRequired,
-		appType:     options.appType(),
-		keepalive:   options.ServerKeepalive,
-		proxied:     options.Proxied,
-		staticPeers: options.StaticPeers,
-		peerGroup:   options.Group,
-		exchange:    newExchange(),
+		network:      w,
+		id:           options.ID,
+		group:        options.Group,
+		fullID:       options.fullID(),
+		internalAddr: normalizeEndpoint(options.Endpoint),
+		externalAddr: normalizeEndpoint(options.ExternalEndpoint),
+		tls:          options.TLSRequired,
+		appType:      options.appType(),
+		keepalive:    options.ServerKeepalive,
+		proxied:      options.Proxied,
+		staticPeers:  options.StaticPeers,
+		peerGroup:    options.Group,
+		peerNames:    newPeerNameTable(),
 	}
 }
 
-// becomeCopyOf leaves the original its peers and its addresses.
+// becomeCopyOf makes d the datapath of a cloned node (NodeOptions.Copy): it has no peers, and does not
+// listen on addresses that the original has too.
 func (d *memoryDatapath) becomeCopyOf(original *memoryDatapath) {
 	d.peerGroup = ""
-	if d.internal == original.internal {
-		d.internal = ""
+	if d.internalAddr == original.internalAddr {
+		d.internalAddr = ""
 	}
-	if d.external == original.external {
-		d.external = ""
+	if d.externalAddr == original.externalAddr {
+		d.externalAddr = ""
 	}
 }
 
-// Start implements Datapath. Applications attach afterwards.
+// Start implements Datapath. The forwarding table starts empty: the caller adds the applications with AttachName.
 func (d *memoryDatapath) Start(observer Observer) error {
 	w := d.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for _, address := range []string{d.internal, d.external} {
-		if other, taken := w.listeners[address]; taken && other != d {
+	for _, address := range []string{d.internalAddr, d.externalAddr} {
+		if other, taken := w.listenerByAddr[address]; taken && other != d {
 			return fmt.Errorf("node %s: %w by %s: %s", d.fullID, ErrEndpointInUse, other.fullID, address)
 		}
 	}
-	for _, address := range []string{d.internal, d.external} {
+	for _, address := range []string{d.internalAddr, d.externalAddr} {
 		if address != "" {
-			w.listeners[address] = d
+			w.listenerByAddr[address] = d
 		}
 	}
-	delete(w.powerless, d.external)
-	d.running, d.observer, d.alone, d.met = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
-	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
-	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.peerGroup)
-	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
-		w.joinPeers(d, d.exchange.members[id])
+	delete(w.poweredOffAddrs, d.externalAddr)
+	d.running, d.observer, d.selfAsAdvertisers, d.dialledBy = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
+	d.connsByID, d.peerConns, d.connsByLinkID, d.minFreeConnID = make(map[uint64]*connEnd), nil, make(map[string][]*connEnd), 1
+	d.appConn, d.table, d.peerNames = nil, make(table[*tableEntry]), w.peerNamesOf(d.peerGroup)
+	for _, id := range slices.Sorted(maps.Keys(d.peerNames.members)) {
+		w.connectPeers(d, d.peerNames.members[id])
 	}
-	d.exchange.members[d.fullID] = d
+	d.peerNames.members[d.fullID] = d
 	return nil
 }
 
@@ -194,57 +197,57 @@ func (d *memoryDatapath) Stop() {
 	if !d.running {
 		return
 	}
-	d.lastAnnounced = d.announcedNames()
+	d.lastAdvertised = d.advertisedNames()
 	d.running, d.observer = false, nil
-	delete(d.exchange.members, d.fullID)
+	delete(d.peerNames.members, d.fullID)
 	d.leavePeers()
-	for _, address := range []string{d.internal, d.external} {
-		if w.listeners[address] == d {
-			delete(w.listeners, address)
+	for _, address := range []string{d.internalAddr, d.externalAddr} {
+		if w.listenerByAddr[address] == d {
+			delete(w.listenerByAddr, address)
 		}
 	}
-	for _, p := range d.sortedPorts() {
-		w.close(p)
+	for _, p := range d.sortedConns() {
+		w.closeConn(p)
 	}
-	for _, name := range d.lastAnnounced {
-		d.exchange.tell(d, keyOf(name), name, false)
+	for _, name := range d.lastAdvertised {
+		d.peerNames.setAdvertised(d, keyOf(name), name, false)
 	}
-	d.app, d.table, d.lastAnnounced = nil, make(table[*entry]), nil
+	d.appConn, d.table, d.lastAdvertised = nil, make(table[*tableEntry]), nil
 }
 
 // Connect implements Datapath.
 func (d *memoryDatapath) Connect(ctx context.Context, config ClientConfig) error {
-	if d.network.drops(d, config) {
+	if d.network.dropsDial(d, config) {
 		sleep.For(ctx, cmp.Or(config.timeout, silenceTimeout))
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
 	if d.network.dialTime > 0 && !sleep.For(ctx, d.network.dialTime) {
 		return ctx.Err()
 	}
-	err := d.connectHere(config)
+	err := d.connectInProcess(config)
 	if errors.Is(err, ErrUnreachable) && d.network.bridge != nil && d.network.bridge.dial(ctx, d, config) {
 		return nil
 	}
 	return err
 }
 
-// connectHere makes a connection to a node of this process.
-func (d *memoryDatapath) connectHere(config ClientConfig) error {
+// connectInProcess makes a connection to a node of this process.
+func (d *memoryDatapath) connectInProcess(config ClientConfig) error {
 	w := d.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	target := w.listeners[config.address()]
+	target := w.listenerByAddr[config.address()]
 	switch {
 	case !d.running:
 		return fmt.Errorf("node %s is stopped: %w", d.fullID, ErrUnreachable)
-	case target == nil, target.refusing, !target.reachableFrom(d, config.address()), target.tls != config.tls():
+	case target == nil, target.refusesConnections, !target.reachableFrom(d, config.address()), target.tls != config.usesTLS():
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
-	case config.hasty:
+	case config.requestTimesOut:
 		return errRequestTimeout
-	case target.distrusted:
+	case target.certUntrusted:
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
-	w.join(d, target, config)
+	w.connectNodes(d, target, config)
 	if config.Type == remote {
 		target.observer.LinkNegotiated(config.LinkID)
 		d.observer.LinkNegotiated(config.LinkID)
@@ -252,39 +255,39 @@ func (d *memoryDatapath) connectHere(config ClientConfig) error {
 	return nil
 }
 
-// reachableFrom reports whether a node may dial the address: the internal one
-// works within the group only.
+// reachableFrom reports whether the node from can dial d at the given address. The internal address
+// works only within d's group.
 func (d *memoryDatapath) reachableFrom(from *memoryDatapath, address string) bool {
-	return address == d.external || from.group == d.group
+	return address == d.externalAddr || from.group == d.group
 }
 
-// join makes a connection. mu is held.
-func (w *Network) join(source, target *memoryDatapath, config ClientConfig) {
-	w.sequence++
-	near := source.addPort(Connection{
-		Type: config.Type, Direction: outgoing, LinkID: config.LinkID, Peer: target.id, Config: w.describe(config),
+// connectNodes connects two nodes by adding a connection end to each. mu is held.
+func (w *Network) connectNodes(source, target *memoryDatapath, config ClientConfig) {
+	w.connectionCount++
+	near := source.addConn(Connection{
+		Type: config.Type, Direction: outgoing, LinkID: config.LinkID, Peer: target.id, Config: w.listedConfigData(config),
 	})
-	far := target.addPort(Connection{
+	far := target.addConn(Connection{
 		Type: config.Type, Direction: incoming, LinkID: config.LinkID, Peer: source.id, Config: "{}",
 	})
-	near.other, far.other, near.sibling, far.sibling = far, near, target, source
+	near.farEnd, far.farEnd, near.sibling, far.sibling = far, near, target, source
 	near.keepalive, far.keepalive = config.keepalive, target.keepalive
 }
 
-// addPort enters a connection under the lowest free id; ids are used again.
-func (d *memoryDatapath) addPort(view Connection) *port {
-	for d.ports[d.freeID] != nil {
-		d.freeID++
+// addConn adds a connection under the lowest free id. Ids are reused.
+func (d *memoryDatapath) addConn(view Connection) *connEnd {
+	for d.connsByID[d.minFreeConnID] != nil {
+		d.minFreeConnID++
 	}
-	view.ID = d.freeID
-	p := &port{owner: d, view: view, sequence: d.network.sequence, names: make(map[*entry]struct{})}
-	d.ports[view.ID] = p
+	view.ID = d.minFreeConnID
+	p := &connEnd{owner: d, info: view, creationSeq: d.network.connectionCount, tableEntries: make(map[*tableEntry]struct{})}
+	d.connsByID[view.ID] = p
 	if view.Type == peer {
-		d.peers = append(d.peers, p)
-		slices.SortFunc(d.peers, comparePorts)
+		d.peerConns = append(d.peerConns, p)
+		slices.SortFunc(d.peerConns, compareConnIDs)
 	}
 	if view.LinkID != "" {
-		d.links[view.LinkID] = append(d.links[view.LinkID], p)
+		d.connsByLinkID[view.LinkID] = append(d.connsByLinkID[view.LinkID], p)
 	}
 	return p
 }
@@ -294,67 +297,67 @@ func (d *memoryDatapath) Disconnect(connection uint64) error {
 	w := d.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := d.ports[connection]
+	p := d.connsByID[connection]
 	if p == nil {
 		return fmt.Errorf("%w: %d", ErrNoConnection, connection)
 	}
-	// The accepting end of a link cannot close it: it says yes and nothing happens.
-	if p.view.Direction == incoming || p.closing {
+	// The accepting end of a link cannot close it: the call succeeds and has no effect.
+	if p.info.Direction == incoming || p.closing {
 		return nil
 	}
-	if w.teardown == 0 {
-		w.close(p)
+	if w.teardownDelay == 0 {
+		w.closeConn(p)
 		return nil
 	}
 	p.closing = true
-	time.AfterFunc(w.teardown, func() {
+	time.AfterFunc(w.teardownDelay, func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		w.close(p)
+		w.closeConn(p)
 	})
 	return nil
 }
 
-// close ends a connection at both ends, a silent one only at this end. mu is held.
-func (w *Network) close(p *port) {
-	if p.owner.ports[p.view.ID] != p {
+// closeConn closes a connection at both ends, or only at this end if the connection is silent. mu is held.
+func (w *Network) closeConn(p *connEnd) {
+	if p.owner.connsByID[p.info.ID] != p {
 		return
 	}
-	p.owner.dropPort(p)
-	if p.wire != nil {
-		_ = p.wire.Close() // does not block
+	p.owner.dropConn(p)
+	if p.bridgeConn != nil {
+		_ = p.bridgeConn.Close() // does not block
 	}
-	if p.other != nil && !p.silent {
-		p.other.owner.dropPort(p.other)
+	if p.farEnd != nil && !p.silent {
+		p.farEnd.owner.dropConn(p.farEnd)
 	}
 }
 
-// dropPort forgets a connection and every name that was reached over it.
-func (d *memoryDatapath) dropPort(p *port) {
-	delete(d.ports, p.view.ID)
-	d.peers = slices.DeleteFunc(d.peers, func(other *port) bool { return other == p })
-	d.freeID = min(d.freeID, p.view.ID)
-	if rest := slices.DeleteFunc(d.links[p.view.LinkID], func(other *port) bool { return other == p }); len(rest) > 0 {
-		d.links[p.view.LinkID] = rest
+// dropConn forgets a connection and every name that was reached over it.
+func (d *memoryDatapath) dropConn(p *connEnd) {
+	delete(d.connsByID, p.info.ID)
+	d.peerConns = slices.DeleteFunc(d.peerConns, func(other *connEnd) bool { return other == p })
+	d.minFreeConnID = min(d.minFreeConnID, p.info.ID)
+	if rest := slices.DeleteFunc(d.connsByLinkID[p.info.LinkID], func(other *connEnd) bool { return other == p }); len(rest) > 0 {
+		d.connsByLinkID[p.info.LinkID] = rest
 	} else {
-		delete(d.links, p.view.LinkID)
+		delete(d.connsByLinkID, p.info.LinkID)
 	}
 	var lost []*dataplanepb.Name
-	if p.view.Type == peer && d.observer != nil {
-		lost = p.peerNames()
+	if p.info.Type == peer && d.observer != nil {
+		lost = p.routedNames()
 	}
-	slow := d.missedAcks > 0 && p.view.Type == remote
-	for _, e := range slices.SortedFunc(maps.Keys(p.names), compareEntries) {
+	slow := d.peerAcksToMiss > 0 && p.info.Type == remote
+	for _, e := range slices.SortedFunc(maps.Keys(p.tableEntries), compareEntries) {
 		lost = append(lost, e.name)
-		e.drop(p)
+		e.removeSubscriptionsOf(p)
 		if !slow {
-			d.tellLost(e)
+			d.withdrawAfterConnLoss(e)
 		}
-		d.settle(e)
+		d.syncEntry(e)
 	}
 	if d.observer != nil && slow {
-		d.withdrawSlowly(lost, d.missedAcks, func() { d.observer.ConnectionLost(lost) })
-		d.missedAcks = 0
+		d.withdrawSlowly(lost, d.peerAcksToMiss, func() { d.observer.ConnectionLost(lost) })
+		d.peerAcksToMiss = 0
 	} else if d.observer != nil && len(lost) > 0 {
 		d.observer.ConnectionLost(lost)
 	}
@@ -364,29 +367,28 @@ func (d *memoryDatapath) dropPort(p *port) {
 func (d *memoryDatapath) Lookup(linkID string) (Connection, bool) {
 	d.network.mu.RLock()
 	defer d.network.mu.RUnlock()
-	if ports := d.links[linkID]; linkID != "" && len(ports) > 0 {
-		return ports[0].view, true
+	if ports := d.connsByLinkID[linkID]; linkID != "" && len(ports) > 0 {
+		return ports[0].info, true
 	}
 	return Connection{}, false
 }
 
-// Connections implements Datapath. Number 0 is a node's connection to its own
-// controller.
+// Connections implements Datapath. Connection 0 is a node's connection to its own controller.
 func (d *memoryDatapath) Connections() []Connection {
 	d.network.mu.RLock()
 	defer d.network.mu.RUnlock()
-	connections := append(make([]Connection, 0, 1+len(d.ports)), Connection{Type: local, Direction: incoming, Config: "{}"})
-	for _, p := range d.sortedPorts() {
-		connections = append(connections, p.view)
+	connections := append(make([]Connection, 0, 1+len(d.connsByID)), Connection{Type: local, Direction: incoming, Config: "{}"})
+	for _, p := range d.sortedConns() {
+		connections = append(connections, p.info)
 	}
 	return connections
 }
 
-func (d *memoryDatapath) sortedPorts() []*port {
-	return slices.SortedFunc(maps.Values(d.ports), comparePorts)
+func (d *memoryDatapath) sortedConns() []*connEnd {
+	return slices.SortedFunc(maps.Values(d.connsByID), compareConnIDs)
 }
 
-func comparePorts(a, b *port) int { return cmp.Compare(a.view.ID, b.view.ID) }
+func compareConnIDs(a, b *connEnd) int { return cmp.Compare(a.info.ID, b.info.ID) }
 
 // Link is one live remote connection of a Network.
 type Link struct {
@@ -400,9 +402,9 @@ func (w *Network) Links() []Link {
 	defer w.mu.RUnlock()
 	var links []Link
 	for _, d := range w.datapaths {
-		for _, p := range d.ports {
-			if p.view.Type == remote && p.view.Direction == outgoing && p.other != nil && !p.silent {
-				links = append(links, Link{ID: p.view.LinkID, Source: d.fullID, Dest: p.other.owner.fullID})
+		for _, p := range d.connsByID {
+			if p.info.Type == remote && p.info.Direction == outgoing && p.farEnd != nil && !p.silent {
+				links = append(links, Link{ID: p.info.LinkID, Source: d.fullID, Dest: p.farEnd.owner.fullID})
 			}
 		}
 	}

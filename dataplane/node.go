@@ -21,46 +21,45 @@ import (
 
 // Errors of a Node.
 var (
-	// ErrStopped: the node's process does not run.
+	// ErrStopped means that the node's process is not running.
 	ErrStopped = errors.New("node is stopped")
-	// ErrRunning: the node's process runs already.
+	// ErrRunning means that the node's process is already running.
 	ErrRunning = errors.New("node is running")
-	// ErrStart: at process start the control plane accepted the connection but
-	// not the stream. A real node's process exits.
+	// ErrStart means that, at process start, the control plane accepted the connection but not the
+	// stream. A real node's process then exits.
 	ErrStart = errors.New("failed to start")
-	// ErrReconnect: the same at a reconnect.
+	// ErrReconnect means that, at a reconnect, the control plane accepted the connection but not the stream.
 	ErrReconnect = errors.New("failed to reconnect to control plane")
-	// ErrHandshake: the stream ended, or stayed silent, before the answer to the
-	// registration.
+	// ErrHandshake means that the stream ended, or the wait timed out, before the response to the registration.
 	ErrHandshake = errors.New("registration handshake failed")
-	// ErrRejected: the control plane answered the registration with a refusal.
+	// ErrRejected means that the control plane refused the registration.
 	ErrRejected = errors.New("registration rejected by control plane")
-	// ErrPanicked: a route without one of the parts of its name killed the
-	// control task.
+	// ErrPanicked means that the node got a route whose name lacks its hashed or text form. That makes
+	// the task that executes commands panic.
 	ErrPanicked = errors.New("control task panicked")
-	// ErrStreamEnded: the stream ended before an answer.
+	// ErrStreamEnded means that the stream ended before a response arrived.
 	ErrStreamEnded = errors.New("control stream ended")
 )
 
 // NodeOptions describe one node.
 type NodeOptions struct {
 	ID    string
-	Group string // empty: the node is in none
+	Group string // empty: the node has no group
 
 	Endpoint         string // "host:port" that nodes of the group can dial
-	ExternalEndpoint string // the one for all others; empty: none; may equal Endpoint
+	ExternalEndpoint string // the endpoint for nodes of other groups; empty: none; may equal Endpoint
 	TLSRequired      bool   // links to this node use TLS
 	AuthMethod       controllerpb.AuthMethod
-	// LocalApplications: the applications live in the node's process (LOCAL)
-	// instead of behind connections (EDGE).
+	// LocalApplications puts the applications into the node's process (LOCAL) instead of behind
+	// connections (EDGE).
 	LocalApplications bool
 	// Credentials returns the text of a registration's credentials; nil: none.
 	Credentials func() string
-	// OutboundCredentials are the endpoints, with scheme, that the node has
-	// credentials for when a link asks for some.
+	// OutboundCredentials lists the endpoints, with scheme, for which the node has credentials, should
+	// a link require them.
 	OutboundCredentials []string
-	// Proxied: other groups are reached only through a proxy in the node's own settings,
-	// which only the dial of a full state uses.
+	// Proxied is true if the node reaches other groups only through a proxy that its own configuration
+	// names. Only a dial that a full state requests uses that configuration; other dials get no answer.
 	Proxied bool
 	// ServerKeepalive is how long the node takes to notice that an incoming link is silent;
 	// 0: 140 s, as without a keepalive.
@@ -68,34 +67,38 @@ type NodeOptions struct {
 	// LookupTime is how long the node's name server takes to answer before each dial. It counts
 	// against the dial's timeout.
 	LookupTime time.Duration
-	// TLS12: the node's server and its own settings for dials speak TLS 1.2, and not 1.3.
+	// TLS12 makes the node use TLS 1.2 instead of 1.3, in its server and in the dials that a full state requests.
 	TLS12 bool
-	// BoundedDials says that the node's own settings give up a dial after two attempts of 2 s, as deploy/node/node.yaml advises.
+	// BoundedDials makes a dial that a full state requests give up after two attempts of 2 s, as
+	// deploy/node/node.yaml advises.
 	BoundedDials bool
-	// ForgetsByHashes makes a withdrawal forget the name's routes under any text, so that pins are of no use.
-	// No release of SLIM does that, and none promises not to.
+	// ForgetsByHashes makes a node that withdraws a name forget all routes with the same hashes,
+	// whatever their text, so that pins are of no use. No release of SLIM does that, but none rules it
+	// out.
 	ForgetsByHashes bool
-	// NoPeerKeepalive: as under Kubernetes discovery, each change of routes waits 5 s for a sibling
-	// that has lost power, until that is started again or 50 s have passed.
+	// NoPeerKeepalive makes each change of routes wait 5 s for a sibling that has lost power, as under
+	// Kubernetes discovery. This lasts until the sibling is started again or 50 s have passed.
 	NoPeerKeepalive bool
-	// StaticPeers: the node has a fixed list of its siblings, and not Kubernetes discovery. It keeps
-	// its routes to one with a larger id that dies, and tells one with a lower id that returns no name.
+	// StaticPeers gives the node a fixed list of its siblings instead of Kubernetes discovery. The node
+	// then keeps its routes to a dead sibling with a higher id, and advertises no names to a sibling
+	// with a lower id that connects again.
 	StaticPeers bool
-	// Copy makes the node a restored image of the one with the same ID and Group, which must exist. It registers
-	// with that id, but has no peers, and the endpoints that both announce lead to the original. The network
-	// knows it as "GROUP/ID (copy)".
+	// Copy makes the node a clone of the node with the same ID and Group, which must exist, as if
+	// restored from a disk image. It registers with that id, but has no peers, and the endpoints that
+	// both announce lead to the original. The network knows it as "GROUP/ID (copy)".
 	Copy bool
 
-	// Servers are the control planes. The node registers with each of them, sends
-	// its notices to all and obeys all.
+	// Servers are the control planes. The node registers with each of them, sends its claims and
+	// announcements to all, and executes the commands of all.
 	Servers []Server
 	TLS     *tls.Config // nil: plain TCP
-	// Dialer replaces TCP to Servers, with TLS still on top of it.
+	// Dialer, if set, opens the connections to Servers in place of TCP. TLS still runs on top of them.
 	Dialer      func(ctx context.Context, address string) (net.Conn, error)
 	DialOptions []grpc.DialOption
 	// DialTimeout bounds one attempt to reach one address, TLS included; 0: 3 s.
 	DialTimeout time.Duration
-	// ReconnectForever makes the node try again where a real one gives up for good.
+	// ReconnectForever makes the node retry its control plane after errors on which a real node gives
+	// up for good.
 	ReconnectForever bool
 
 	Logger hclog.Logger // nil: silent
@@ -129,21 +132,22 @@ type Node struct {
 	datapath *memoryDatapath
 	logger   hclog.Logger
 
-	poweredOff time.Time // when it last lost power; the network's mu guards it
+	poweredOffAt time.Time // when the node last lost power; guarded by the network's mu
 
 	dropAcks   atomic.Bool
 	loseClaims atomic.Bool
-	// lateness is nil for a node that reports a lost link at once.
-	lateness atomic.Pointer[Lateness]
-	// removedByDials is what RoutesRemovedByDials returns.
-	removedByDials atomic.Int64
-	stall          gate
-	// datapathHeld: the datapath does not answer its controller.
-	datapathHeld gate
+	// withdrawalDelays is nil for a node that reports a lost link at once.
+	withdrawalDelays atomic.Pointer[Lateness]
+	// routesRemovedByDials counts the routes that the node has deleted because a full state with a new
+	// link did not list them.
+	routesRemovedByDials atomic.Int64
+	commandGate          gate
+	// datapathGate is shut while the datapath does not answer its controller.
+	datapathGate gate
 
-	lifecycle sync.Mutex // serialises Start, Kill and changes of the names
-	names     []*dataplanepb.Name
-	process   atomic.Pointer[controller] // nil: stopped
+	lifecycleMu sync.Mutex // serialises Start, Kill and changes of the names
+	appNames    []*dataplanepb.Name
+	process     atomic.Pointer[controller] // nil: stopped
 }
 
 // NewNode adds a stopped node to the network.
@@ -187,8 +191,8 @@ func (n *Node) Group() string { return n.options.Group }
 // Start starts the node's process. It returns at once; the node connects and
 // registers by itself.
 func (n *Node) Start() error {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	if n.process.Load() != nil {
 		return fmt.Errorf("node %s: %w", n.ID(), ErrRunning)
 	}
@@ -197,22 +201,22 @@ func (n *Node) Start() error {
 		c.cancel()
 		return err
 	}
-	for _, name := range n.names {
+	for _, name := range n.appNames {
 		n.datapath.AttachName(name)
 	}
-	// The process just started: what its applications did before it had a
-	// controller reached nobody, and the replay reports it.
-	c.clearQueue()
+	// Attaching the names has queued an announcement for each. Drop these: a real node does not send
+	// them, and announceAllNames reports the names after the registration.
+	c.clearQueuedNotices()
 	n.process.Store(c)
 	go c.run()
 	return nil
 }
 
-// Kill ends the node's process as SIGKILL does: its connections end, nothing is
-// said. It returns when nothing of the process is left.
+// Kill ends the node's process as SIGKILL does: its connections end, and it sends no last message. Kill
+// returns when all goroutines of the process have ended.
 func (n *Node) Kill() {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
 	if c := n.process.Swap(nil); c != nil {
 		c.stop()
 		n.datapath.Stop()
@@ -222,36 +226,36 @@ func (n *Node) Kill() {
 
 // Announce adds an application with that name to the node.
 func (n *Node) Announce(name *dataplanepb.Name) {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
-	n.names = append(n.names, name)
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
+	n.appNames = append(n.appNames, name)
 	n.datapath.AttachName(name)
 }
 
 // Withdraw ends one application with that name and reports whether there was one.
-func (n *Node) Withdraw(name *dataplanepb.Name) bool { return n.endApp(name, false) }
+func (n *Node) Withdraw(name *dataplanepb.Name) bool { return n.removeApp(name, false) }
 
-func (n *Node) endApp(name *dataplanepb.Name, isLost bool) bool {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
-	at := slices.IndexFunc(n.names, func(other *dataplanepb.Name) bool { return keyOf(other) == keyOf(name) })
+func (n *Node) removeApp(name *dataplanepb.Name, isLost bool) bool {
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
+	at := slices.IndexFunc(n.appNames, func(other *dataplanepb.Name) bool { return keyOf(other) == keyOf(name) })
 	if at < 0 {
 		return false
 	}
-	n.names = slices.Delete(n.names, at, at+1)
-	n.datapath.detach(name, isLost)
+	n.appNames = slices.Delete(n.appNames, at, at+1)
+	n.datapath.detachApp(name, isLost)
 	return true
 }
 
 // Names returns the names of the node's applications.
 func (n *Node) Names() []*dataplanepb.Name {
-	n.lifecycle.Lock()
-	defer n.lifecycle.Unlock()
-	return slices.Clone(n.names)
+	n.lifecycleMu.Lock()
+	defer n.lifecycleMu.Unlock()
+	return slices.Clone(n.appNames)
 }
 
-// Deregister says goodbye on each of the node's streams, obeys what still comes
-// until the answer, and ends the process, also without one.
+// Deregister sends a deregistration on each of the node's streams, and executes commands until the
+// responses arrive. It then ends the process, even if a response is missing.
 func (n *Node) Deregister(ctx context.Context) error {
 	c := n.process.Load()
 	if c == nil {
@@ -265,8 +269,8 @@ func (n *Node) Deregister(ctx context.Context) error {
 	return nil
 }
 
-// Phase is where a node stands with its control plane; with several, with the one
-// that it is furthest from.
+// Phase is the state of a node's connection to its control plane. With several control planes it is the
+// worst of their states.
 type Phase string
 
 // The phases of a node.
@@ -287,8 +291,8 @@ func (n *Node) Phase() Phase {
 	return Stopped
 }
 
-// GaveUp returns why the node will never talk to one of its control planes again,
-// ErrStart to ErrPanicked, or nil.
+// GaveUp returns why the node has given up for good on one of its control planes (ErrStart,
+// ErrReconnect, ErrHandshake, ErrRejected or ErrPanicked), or nil.
 func (n *Node) GaveUp() error {
 	if c := n.process.Load(); c != nil {
 		_, _, failure := c.status()
@@ -297,7 +301,7 @@ func (n *Node) GaveUp() error {
 	return nil
 }
 
-// Panicked reports whether a malformed route killed the node's control task.
+// Panicked reports whether a malformed route has crashed the node's task that executes commands.
 func (n *Node) Panicked() bool {
 	return errors.Is(n.GaveUp(), ErrPanicked)
 }
@@ -341,30 +345,30 @@ func (n *Node) CloseStream() {
 	}
 }
 
-// Stall makes the node stop, or go on, reading and answering; its traffic and
-// its announcements go on.
-func (n *Node) Stall(on bool) { n.stall.set(on) }
+// Stall makes the node stop reading and answering control messages, or resume. Its traffic and its
+// announcements continue.
+func (n *Node) Stall(on bool) { n.commandGate.setShut(on) }
 
-// DropAcks makes the node obey commands without acknowledging them.
+// DropAcks makes the node execute commands without acknowledging them.
 func (n *Node) DropAcks(on bool) { n.dropAcks.Store(on) }
 
-// LoseClaims makes the node keep quiet about negotiated links.
+// LoseClaims makes the node send no claim to its control planes when one of its links comes up.
 func (n *Node) LoseClaims(on bool) { n.loseClaims.Store(on) }
 
 // RefuseConnections makes the node's endpoints refuse new links.
 func (n *Node) RefuseConnections(on bool) {
 	n.datapath.network.mu.Lock()
 	defer n.datapath.network.mu.Unlock()
-	n.datapath.refusing = on
+	n.datapath.refusesConnections = on
 }
 
-// gate is a switch that goroutines can wait for.
+// gate is an open or shut switch. Goroutines can wait for it to open.
 type gate struct {
 	mu     sync.Mutex
-	opened chan struct{} // nil: open; closed when it opens again
+	opened chan struct{} // nil while the gate is open; otherwise closed when the gate opens
 }
 
-func (g *gate) set(shut bool) {
+func (g *gate) setShut(shut bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -376,15 +380,14 @@ func (g *gate) set(shut bool) {
 	}
 }
 
-func (g *gate) open() bool {
+func (g *gate) isOpen() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.opened == nil
 }
 
-// pass blocks while the gate is shut. It returns early, with the context's
-// error, when that ends.
-func (g *gate) pass(ctx context.Context) error {
+// waitOpen blocks while the gate is shut. It returns the context's error if ctx has ended.
+func (g *gate) waitOpen(ctx context.Context) error {
 	for {
 		g.mu.Lock()
 		opened := g.opened

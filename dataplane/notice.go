@@ -12,13 +12,12 @@ import (
 // The controller observes its datapath.
 var _ Observer = (*controller)(nil)
 
-// LinkNegotiated implements Observer. Both ends of a link claim it, and both
-// call it incoming.
+// LinkNegotiated implements Observer. Both ends of a link claim it, and both report it as incoming.
 func (c *controller) LinkNegotiated(linkID string) {
 	if c.node.loseClaims.Load() {
 		return
 	}
-	c.notify(&controllerpb.ConfigurationCommand{ConnectionsReceived: []*controllerpb.ConnectionEntry{{
+	c.sendNotice(&controllerpb.ConfigurationCommand{ConnectionsReceived: []*controllerpb.ConnectionEntry{{
 		ConnectionType: remote,
 		LinkId:         &linkID,
 		Direction:      incoming,
@@ -27,32 +26,33 @@ func (c *controller) LinkNegotiated(linkID string) {
 
 // NameAttached implements Observer.
 func (c *controller) NameAttached(name *dataplanepb.Name) {
-	c.notify(&controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{{Name: name}}})
+	c.sendNotice(&controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{{Name: name}}})
 }
 
-// NameDetached implements Observer. A node that withdraws a name forgets that it has set any route
-// of it. So a member that leaves a channel makes the routes to the other members undeletable, unless they are pinned.
+// NameDetached implements Observer. A node that withdraws a name forgets the subscription ids of all
+// its routes of that name. So a member that leaves a channel makes the routes to the other members
+// undeletable, unless they are pinned.
 func (c *controller) NameDetached(name *dataplanepb.Name) {
 	c.mu.Lock()
-	c.forgetName(name)
+	c.untrackName(name)
 	c.mu.Unlock()
-	c.notify(&controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{{Name: name}}})
+	c.sendNotice(&controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{{Name: name}}})
 }
 
-// ConnectionLost implements Observer. There is no word for a lost link: nodes
-// withdraw each name that went over it, also one that they announce themselves,
-// and forget that they had set it over any other connection.
+// ConnectionLost implements Observer. The protocol has no message for a lost link. Instead a node
+// withdraws each name that was routed over the link, even one that it announces itself. It also forgets
+// the subscription ids of that name's routes over all other connections.
 func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
-	if late := c.node.lateness.Load(); late != nil && *late != (Lateness{}) {
+	if late := c.node.withdrawalDelays.Load(); late != nil && *late != (Lateness{}) {
 		c.withdrawLate(names, *late)
 		return
 	}
 	c.mu.Lock()
-	for i := 0; i < len(names) && len(c.tracked) > 0; i++ {
-		c.forgetName(names[i])
+	for i := 0; i < len(names) && len(c.trackedRoutes) > 0; i++ {
+		c.untrackName(names[i])
 	}
-	if !slices.ContainsFunc(c.channels, func(ch *channel) bool { return ch.session != nil }) {
-		names = names[max(0, len(names)-queueSize):] // the queue would drop the others
+	if !slices.ContainsFunc(c.clients, func(ch *controlClient) bool { return ch.stream != nil }) {
+		names = names[max(0, len(names)-maxQueuedNotices):] // the queue would drop the earlier names anyway
 	}
 	c.mu.Unlock()
 	for _, name := range names {
@@ -60,32 +60,32 @@ func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
 	}
 }
 
-// notify sends a notice to every control plane, without waiting. What no stream
-// takes now is queued until the next registration; beyond the bound the oldest is
-// lost.
-func (c *controller) notify(command *controllerpb.ConfigurationCommand) {
+// sendNotice sends a notice (a claim, an announcement or a withdrawal) to every control plane, without
+// blocking. A notice that no stream accepts is queued until the next registration. A full queue drops
+// its oldest notice.
+func (c *controller) sendNotice(command *controllerpb.ConfigurationCommand) {
 	message := commandMessage(command)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	taken := false
-	for _, ch := range c.channels {
-		if ch.session != nil && ch.session.offer(message) {
+	for _, ch := range c.clients {
+		if ch.stream != nil && ch.stream.trySend(message) {
 			taken = true
 		}
 	}
 	if taken {
 		return
 	}
-	if len(c.queue) == queueSize {
-		c.queue = c.queue[1:]
+	if len(c.queuedNotices) == maxQueuedNotices {
+		c.queuedNotices = c.queuedNotices[1:]
 	}
-	c.queue = append(c.queue, message)
+	c.queuedNotices = append(c.queuedNotices, message)
 }
 
-func (c *controller) clearQueue() {
+func (c *controller) clearQueuedNotices() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.queue = nil
+	c.queuedNotices = nil
 }
 
 func commandMessage(command *controllerpb.ConfigurationCommand) *controllerpb.ControlMessage {

@@ -7,17 +7,18 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Of two siblings, the one with the lower id dials, and dials again for as long as discovery
-// lists the other. Static peers are listed for ever. Two faults of real nodes follow:
+// Of two siblings, the node with the lower id dials, and redials for as long as discovery lists the
+// other node. Static peers are listed for ever. Two faults of real nodes follow:
 //
 //   - The dialler keeps its routes while it dials again, and no withdrawal removes them later.
-//   - The other sends its names only to a dialler that its process has not met before.
+//   - The accepting node advertises its names only to a dialler that has not dialled its process before.
 //
-// So if a1 restarts, a2 never tells it a name again. If a2 restarts next, a1 has no old route to
-// keep, and is told everything. In the opposite order a1 ends without a route to a2.
+// Take two siblings a1 and a2, of which a1 dials. If a1 restarts, a2 never advertises a name to it
+// again. If a2 restarts next, a1 has no old route to keep, and learns every name. In the opposite order
+// a1 ends without a route to a2.
 
-// CutPeers makes the network between two siblings, given by full id, drop everything or pass it
-// again. Both notice the cut at once. After it they connect again, with the faults of real nodes.
+// CutPeers cuts the network between two siblings, given by full id, or restores it if on is false. Both
+// notice the cut at once. Afterwards they connect again, with the faults of real nodes.
 func (w *Network) CutPeers(a, b string, on bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -26,18 +27,18 @@ func (w *Network) CutPeers(a, b string, on bool) {
 		return
 	}
 	w.cutPeers[[2]*memoryDatapath{low, high}] = on
-	switch p := low.portTo(high); {
+	switch p := low.connToSibling(high); {
 	case on && p != nil && !p.silent:
 		p.suspend()
-		w.close(p.other)
+		w.closeConn(p.farEnd)
 	case !on && low.running && high.running && (p == nil || p.silent):
-		w.joinPeers(low, high)
+		w.connectPeers(low, high)
 	}
 }
 
-// portTo returns the node's end of its connection with a sibling, or nil. mu is held.
-func (d *memoryDatapath) portTo(sibling *memoryDatapath) *port {
-	for _, p := range d.peers {
+// connToSibling returns the node's end of its connection with a sibling, or nil. mu is held.
+func (d *memoryDatapath) connToSibling(sibling *memoryDatapath) *connEnd {
+	for _, p := range d.peerConns {
 		if p.sibling == sibling {
 			return p
 		}
@@ -45,106 +46,110 @@ func (d *memoryDatapath) portTo(sibling *memoryDatapath) *port {
 	return nil
 }
 
-// joinPeers connects two siblings that run, unless the network between them is cut. mu is held.
-func (w *Network) joinPeers(low, high *memoryDatapath) {
+// connectPeers connects two siblings that run, unless the network between them is cut. mu is held.
+func (w *Network) connectPeers(low, high *memoryDatapath) {
 	if low.fullID > high.fullID {
 		low, high = high, low
 	}
 	if w.cutPeers[[2]*memoryDatapath{low, high}] {
 		return
 	}
-	near, id := low.portTo(high), low.id+":"+high.id
+	near, id := low.connToSibling(high), low.id+":"+high.id
 	if near == nil {
-		w.join(low, high, ClientConfig{Endpoint: high.internal, LinkID: id, Type: peer})
-		near = low.portTo(high)
+		w.connectNodes(low, high, ClientConfig{Endpoint: high.internalAddr, LinkID: id, Type: peer})
+		near = low.connToSibling(high)
 	} else {
-		far := high.addPort(Connection{Type: peer, Direction: incoming, LinkID: id, Peer: low.id, Config: "{}"})
-		near.other, near.silent, far.other, far.sibling = far, false, near, low
+		far := high.addConn(Connection{Type: peer, Direction: incoming, LinkID: id, Peer: low.id, Config: "{}"})
+		near.farEnd, near.silent, far.farEnd, far.sibling = far, false, near, low
 	}
-	near.deaf, high.met[low] = high.met[low], true
-	w.peerings++
-	near.peering, near.other.peering = w.peerings, w.peerings
-	low.tellNewPeer()
-	high.tellNewPeer()
+	near.missesPeerNames, high.dialledBy[low] = high.dialledBy[low], true
+	w.peeringCount++
+	near.peeringSeq, near.farEnd.peeringSeq = w.peeringCount, w.peeringCount
+	low.advertiseAll()
+	high.advertiseAll()
 }
 
-// leavePeers is what the siblings make of the end of the node's process. mu is held.
+// leavePeers updates the siblings' connections when the node's process ends. mu is held.
 func (d *memoryDatapath) leavePeers() {
-	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
-		sibling := d.exchange.members[id]
-		p := sibling.portTo(d)
+	for _, id := range slices.Sorted(maps.Keys(d.peerNames.members)) {
+		sibling := d.peerNames.members[id]
+		p := sibling.connToSibling(d)
 		switch {
 		case !sibling.staticPeers:
-			delete(sibling.met, d)
+			delete(sibling.dialledBy, d)
 			if p != nil && p.silent {
-				d.network.close(p)
+				d.network.closeConn(p)
 			}
-		case p != nil && p.view.Direction == outgoing:
+		case p != nil && p.info.Direction == outgoing:
 			p.suspend()
 		}
 	}
 }
 
-// suspend makes a dialler's end of a connection between peers wait for the other to return.
-func (p *port) suspend() {
-	if !p.deaf {
-		for _, name := range p.sibling.announcedNames() {
-			p.keep(name)
+// suspend makes the dialler's end of a peer connection wait for the sibling to return. The dialler
+// keeps its routes to the sibling as stale routes.
+func (p *connEnd) suspend() {
+	if !p.missesPeerNames {
+		for _, name := range p.sibling.advertisedNames() {
+			p.addStaleRoute(name)
 		}
 	}
-	p.deaf, p.silent, p.other.silent = true, true, true
+	p.missesPeerNames, p.silent, p.farEnd.silent = true, true, true
 }
 
-// keep makes a route to a peer last as long as the connection.
-func (p *port) keep(name *dataplanepb.Name) {
-	if p.kept == nil {
-		p.kept = make(table[*peerName])
+// addStaleRoute adds a route of a name over this connection to a peer. No withdrawal removes it: it
+// lasts as long as the connection.
+func (p *connEnd) addStaleRoute(name *dataplanepb.Name) {
+	if p.staleRoutes == nil {
+		p.staleRoutes = make(table[*advertisedName])
 	}
-	p.kept.ensure(keyOf(name), func() *peerName { return &peerName{id: keyOf(name), name: name} })
+	p.staleRoutes.ensure(keyOf(name), func() *advertisedName { return &advertisedName{id: keyOf(name), name: name} })
 }
 
-// peerNames returns the names that the node routes over a connection to a peer.
-func (p *port) peerNames() (names []*dataplanepb.Name) {
-	if !p.deaf {
-		names = slices.Clip(p.sibling.announcedNames())
+// routedNames returns the names that the node routes over this connection to a peer.
+func (p *connEnd) routedNames() (names []*dataplanepb.Name) {
+	if !p.missesPeerNames {
+		names = slices.Clip(p.sibling.advertisedNames())
 	}
-	for _, t := range p.kept.sorted() {
-		if told := p.owner.exchange.find(t.id); told == nil || !p.heard(told) {
+	for _, t := range p.staleRoutes.sorted() {
+		if advertised := p.owner.peerNames.find(t.id); advertised == nil || !p.hasLearned(advertised) {
 			names = append(names, t.name)
 		}
 	}
 	return names
 }
 
-// heard reports whether the peer at the other end has told this one the name.
-func (p *port) heard(t *peerName) bool { return !p.deaf && slices.Contains(t.by, p.sibling) }
+// hasLearned reports whether the peer at the far end has advertised the name to this node.
+func (p *connEnd) hasLearned(t *advertisedName) bool {
+	return !p.missesPeerNames && slices.Contains(t.advertisers, p.sibling)
+}
 
-// peersFor returns the connections to peers over which the node routes exactly that name.
-func (d *memoryDatapath) peersFor(key nameKey) (ports []*port) {
-	t := d.exchange.find(key)
-	for _, p := range d.peers {
-		if t != nil && p.heard(t) || p.kept.find(key) != nil {
+// peerConnsFor returns the connections to peers over which the node routes exactly that name.
+func (d *memoryDatapath) peerConnsFor(key nameKey) (ports []*connEnd) {
+	t := d.peerNames.find(key)
+	for _, p := range d.peerConns {
+		if t != nil && p.hasLearned(t) || p.staleRoutes.find(key) != nil {
 			ports = append(ports, p)
 		}
 	}
 	return ports
 }
 
-// tableWithFaults is Table for a node whose routes to peers differ from what the exchange says.
-// mu is held.
-func (d *memoryDatapath) tableWithFaults() []TableEntry {
-	all := make(table[*entry])
+// tableWithPeerFaults lists the forwarding table of a node that has stale routes to a peer, or has not
+// received a peer's names. mu is held.
+func (d *memoryDatapath) tableWithPeerFaults() []TableEntry {
+	all := make(table[*tableEntry])
 	for _, e := range d.table.sorted() {
-		all.ensure(e.id, func() *entry { return e })
+		all.ensure(e.nameKey, func() *tableEntry { return e })
 	}
-	for _, p := range d.peers {
-		for _, name := range p.peerNames() {
-			all.ensure(keyOf(name), func() *entry { return &entry{id: keyOf(name), name: name} })
+	for _, p := range d.peerConns {
+		for _, name := range p.routedNames() {
+			all.ensure(keyOf(name), func() *tableEntry { return &tableEntry{nameKey: keyOf(name), name: name} })
 		}
 	}
 	var entries []TableEntry
 	for _, e := range all.sorted() {
-		entries = append(entries, TableEntry{Name: e.name, Connections: e.connections(d.peersFor(e.id))})
+		entries = append(entries, TableEntry{Name: e.name, Connections: e.connections(d.peerConnsFor(e.nameKey))})
 	}
 	return entries
 }

@@ -18,7 +18,7 @@ type siblings struct {
 
 func newSiblings(t *testing.T, static bool, ids ...string) siblings {
 	s := siblings{newWiring(t), ids}
-	s.network.stale = true
+	s.network.stalePeerRoutes = true
 	for _, id := range ids {
 		s.add("a/"+id, NodeOptions{StaticPeers: static})
 		s.datapath("a/" + id).AttachName(appOf(id))
@@ -183,7 +183,7 @@ func TestPeersDeleteARouteByTheIDOfItsSubscription(t *testing.T) {
 			do := map[string]func(){
 				"set-plain": change(d.Subscribe, plain), "delete-plain": change(d.Unsubscribe, plain),
 				"set-pinned": change(d.Subscribe, pinned), "delete-pinned": change(d.Unsubscribe, pinned),
-				"join": func() { d.AttachName(bob) }, "leave": func() { d.DetachName(bob) }, "abandon": func() { d.detach(bob, true) },
+				"join": func() { d.AttachName(bob) }, "leave": func() { d.DetachName(bob) }, "abandon": func() { d.detachApp(bob, true) },
 				"break": func() { s.network.Break(link) }, "meet": func() { s.restart("2") },
 			}
 			for step := range strings.FieldsSeq(steps) {

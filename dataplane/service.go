@@ -1,55 +1,55 @@
 package dataplane
 
-// fate is what can happen to a message without an instance id, which takes any one route of its
-// service. A worse fate is greater.
-type fate int
+// deliveryOutcome is what can happen to a message without an instance id, which takes any one route of
+// its service. A worse outcome is greater.
+type deliveryOutcome int
 
 const (
-	arrives fate = iota + 1
+	arrives deliveryOutcome = iota + 1
 	isDropped
-	circles
+	loops
 )
 
-// serviceWalk follows all ways of such messages.
+// serviceWalk follows all paths that a message without an instance id can take.
 type serviceWalk struct {
-	key   nameKey
-	fates map[*port]fate // by the port over which a message has come in
+	key      nameKey
+	outcomes map[*connEnd]deliveryOutcome // the worst outcome of a message, by the connection over which it has come in
 }
 
-func (w *serviceWalk) follow(d *memoryDatapath, in *port) fate {
-	if known := w.fates[in]; in != nil && known != 0 {
+func (w *serviceWalk) worstOutcome(d *memoryDatapath, in *connEnd) deliveryOutcome {
+	if known := w.outcomes[in]; in != nil && known != 0 {
 		return known
 	}
-	next, served := d.choices(w.key, in)
+	next, served := d.unicastNextHops(w.key, in)
 	worst := arrives
-	if len(next) == 0 && !served && in != nil { // a sender without a route is no defect of the service
+	if len(next) == 0 && !served && in != nil { // only a drop on the way counts, not a sender that has no route at all
 		worst = isDropped
 	}
-	w.fates[in] = circles // if the message comes here again before its fate is known
+	w.outcomes[in] = loops // provisional: a walk that comes back to this connection before it is finished has found a loop
 	for _, p := range next {
 		if !p.silent {
-			worst = max(worst, w.follow(p.other.owner, p.other))
+			worst = max(worst, w.worstOutcome(p.farEnd.owner, p.farEnd))
 		}
 	}
-	w.fates[in] = worst
+	w.outcomes[in] = worst
 	return worst
 }
 
-// serviceDefects sends messages without an instance id to the services of some names, if they have
-// several instances.
-func (w *Network) serviceDefects(chosen, all []*announcement, groups []string, senders map[string][]*memoryDatapath) (defects []Defect) {
-	instances := map[prefix]int{}
+// serviceDefects returns the defects of messages without an instance id, sent to each service of the
+// chosen names that has several instances.
+func (w *Network) serviceDefects(chosen, all []*announcedName, groups []string, senders map[string][]*memoryDatapath) (defects []Defect) {
+	instances := map[serviceHashes]int{}
 	for _, a := range all {
-		instances[keyOf(a.name).prefix]++
+		instances[keyOf(a.name).service]++
 	}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	for _, a := range chosen {
-		walk := serviceWalk{key: nameKey{prefix: keyOf(a.name).prefix, high: noInstance, low: noInstance}, fates: map[*port]fate{}}
-		if instances[walk.key.prefix] < 2 {
+		walk := serviceWalk{key: nameKey{service: keyOf(a.name).service, idHigh: noInstance, idLow: noInstance}, outcomes: map[*connEnd]deliveryOutcome{}}
+		if instances[walk.key.service] < 2 {
 			continue
 		}
-		delete(instances, walk.key.prefix) // once for each service
+		delete(instances, walk.key.service) // once for each service
 		parts := a.name.GetStrName()
 		service := parts.GetStrComponent_0() + "/" + parts.GetStrComponent_1() + "/" + parts.GetStrComponent_2()
 		for _, group := range groups {
@@ -57,8 +57,8 @@ func (w *Network) serviceDefects(chosen, all []*announcement, groups []string, s
 				if !sender.running {
 					continue
 				}
-				switch walk.follow(sender, nil) {
-				case circles:
+				switch walk.worstOutcome(sender, nil) {
+				case loops:
 					defects = append(defects, Defect{Kind: Loop, Sender: sender.fullID, Name: service})
 				case isDropped:
 					defects = append(defects, Defect{Kind: Lossy, Sender: sender.fullID, Name: service, Node: "an instance"})

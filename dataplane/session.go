@@ -18,53 +18,54 @@ import (
 )
 
 const (
-	// outboxSize is how many messages wait for a stream that does not take them.
+	// outboxSize is how many outgoing messages are buffered while the stream is blocked.
 	outboxSize = 128
-	// queueSize bounds the notices that wait for the next registration.
-	queueSize = 1000
+	// maxQueuedNotices bounds the claims, announcements and withdrawals that wait for the next registration.
+	maxQueuedNotices = 1000
 	// dialTimeout is the default of NodeOptions.DialTimeout.
 	dialTimeout = 3 * time.Second
-	// bufferSize keeps a thousand nodes in one process small, in bytes.
+	// bufferSize is gRPC's read buffer, in bytes. It is small, so that a thousand nodes fit into one process.
 	bufferSize = 4 << 10
-	// windowSize is fixed: gRPC would estimate it with a ping for each message.
+	// windowSize is the flow-control window, in bytes. It is fixed, because gRPC would estimate it with
+	// a ping for each message.
 	windowSize = 2 << 20
 )
 
-// session is one open stream to a control plane.
-type session struct {
+// controlStream is one open stream to a control plane.
+type controlStream struct {
 	ctx      context.Context // ends with the stream, however that ends
 	cancel   context.CancelFunc
 	conn     net.Conn
 	client   *grpc.ClientConn
 	stream   controllerpb.ControllerService_OpenControlChannelClient
-	incoming chan received
+	incoming chan recvResult
 	outbox   chan *controllerpb.ControlMessage
 	tasks    sync.WaitGroup
 }
 
-// received is one message of a stream, or its end.
-type received struct {
+// recvResult is one message of a stream, or its end.
+type recvResult struct {
 	message *controllerpb.ControlMessage
 	err     error
 }
 
-// connect opens a stream and waits for its response headers, as nodes do before
-// they send anything. Only a failing network connection is tried again, for
-// ever; what fails after it is the caller's error. TLS is part of the connection.
-func (ch *channel) connect() (*session, error) {
+// connect opens a stream and waits for its response headers, as real nodes do before they send
+// anything. It retries the network connection, including TLS, without limit, and returns any later
+// error.
+func (ch *controlClient) connect() (*controlStream, error) {
 	conn, err := ch.dial()
 	if err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ch.c.ctx)
-	s := &session{
+	ctx, cancel := context.WithCancel(ch.controller.ctx)
+	s := &controlStream{
 		ctx:      ctx,
 		cancel:   cancel,
 		conn:     conn,
-		incoming: make(chan received),
+		incoming: make(chan recvResult),
 		outbox:   make(chan *controllerpb.ControlMessage, outboxSize),
 	}
-	if err := s.open(ch.c.node.options.DialOptions); err != nil {
+	if err := s.open(ch.controller.node.options.DialOptions); err != nil {
 		s.close()
 		return nil, err
 	}
@@ -72,12 +73,12 @@ func (ch *channel) connect() (*session, error) {
 	return s, nil
 }
 
-// open makes a gRPC client of the one connection and opens the stream.
-func (s *session) open(options []grpc.DialOption) error {
+// open creates a gRPC client on s.conn and opens the stream.
+func (s *controlStream) open(options []grpc.DialOption) error {
 	once := make(chan net.Conn, 1)
 	once <- s.conn
 	client, err := grpc.NewClient("passthrough:///control-plane", append([]grpc.DialOption{
-		grpc.WithTransportCredentials(insecure.NewCredentials()), // TLS, if any, is done
+		grpc.WithTransportCredentials(insecure.NewCredentials()), // any TLS is already set up on s.conn
 		grpc.WithContextDialer(func(context.Context, string) (net.Conn, error) {
 			select {
 			case conn := <-once:
@@ -102,34 +103,34 @@ func (s *session) open(options []grpc.DialOption) error {
 	if header, err := s.stream.Header(); err != nil {
 		return err
 	} else if header == nil {
-		// No headers and no error: the status came in their place.
+		// Header returned neither headers nor an error, so the stream ended with a status, which Recv returns.
 		_, err := s.stream.Recv()
 		return fmt.Errorf("no response headers: %w", err)
 	}
 	return nil
 }
 
-// dial reaches the first of the addresses that answers, and goes on trying for ever.
-func (ch *channel) dial() (net.Conn, error) {
+// dial connects to the first of the server's addresses that answers. It retries without limit.
+func (ch *controlClient) dial() (net.Conn, error) {
 	for retry := uint64(1); ; retry++ {
 		for _, address := range ch.server {
 			conn, err := ch.dialAddress(address)
 			if err == nil {
 				return conn, nil
 			}
-			ch.c.node.logger.Trace("control plane not reached", "address", address, "error", err)
+			ch.controller.node.logger.Trace("control plane not reached", "address", address, "error", err)
 		}
-		pause, _ := (Backoff{}).wait(retry)
-		if !sleep.For(ch.c.ctx, pause) {
-			return nil, ch.c.ctx.Err()
+		pause, _ := (Backoff{}).delayBefore(retry)
+		if !sleep.For(ch.controller.ctx, pause) {
+			return nil, ch.controller.ctx.Err()
 		}
 	}
 }
 
-func (ch *channel) dialAddress(address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ch.c.ctx, cmp.Or(ch.c.node.options.DialTimeout, dialTimeout))
+func (ch *controlClient) dialAddress(address string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(ch.controller.ctx, cmp.Or(ch.controller.node.options.DialTimeout, dialTimeout))
 	defer cancel()
-	options := ch.c.node.options
+	options := ch.controller.node.options
 	dialer := options.Dialer
 	if dialer == nil {
 		dialer = func(ctx context.Context, address string) (net.Conn, error) {
@@ -140,7 +141,7 @@ func (ch *channel) dialAddress(address string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	if conn = (poweredConn{conn, &ch.c.powerless}); options.TLS == nil {
+	if conn = (powerLossConn{conn, &ch.controller.poweredOff}); options.TLS == nil {
 		return conn, nil
 	}
 	config := options.TLS.Clone()
@@ -156,43 +157,43 @@ func (ch *channel) dialAddress(address string) (net.Conn, error) {
 	return secured, nil
 }
 
-// openSession makes the session the one that notices go to. What was queued
-// follows right behind the registration.
-func (ch *channel) openSession(s *session, registration *controllerpb.ControlMessage) {
-	ch.c.mu.Lock()
-	first := append([]*controllerpb.ControlMessage{registration}, ch.c.queue...)
-	ch.c.queue = nil
-	ch.session = s
-	ch.c.mu.Unlock()
+// useStream makes s the stream on which the node sends its claims, announcements and withdrawals. It
+// sends the registration first, and then those that were queued.
+func (ch *controlClient) useStream(s *controlStream, registration *controllerpb.ControlMessage) {
+	ch.controller.mu.Lock()
+	first := append([]*controllerpb.ControlMessage{registration}, ch.controller.queuedNotices...)
+	ch.controller.queuedNotices = nil
+	ch.stream = s
+	ch.controller.mu.Unlock()
 	s.tasks.Go(func() { s.transmit(first) })
 }
 
-// closeSession ends the current session, if any.
-func (ch *channel) closeSession() {
-	ch.c.mu.Lock()
-	s := ch.session
-	ch.session = nil
-	ch.c.mu.Unlock()
+// closeStream ends the current stream, if any.
+func (ch *controlClient) closeStream() {
+	ch.controller.mu.Lock()
+	s := ch.stream
+	ch.stream = nil
+	ch.controller.mu.Unlock()
 	if s != nil {
 		s.close()
 	}
 }
 
-func (ch *channel) currentSession() *session {
-	ch.c.mu.Lock()
-	defer ch.c.mu.Unlock()
-	return ch.session
+func (ch *controlClient) currentStream() *controlStream {
+	ch.controller.mu.Lock()
+	defer ch.controller.mu.Unlock()
+	return ch.stream
 }
 
-// cut breaks the connection under the current session.
-func (ch *channel) cut() {
-	if s := ch.currentSession(); s != nil {
+// cutStream breaks the network connection of the current stream.
+func (ch *controlClient) cutStream() {
+	if s := ch.currentStream(); s != nil {
 		s.conn.Close() //nolint:errcheck // nothing is expected of it any more
 	}
 }
 
-// close ends the stream and waits for the session's goroutines.
-func (s *session) close() {
+// close ends the stream and waits for its goroutines.
+func (s *controlStream) close() {
 	s.cancel()
 	if s.client != nil {
 		s.client.Close() //nolint:errcheck // the stream's end is all that is wanted
@@ -201,12 +202,12 @@ func (s *session) close() {
 	s.tasks.Wait()
 }
 
-// receive hands on what comes, up to and including the end of the stream.
-func (s *session) receive() {
+// receive forwards the stream's messages to s.incoming, and at last the error that ends the stream.
+func (s *controlStream) receive() {
 	for {
 		message, err := s.stream.Recv()
 		select {
-		case s.incoming <- received{message, err}:
+		case s.incoming <- recvResult{message, err}:
 		case <-s.ctx.Done():
 			return
 		}
@@ -216,8 +217,8 @@ func (s *session) receive() {
 	}
 }
 
-// transmit sends the first messages and then what is put into the outbox.
-func (s *session) transmit(first []*controllerpb.ControlMessage) {
+// transmit sends the messages in first, and then each message that is put into the outbox, until the stream ends.
+func (s *controlStream) transmit(first []*controllerpb.ControlMessage) {
 	ended := s.stream.Context().Done()
 	for _, message := range first {
 		if s.stream.Send(message) != nil {
@@ -236,16 +237,17 @@ func (s *session) transmit(first []*controllerpb.ControlMessage) {
 	}
 }
 
-// send waits for room in the outbox. A message to a stream that ended is lost.
-func (s *session) send(message *controllerpb.ControlMessage) {
+// send puts a message into the outbox, and blocks while that is full. A message for a stream that has
+// ended is dropped.
+func (s *controlStream) send(message *controllerpb.ControlMessage) {
 	select {
 	case s.outbox <- message:
 	case <-s.stream.Context().Done():
 	}
 }
 
-// offer does not wait. It reports whether the message is on its way.
-func (s *session) offer(message *controllerpb.ControlMessage) bool {
+// trySend puts a message into the outbox without blocking, and reports whether it could.
+func (s *controlStream) trySend(message *controllerpb.ControlMessage) bool {
 	if s.stream.Context().Err() != nil {
 		return false
 	}

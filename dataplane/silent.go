@@ -11,47 +11,47 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// silenceTimeout is how long a node without a keepalive takes to give a silent connection up.
+// silenceTimeout is how long a node without a keepalive takes to close a silent connection.
 const silenceTimeout = 140 * time.Second
 
 const (
-	// podRemoval is how long Kubernetes takes to remove a pod whose machine has lost power.
-	podRemoval = 50 * time.Second
+	// podRemovalDelay is how long Kubernetes takes to remove a pod whose machine has lost power.
+	podRemovalDelay = 50 * time.Second
 	// peerAckTimeout is how long a node waits for its peers to acknowledge a changed route.
 	peerAckTimeout = 5 * time.Second
 )
 
-// Silence makes the connections with a link id carry nothing from now on, as a NAT does that
-// forgets them, and reports whether there was one. Each end finds that out by itself.
+// Silence makes the connections with a link id drop all traffic, as a NAT does that has lost their
+// mapping, and reports whether there was such a connection. Each end detects the silence by itself.
 func (w *Network) Silence(linkID string) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.silence(func(p *port) bool { return p.view.LinkID == linkID })
+	return w.silenceLinks(func(p *connEnd) bool { return p.info.LinkID == linkID })
 }
 
-// Block makes a firewall drop, or pass again, what two groups send each other.
+// Block makes a firewall drop all traffic between two groups or, if on is false, pass it again.
 func (w *Network) Block(a, b string, on bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.blocked[[2]string{a, b}], w.blocked[[2]string{b, a}] = on, on
-	w.silence(func(p *port) bool { return w.blocked[[2]string{p.owner.group, p.other.owner.group}] })
+	w.blockedGroupPairs[[2]string{a, b}], w.blockedGroupPairs[[2]string{b, a}] = on, on
+	w.silenceLinks(func(p *connEnd) bool { return w.blockedGroupPairs[[2]string{p.owner.group, p.farEnd.owner.group}] })
 }
 
-// silence takes the links of which one end is chosen, and reports whether there was one.
-// w.mu is held.
-func (w *Network) silence(chosen func(*port) bool) (found bool) {
+// silenceLinks silences each link that has an end for which chosen returns true, and reports whether
+// there was such a link. w.mu is held.
+func (w *Network) silenceLinks(chosen func(*connEnd) bool) (found bool) {
 	for _, d := range w.datapaths {
-		for _, p := range d.ports {
-			if p.view.Type != remote || p.other == nil || p.silent || !chosen(p) {
+		for _, p := range d.connsByID {
+			if p.info.Type != remote || p.farEnd == nil || p.silent || !chosen(p) {
 				continue
 			}
 			found = true
-			for _, end := range []*port{p, p.other} {
+			for _, end := range []*connEnd{p, p.farEnd} {
 				end.silent = true
 				time.AfterFunc(cmp.Or(end.keepalive, silenceTimeout), func() {
 					w.mu.Lock()
 					defer w.mu.Unlock()
-					w.close(end)
+					w.closeConn(end)
 				})
 			}
 		}
@@ -59,22 +59,22 @@ func (w *Network) silence(chosen func(*port) bool) (found bool) {
 	return found
 }
 
-// PowerOff ends the node's process without a word to its control planes or to the other ends
-// of its links. Until the next Start, a dial to it gets no answer.
+// PowerOff ends the node's process without any packet to its control planes or to the far ends of its
+// links. Until the next Start, a dial to the node gets no answer.
 func (n *Node) PowerOff() {
 	if c := n.process.Load(); c != nil {
-		c.powerless.Store(true)
+		c.poweredOff.Store(true)
 	}
 	d, w := n.datapath, n.datapath.network
 	w.mu.Lock()
-	w.powerless[d.external], n.poweredOff = true, time.Now()
-	w.silence(func(p *port) bool { return p.owner == d })
+	w.poweredOffAddrs[d.externalAddr], n.poweredOffAt = true, time.Now()
+	w.silenceLinks(func(p *connEnd) bool { return p.owner == d })
 	w.mu.Unlock()
 	n.Kill()
 }
 
-// awaitPeers follows a change of routes, which is in effect already. It waits in vain if the node
-// still takes a dead sibling for its peer.
+// awaitPeers simulates the wait for the peers' acknowledgements after a change of routes, which is
+// already in effect. The wait times out if the node still counts a dead sibling as its peer.
 func (c *controller) awaitPeers() {
 	if c.node.options.NoPeerKeepalive && c.node.datapath.network.hasDeadPod(c.node.Group()) {
 		sleep.For(c.ctx, peerAckTimeout)
@@ -83,15 +83,15 @@ func (c *controller) awaitPeers() {
 	}
 }
 
-// peerRoundTrip is 0 for a node without peers.
+// peerRoundTrip returns the simulated round trip to the node's peers, or 0 for a node without peers.
 func (c *controller) peerRoundTrip() time.Duration {
-	late, d := c.node.lateness.Load(), c.node.datapath
+	late, d := c.node.withdrawalDelays.Load(), c.node.datapath
 	if late == nil {
 		return 0
 	}
 	d.network.mu.RLock()
 	defer d.network.mu.RUnlock()
-	if len(d.peers) == 0 {
+	if len(d.peerConns) == 0 {
 		return 0
 	}
 	return late.EachName
@@ -101,35 +101,36 @@ func (w *Network) hasDeadPod(group string) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	for _, n := range w.nodes {
-		if n.Group() == group && !n.datapath.running && time.Since(n.poweredOff) < podRemoval {
+		if n.Group() == group && !n.datapath.running && time.Since(n.poweredOffAt) < podRemovalDelay {
 			return true
 		}
 	}
 	return false
 }
 
-// SpoilCertificate makes the node show, or no longer, a certificate that no other node trusts.
+// SpoilCertificate makes the node present a certificate that no other node trusts or, if on is false, a
+// good one again.
 func (n *Node) SpoilCertificate(on bool) {
 	w := n.datapath.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	n.datapath.distrusted = on
+	n.datapath.certUntrusted = on
 }
 
-// drops reports whether a dial gets no answer at all.
-func (w *Network) drops(from *memoryDatapath, config ClientConfig) bool {
+// dropsDial reports whether a dial gets no answer at all.
+func (w *Network) dropsDial(from *memoryDatapath, config ClientConfig) bool {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	target := w.listeners[config.address()]
-	return w.powerless[config.address()] || from.proxied && !config.own ||
-		target != nil && w.blocked[[2]string{from.group, target.group}]
+	target := w.listenerByAddr[config.address()]
+	return w.poweredOffAddrs[config.address()] || from.proxied && !config.usesNodeSettings ||
+		target != nil && w.blockedGroupPairs[[2]string{from.group, target.group}]
 }
 
-// Reach returns nil if the URL of a link answers to the node's machine. It makes no link. Where a dial
-// would get no answer at all, it blocks until the context ends.
+// Reach returns nil if the node's machine can reach a link's endpoint, given as a URL. It makes no
+// link. Where a dial would get no answer at all, it blocks until the context ends.
 func (n *Node) Reach(ctx context.Context, endpoint string) error {
 	d, w, config := n.datapath, n.datapath.network, ClientConfig{Endpoint: endpoint}
-	if w.drops(d, config) {
+	if w.dropsDial(d, config) {
 		<-ctx.Done()
 		return fmt.Errorf("%s: %w", endpoint, ErrUnreachable)
 	}
@@ -138,35 +139,36 @@ func (n *Node) Reach(ctx context.Context, endpoint string) error {
 	}
 	w.mu.RLock()
 	defer w.mu.RUnlock()
-	if target := w.listeners[config.address()]; target == nil || target.refusing {
+	if target := w.listenerByAddr[config.address()]; target == nil || target.refusesConnections {
 		return fmt.Errorf("%s: %w", endpoint, ErrUnreachable)
 	}
 	return nil
 }
 
-// poweredConn is a connection to a control plane that falls silent with its machine.
-type poweredConn struct {
+// powerLossConn is a connection to a control plane that goes silent when the node's machine loses power.
+type powerLossConn struct {
 	net.Conn
-	powerless *atomic.Bool
+	poweredOff *atomic.Bool
 }
 
-func (c poweredConn) Write(data []byte) (int, error) {
-	if c.powerless.Load() {
+func (c powerLossConn) Write(data []byte) (int, error) {
+	if c.poweredOff.Load() {
 		return len(data), nil
 	}
 	return c.Conn.Write(data)
 }
 
-// SetReadDeadline keeps the deadline with which Close has ended the reads.
-func (c poweredConn) SetReadDeadline(t time.Time) error {
-	if c.powerless.Load() {
+// SetReadDeadline does nothing after a loss of power. Close then ends reads by an expired deadline,
+// which must not be replaced.
+func (c powerLossConn) SetReadDeadline(t time.Time) error {
+	if c.poweredOff.Load() {
 		return nil
 	}
 	return c.Conn.SetReadDeadline(t)
 }
 
-func (c poweredConn) Close() error {
-	if !c.powerless.Load() {
+func (c powerLossConn) Close() error {
+	if !c.poweredOff.Load() {
 		return c.Conn.Close()
 	}
 	time.AfterFunc(silenceTimeout, func() { _ = c.Conn.Close() })

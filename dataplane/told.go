@@ -6,85 +6,96 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// A name has up to three kinds of subscriptions at a node: applications in the process, connected applications, and
-// routes over links. The node tells its peers of the first and of the last one of each kind, by that subscription's id.
-// A peer keeps its route to the node until it has been told to delete each id that it holds. So the route stays for
-// good if the first subscription is not also the last.
+// A name has up to three kinds of subscriptions at a node: applications in the process, connected
+// applications, and routes over links. For each kind, the node advertises to its peers the id of the
+// first subscription to be added, and withdraws the id of the last to be removed. A peer keeps its
+// route to the node until each id that it has stored is withdrawn. So the route stays for good if the
+// first subscription is not also the last.
 //
-// When a connection ends, the node tells its peers nothing of a name that it still reaches, even through a peer.
-// Of any other name it withdraws one id: the last that it has told under the text by which it lists the name.
+// When a connection ends, the node withdraws nothing for a name that it still reaches, even through a
+// peer. For any other name it withdraws one id: the last that it advertised under the text by which it
+// lists the name.
 //
-// A real node tells a new peer one id of each name, and may so leave it without a route early. That is not simulated:
-// a new peer gets one id of each kind.
+// A real node advertises one id of each name to a new peer, which may therefore lose its route too
+// early. That is not simulated: a new peer gets one id of each kind.
 
-// told is a subscription whose id some peers hold.
-type told struct {
+// advertisedID is the id of a subscription that some peers have stored.
+type advertisedID struct {
 	id uint64
-	// peering is the newest connection between peers that has carried it.
-	peering uint64
+	// peeringSeq is the number of connections between peers that the network had made when the id was
+	// advertised. Peers that connected later do not have the id.
+	peeringSeq uint64
 }
 
-// firstAppID keeps the ids of applications apart from those of routes.
+// firstAppID is the lowest subscription id of an application. It is so high that no route's id reaches it.
 const firstAppID = 1 << 63
 
-// appID returns the id of an application's subscription. The oldest has the place 0, and is the next to leave.
-func (e *entry) appID(place int) uint64 { return firstAppID + e.appsLeft + uint64(place) }
+// appSubscriptionID returns the id of an application's subscription. The oldest application has position 0, and is
+// the next to leave.
+func (e *tableEntry) appSubscriptionID(position int) uint64 {
+	return firstAppID + e.departedApps + uint64(position)
+}
 
-// routes is the number of subscriptions over links.
-func (e *entry) routes() int { return e.local + len(e.records) - e.apps() }
+// routeCount returns the number of subscriptions over links.
+func (e *tableEntry) routeCount() int { return e.localApps + len(e.subscriptions) - e.appCount() }
 
-// tellFirst tells the peers of the first subscription of its kind. mu is held.
-func (d *memoryDatapath) tellFirst(e *entry, name *dataplanepb.Name, id uint64) {
-	if !d.network.stale || len(d.peers) == 0 {
+// advertiseFirstOfKind advertises a subscription's id to the node's peers. Call it when a name gets its
+// first application, or its first route over a link. mu is held.
+func (d *memoryDatapath) advertiseFirstOfKind(e *tableEntry, name *dataplanepb.Name, id uint64) {
+	if !d.network.stalePeerRoutes || len(d.peerConns) == 0 {
 		return
 	}
-	e.untell(id)
-	e.told = append(e.told, told{id: id, peering: d.network.peerings})
+	e.withdrawID(id)
+	e.advertisedIDs = append(e.advertisedIDs, advertisedID{id: id, peeringSeq: d.network.peeringCount})
 	if identityOf(name) == identityOf(e.name) {
-		e.lastTold = id
+		e.lastAdvertisedID = id
 	}
 }
 
-// tellLast tells the peers that the last subscription of its kind has gone.
-func (e *entry) tellLast(name *dataplanepb.Name, id uint64) {
-	e.untell(id)
+// withdrawLastOfKind withdraws a subscription's id from the node's peers. Call it when a name has lost
+// its last application, or its last route over a link.
+func (e *tableEntry) withdrawLastOfKind(name *dataplanepb.Name, id uint64) {
+	e.withdrawID(id)
 	if identityOf(name) == identityOf(e.name) {
-		e.lastTold = 0
+		e.lastAdvertisedID = 0
 	}
 }
 
-func (e *entry) untell(id uint64) {
-	e.told = slices.DeleteFunc(e.told, func(t told) bool { return t.id == id })
+func (e *tableEntry) withdrawID(id uint64) {
+	e.advertisedIDs = slices.DeleteFunc(e.advertisedIDs, func(t advertisedID) bool { return t.id == id })
 }
 
-// tellLost follows the end of a connection that had the name. mu is held.
-func (d *memoryDatapath) tellLost(e *entry) {
-	if !e.upstream() && len(d.peersFor(e.id)) == 0 {
-		e.untell(e.lastTold)
+// withdrawAfterConnLoss withdraws from the peers the last subscription id advertised for a name, after
+// a connection that led to the name has ended. It does nothing if the node still reaches the name. mu
+// is held.
+func (d *memoryDatapath) withdrawAfterConnLoss(e *tableEntry) {
+	if !e.hasSubscriptions() && len(d.peerConnsFor(e.nameKey)) == 0 {
+		e.withdrawID(e.lastAdvertisedID)
 	}
 }
 
-// tellNewPeer tells all names again. mu is held.
-func (d *memoryDatapath) tellNewPeer() {
+// advertiseAll advertises all names again, for a newly connected peer. mu is held.
+func (d *memoryDatapath) advertiseAll() {
 	for _, instances := range d.table {
 		for _, e := range instances {
-			if e.apps() > 0 {
-				d.tellFirst(e, e.name, e.appID(0))
+			if e.appCount() > 0 {
+				d.advertiseFirstOfKind(e, e.name, e.appSubscriptionID(0))
 			}
-			if at := slices.IndexFunc(e.records, func(r record) bool { return r.port != d.app }); at >= 0 {
-				d.tellFirst(e, e.name, e.records[at].id)
+			if at := slices.IndexFunc(e.subscriptions, func(r connSubscription) bool { return r.conn != d.appConn }); at >= 0 {
+				d.advertiseFirstOfKind(e, e.name, e.subscriptions[at].id)
 			}
 		}
 	}
 }
 
-// strand is for a name that the node no longer reaches. The peers that still hold an id of it keep their routes for as
-// long as their connections last. mu is held.
-func (d *memoryDatapath) strand(e *entry) {
-	for _, p := range d.peers {
-		holdsID := slices.ContainsFunc(e.told, func(t told) bool { return p.peering <= t.peering })
-		if holdsID && !p.other.deaf && !p.silent {
-			p.other.keep(e.name)
+// leaveStaleRoutes gives the node's peers a stale route to it, for a name that the node has stopped
+// reaching. That concerns the peers that still store a subscription id of the name. They keep the route
+// for as long as their connections last. mu is held.
+func (d *memoryDatapath) leaveStaleRoutes(e *tableEntry) {
+	for _, p := range d.peerConns {
+		hasID := slices.ContainsFunc(e.advertisedIDs, func(t advertisedID) bool { return p.peeringSeq <= t.peeringSeq })
+		if hasID && !p.farEnd.missesPeerNames && !p.silent {
+			p.farEnd.addStaleRoute(e.name)
 		}
 	}
 }

@@ -66,7 +66,7 @@ func TestGeneratedReasons(t *testing.T) {
 		if m[2] == "" {
 			t.Errorf("the reason %s has no comment", m[1])
 		}
-		worst, section := diagnose.Describe(slimcppb.Reason(slimcppb.Reason_value["REASON_"+m[1]]))
+		worst, section := diagnose.ImpactAndHelpSection(slimcppb.Reason(slimcppb.Reason_value["REASON_"+m[1]]))
 		impact := strings.ToLower(strings.TrimPrefix(worst.String(), "IMPACT_"))
 		rows = append(rows, fmt.Sprintf("| [`%s`](#%s) | %s | %s |\n", m[1], section, m[2], impact))
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// neededRoles says which role each call needs. What is missing needs the highest.
+// neededRoles maps each method to the role that it needs. A method that is not listed needs Admin.
 var neededRoles = map[string]caller.Role{
 	slimcppb.AccessService_WhoAmI_FullMethodName: caller.NoRole,
 
@@ -58,7 +58,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.SiteService_ListInvitations_FullMethodName:                  caller.Operator,
 	slimcppb.ClusterService_ListChanges_FullMethodName:                   caller.Operator,
 
-	// These need Admin where a file manages the topology: see changeSite.
+	// The following methods need Admin if a file manages the topology: see mutateAdmission.
 	slimcppb.SiteService_SetSecret_FullMethodName:        caller.Operator,
 	slimcppb.SiteService_RemoveSecret_FullMethodName:     caller.Operator,
 	slimcppb.SiteService_Evict_FullMethodName:            caller.Operator,
@@ -78,30 +78,30 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_FinalizeUpgrade_FullMethodName:    caller.Admin,
 	slimcppb.ClusterService_SaveSnapshot_FullMethodName:       caller.Admin,
 	slimcppb.ClusterService_RestoreSnapshot_FullMethodName:    caller.Admin,
-	slimcppb.SiteService_Redeem_FullMethodName:                caller.Admin, // Sites call it on the southbound port.
+	slimcppb.SiteService_Redeem_FullMethodName:                caller.Admin, // joining sites call it on the southbound port instead, without a role
 	slimcppb.MonitorService_Logs_FullMethodName:               caller.Admin,
 	slimcppb.MonitorService_LogLevel_FullMethodName:           caller.Admin,
 	slimcppb.MonitorService_Diagnostics_FullMethodName:        caller.Admin,
 }
 
-// Access says who may do what on one listener of the operator API. The zero value is
-// that of a listener without authentication which other hosts can reach.
+// Access is the authentication and role policy of one listener of the operator API. The zero value
+// suits a listener without authentication that other hosts can reach.
 type Access struct {
-	// Login says who proves a name by the headers of a call, and nobody else is served.
-	// Its errors carry a gRPC status. Nil: nobody has to.
+	// Login authenticates a caller by the headers of its call. If Login is set, only authenticated
+	// callers are served. Its errors carry a gRPC status.
 	Login func(context.Context) (caller.Caller, error)
-	// Grants are the only source of roles if there are any.
+	// Grants assign roles to callers. If there are any, they are the only source of roles.
 	Grants caller.Grants
-	// Loopback: the listener is bound to a loopback address.
+	// Loopback is true if the listener is bound to a loopback address.
 	Loopback bool
-	// Workloads: client certificates are those of every process of a trust domain, nodes
-	// among them.
+	// Workloads is true if every process of a trust domain, including nodes, has a client certificate
+	// that the listener accepts.
 	Workloads bool
-	// AnonymousAdmin gives every role to callers who prove nothing.
+	// AnonymousAdmin gives every role to unauthenticated callers.
 	AnonymousAdmin bool
 }
 
-// callerOf says who makes a call on the listener, and which role that gives.
+// callerOf authenticates a call on the listener, and returns its caller with the caller's role.
 func (a Access) callerOf(ctx context.Context) (caller.Caller, error) {
 	c := caller.FromPeer(ctx)
 	c.Local = c.Proof == caller.Unix || a.Loopback
@@ -122,29 +122,29 @@ func (a Access) roleOf(c caller.Caller) caller.Role {
 	case len(a.Grants) > 0:
 		return a.Grants.RoleOf(c)
 	case c.Proof == caller.JWT || c.Proof == caller.OIDC || c.Proof == caller.SPIRE, c.Proof == caller.Certificate && a.Workloads:
-		return caller.Operator // many have such a proof: who is admin has to be named
+		return caller.Operator // many callers have such credentials, so an admin must be named in Grants
 	case c.Proof == caller.None && !c.Local && !a.AnonymousAdmin:
-		return caller.Operator // as upstream
+		return caller.Operator // as in upstream's control plane
 	}
 	return caller.Admin
 }
 
-// guarded registers services whose calls are judged before their requests are decoded.
-type guarded struct {
+// authorizingRegistrar registers services whose calls are authorized before their requests are decoded.
+type authorizingRegistrar struct {
 	grpc.ServiceRegistrar
 	service  *Service
 	callerOf func(context.Context) (caller.Caller, error)
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (g guarded) RegisterService(description *grpc.ServiceDesc, implementation any) {
-	g.ServiceRegistrar.RegisterService(intercept(description, g.serve), implementation)
+func (g authorizingRegistrar) RegisterService(description *grpc.ServiceDesc, implementation any) {
+	g.ServiceRegistrar.RegisterService(intercept(description, g.intercept), implementation)
 }
 
-// serve is an interceptor.
-func (g guarded) serve(ctx context.Context, method string, receive receiver, handle handler) error {
-	g.service.sayWhoAnswers(ctx)
-	ctx, err := g.require(ctx, method, NeededRole(method))
+// intercept is the interceptor that authorizes each call.
+func (g authorizingRegistrar) intercept(ctx context.Context, method string, receive requestReceiver, handle callHandler) error {
+	g.service.setAnsweredByHeader(ctx)
+	ctx, err := g.requireRole(ctx, method, NeededRole(method))
 	if err != nil {
 		return err
 	}
@@ -159,51 +159,51 @@ func NeededRole(method string) caller.Role {
 	return caller.Admin
 }
 
-// Authorize judges a request that came over another port as it would a call on a listener,
-// and records a denial. The context holds its peer and headers, as gRPC's does. Errors carry
-// a gRPC status.
+// Authorize applies an access policy to a request that is not a call of this API, such as an HTTP
+// request to the admin port, and records a denial. ctx carries the request's peer and headers, as in
+// gRPC. Errors carry a gRPC status.
 func (s *Service) Authorize(ctx context.Context, access Access, what string, needed caller.Role) error {
-	_, err := guarded{service: s, callerOf: access.callerOf}.require(ctx, what, needed)
+	_, err := authorizingRegistrar{service: s, callerOf: access.callerOf}.requireRole(ctx, what, needed)
 	return err
 }
 
-func (g guarded) require(ctx context.Context, method string, needed caller.Role) (context.Context, error) {
+func (g authorizingRegistrar) requireRole(ctx context.Context, method string, needed caller.Role) (context.Context, error) {
 	c, err := g.callerOf(ctx)
 	if err != nil {
-		g.service.denied(ctx, method, c, status.Convert(err).Message())
+		g.service.recordDenial(ctx, method, c, status.Convert(err).Message())
 		return nil, err
 	}
-	if err := g.service.permit(ctx, c, method, needed); err != nil {
+	if err := g.service.checkRole(ctx, c, method, needed); err != nil {
 		return nil, err
 	}
 	return caller.NewContext(ctx, c), nil
 }
 
-// permit refuses a caller who lacks a role, and records that.
-func (s *Service) permit(ctx context.Context, c caller.Caller, method string, needed caller.Role) error {
+// checkRole returns PermissionDenied for a caller who lacks the needed role, and records the denial.
+func (s *Service) checkRole(ctx context.Context, c caller.Caller, method string, needed caller.Role) error {
 	if c.Role >= needed {
 		return nil
 	}
 	reason := fmt.Sprintf("%s requires the role %s, and %s", method[strings.LastIndexByte(method, '/')+1:], needed, describeRole(c))
-	s.denied(ctx, method, c, reason)
-	return status.Error(codes.PermissionDenied, reason+": "+s.remedy(ctx, needed, c))
+	s.recordDenial(ctx, method, c, reason)
+	return status.Error(codes.PermissionDenied, reason+": "+s.adviceToGetRole(ctx, needed, c))
 }
 
-// describeRole says which role a caller has.
+// describeRole describes the role that a caller has, for the text of a denial.
 func describeRole(c caller.Caller) string {
 	switch {
 	case c.Name == "":
 		return "anonymous callers have the role " + c.Role.String()
 	case c.Role == caller.NoRole:
-		return strconv.Quote(shown(c.Name)) + " has none"
+		return strconv.Quote(shortenValue(c.Name)) + " has none"
 	}
-	return fmt.Sprintf("%q has the role %s", shown(c.Name), c.Role)
+	return fmt.Sprintf("%q has the role %s", shortenValue(c.Name), c.Role)
 }
 
-// remedy says how a caller gets a role.
-func (s *Service) remedy(ctx context.Context, role caller.Role, c caller.Caller) string {
+// adviceToGetRole returns advice on how a caller can get a role.
+func (s *Service) adviceToGetRole(ctx context.Context, role caller.Role, c caller.Caller) string {
 	switch {
-	case fromReplica(ctx) && !s.trustReplicas:
+	case isCallFromReplica(ctx) && !s.trustReplicas:
 		return "cluster.insecure is set, so replicas do not accept roles from each other; send the command to " + s.cluster.ReplicaID()
 	case c.Proof != caller.None:
 		return fmt.Sprintf("northbound.roles.%s has to name the caller", role)
@@ -211,13 +211,13 @@ func (s *Service) remedy(ctx context.Context, role caller.Role, c caller.Caller)
 	return "use a Unix socket, a listener on a loopback address, or a client certificate, or set northbound.allow_anonymous_admin"
 }
 
-// forwarded says who made a call that another replica passes on. One of the version before
-// does not say it: it lets everybody do everything, also while the others are upgraded.
-// Without TLS on the cluster port anybody could be that replica, and an identity that he
-// claims counts for nothing.
-func (s *Service) forwarded(ctx context.Context) (caller.Caller, error) {
+// forwardedCaller returns the original caller of a call that another replica has forwarded. A call
+// without a caller header counts as an admin's: a replica of the previous version sends none, and lets
+// everybody do everything, also during an upgrade. Without TLS on the cluster port anybody could pose
+// as a replica, so a claimed identity is ignored and the role is at most Operator.
+func (s *Service) forwardedCaller(ctx context.Context) (caller.Caller, error) {
 	c := caller.Caller{Role: caller.Admin}
-	if header := lastValue(ctx, caller.HeaderKey); header != "" {
+	if header := lastHeaderValue(ctx, caller.HeaderKey); header != "" {
 		var err error
 		if c, err = caller.ParseHeader(header); err != nil {
 			return c, status.Error(codes.PermissionDenied, err.Error())
@@ -229,13 +229,13 @@ func (s *Service) forwarded(ctx context.Context) (caller.Caller, error) {
 	return c, nil
 }
 
-// denied records a call that its caller may not make. The log leaves repeats out; the file
-// of denials has each.
-func (s *Service) denied(ctx context.Context, method string, c caller.Caller, reason string) {
-	s.denials.Add(1)
+// recordDenial counts and logs a denied call. The main log suppresses repeats; the separate log of
+// denials has every one.
+func (s *Service) recordDenial(ctx context.Context, method string, c caller.Caller, reason string) {
+	s.denialCount.Add(1)
 	values := []any{
-		"method", method, "identity", hclog.Quote(shown(c.Name)), "proof", c.Proof.String(), "address", c.Host(),
-		"reason", hclog.Quote(reason), "request", hclog.Quote(shown(lastValue(ctx, RequestIDKey))),
+		"method", method, "identity", hclog.Quote(shortenValue(c.Name)), "proof", c.Proof.String(), "address", c.Host(),
+		"reason", hclog.Quote(reason), "request", hclog.Quote(shortenValue(lastHeaderValue(ctx, RequestIDKey))),
 	}
 	s.logger.Named("audit").Warn("call denied", values...)
 	s.denialLog.Warn("call denied", values...)

@@ -187,10 +187,10 @@ func TestCertificatesThatManyHaveMakeNoAdmin(t *testing.T) {
 // A call that is new, and in no table, is for nobody else than admins.
 func TestUnknownCallsNeedTheHighestRole(t *testing.T) {
 	for role, want := range map[caller.Role]codes.Code{caller.Operator: codes.PermissionDenied, caller.Admin: codes.OK} {
-		g := guarded{service: NewService(newFleet(t).options()), callerOf: func(context.Context) (caller.Caller, error) {
+		g := authorizingRegistrar{service: NewService(newFleet(t).options()), callerOf: func(context.Context) (caller.Caller, error) {
 			return caller.Caller{Role: role}, nil
 		}}
-		if err := g.serve(t.Context(), "/slimcp.v1.ClusterService/New", nil, func(context.Context, receiver) error { return nil }); status.Code(err) != want {
+		if err := g.intercept(t.Context(), "/slimcp.v1.ClusterService/New", nil, func(context.Context, requestReceiver) error { return nil }); status.Code(err) != want {
 			t.Errorf("%s: %v", role, err)
 		}
 	}

@@ -132,10 +132,10 @@ func joinCluster(ctx context.Context, c *client, host string) error {
 
 func TestShownValues(t *testing.T) {
 	longest := strings.Repeat("g", maxNameBytes)
-	if shown(longest) != longest {
+	if shortenValue(longest) != longest {
 		t.Error("a name that may be is not shown whole")
 	}
-	if got, want := shown("x"+strings.Repeat("ñ", 200)), "x"+strings.Repeat("ñ", 31)+"... (401 bytes)"; got != want {
+	if got, want := shortenValue("x"+strings.Repeat("ñ", 200)), "x"+strings.Repeat("ñ", 31)+"... (401 bytes)"; got != want {
 		t.Errorf("shown as %q, want %q", got, want)
 	}
 }

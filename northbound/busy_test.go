@@ -135,7 +135,7 @@ func TestWrongClocksNeitherHideNorInventOverdueWork(t *testing.T) {
 	f.clock = f.clock.Add(-9 * time.Hour)
 	f.do(&slimcppb.SetClockBack{})
 	f.announce("a/1", "new")
-	if report := diagnose.Fleet(diagnose.Input{View: f.view(), Now: f.clock.Add(time.Minute)}); !report.Busy() {
+	if report := diagnose.Fleet(diagnose.Input{View: f.view(), Now: f.clock.Add(time.Minute)}); !report.OnlyRoutineWorkPending() {
 		t.Errorf("a replica whose clock is ahead finds %q", report.Findings.Texts())
 	}
 	if f.pass(time.Minute); f.convergence().GetBusy() {

@@ -13,30 +13,31 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// RequestIDKey is set by a caller that may send a change again: a change with the
-// id of an earlier one is made once and answered like that one (protocol X1).
+// RequestIDKey is the metadata key for the id of a change that its caller may send again. A change with
+// the id of an earlier change is made only once, and gets the same answer (protocol X1).
 const RequestIDKey = "slimcp-request-id"
 
-// fromReplica reports whether a call came over the cluster port.
-func fromReplica(ctx context.Context) bool { return cluster.CallerReplica(ctx) != "" }
+// isCallFromReplica reports whether a call came over the cluster port.
+func isCallFromReplica(ctx context.Context) bool { return cluster.CallerReplica(ctx) != "" }
 
-// callerOf says who calls, as the log of the cluster has it.
-func callerOf(ctx context.Context, action string, subject []any) *slimcppb.Caller {
+// callerForAuditLog returns who made a call, what action it requested and on what, in the form that a
+// command of the Raft log stores.
+func callerForAuditLog(ctx context.Context, action string, subject []any) *slimcppb.Caller {
 	c, _ := caller.FromContext(ctx)
-	return &slimcppb.Caller{Identity: c.Name, Proof: c.Proof.String(), Address: c.Address, Action: action, Subject: subjectText(subject)}
+	return &slimcppb.Caller{Identity: c.Name, Proof: c.Proof.String(), Address: c.Address, Action: action, Subject: formatKeyValues(subject)}
 }
 
-// onBehalf returns the context of a call to another replica: with who asked for
-// it, and what that caller wants.
-func onBehalf(ctx context.Context) context.Context {
+// forwardingContext returns the context for forwarding a call to another replica. It carries the
+// original caller, the request id and the requested consistency.
+func forwardingContext(ctx context.Context) context.Context {
 	var pairs []string
 	if c, ok := caller.FromContext(ctx); ok {
-		if header, err := c.Header(); err == nil { // always
+		if header, err := c.Header(); err == nil { // only an invalid caller has no header
 			pairs = append(pairs, caller.HeaderKey, header)
 		}
 	}
 	for _, key := range []string{RequestIDKey, ConsistencyKey} {
-		if value := lastValue(ctx, key); value != "" {
+		if value := lastHeaderValue(ctx, key); value != "" {
 			pairs = append(pairs, key, value)
 		}
 	}
@@ -45,7 +46,7 @@ func onBehalf(ctx context.Context) context.Context {
 
 // requestID returns the id that the caller gave its change, or a new one.
 func requestID(ctx context.Context) (string, error) {
-	given := lastValue(ctx, RequestIDKey)
+	given := lastHeaderValue(ctx, RequestIDKey)
 	switch {
 	case given == "":
 		return uuid.NewString(), nil
@@ -55,7 +56,7 @@ func requestID(ctx context.Context) (string, error) {
 	return given, nil
 }
 
-func lastValue(ctx context.Context, key string) string {
+func lastHeaderValue(ctx context.Context, key string) string {
 	values := metadata.ValueFromIncomingContext(ctx, key)
 	if len(values) == 0 {
 		return ""

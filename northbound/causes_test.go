@@ -95,7 +95,7 @@ func TestCausesCountEveryFinding(t *testing.T) {
 }
 
 func TestVerboseCausesAreBounded(t *testing.T) {
-	got := causes(slices.Repeat(diagnose.Findings{{Cause: strings.Repeat("x", 1000)}}, 10_000), &slimcppb.ConvergenceRequest{Verbose: true})[0]
+	got := causesToProto(slices.Repeat(diagnose.Findings{{Cause: strings.Repeat("x", 1000)}}, 10_000), &slimcppb.ConvergenceRequest{Verbose: true})[0]
 	if size := proto.Size(got); size > 2<<20 || got.GetCount() != 10_000 {
 		t.Errorf("%d findings in %d bytes", got.GetCount(), size)
 	}
@@ -118,7 +118,7 @@ func TestReplicaProblemsHaveReasons(t *testing.T) {
 
 func TestCausesOfAGroupIncludeWhatConcernsEverybody(t *testing.T) {
 	findings := diagnose.Findings{{Cause: "all"}, {Cause: "ours", Groups: []string{"a"}}, {Cause: "theirs", Groups: []string{"b"}}}
-	if got := causes(findings, &slimcppb.ConvergenceRequest{Group: "a"})[0].GetMessages(); !slices.Equal(got, []string{"all", "ours"}) {
+	if got := causesToProto(findings, &slimcppb.ConvergenceRequest{Group: "a"})[0].GetMessages(); !slices.Equal(got, []string{"all", "ours"}) {
 		t.Error(got)
 	}
 }

@@ -14,26 +14,26 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Cluster is what a replica is part of. cluster.Replica is one.
+// Cluster gives access to the cluster that a replica is part of. cluster.Replica implements it.
 type Cluster interface {
 	Leader
 	Membership
 	Snapshots
 }
 
-// Membership tells and changes who the replicas are.
+// Membership reports and changes which replicas are members of the cluster.
 type Membership interface {
 	ClusterID() string
 	Members() []cluster.Member
-	// Status asks every member how it is doing.
+	// Status queries every member for its health.
 	Status(ctx context.Context) cluster.Status
 
-	// What a replica does for itself. Each may be repeated.
+	// Init, Join and Leave change this replica's own membership. Each is safe to retry.
 	Init(ctx context.Context) error
 	Join(ctx context.Context, address string) error
 	Leave(ctx context.Context) error
 
-	// What the leader does. Each may be repeated.
+	// The following methods must be called on the leader. Each is safe to retry.
 	Remove(ctx context.Context, nameOrID string) error
 	Promote(ctx context.Context, nameOrID string) error
 	Demote(ctx context.Context, nameOrID string) error
@@ -44,50 +44,49 @@ type Membership interface {
 const (
 	// initTimeout bounds Init, which waits until the new cluster has a leader.
 	initTimeout = 12 * time.Second
-	// joinAttempt bounds the request to be taken in. What follows lasts as long as
-	// the caller waits.
-	joinAttempt = 15 * time.Second
-	// maxHostBytes bounds the host of an address: no name of the DNS is longer.
+	// joinRequestTimeout bounds the request to be added as a member. The progress reports that follow
+	// last as long as the caller waits.
+	joinRequestTimeout = 15 * time.Second
+	// maxHostBytes bounds the host of an address: no DNS name is longer.
 	maxHostBytes = 253
-	// joinPollInterval is how often a joining replica looks how far it is.
+	// joinPollInterval is how often a joining replica polls its own progress.
 	joinPollInterval = 250 * time.Millisecond
 )
 
-// ClusterStatus says how the cluster is doing, as this replica sees it. It needs
-// no leader.
+// ClusterStatus returns the health of the cluster, as this replica sees it. It needs no leader.
 func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRequest) (*slimcppb.ClusterStatusResponse, error) {
-	if err := s.needCluster(); err != nil {
+	if err := s.requireCluster(); err != nil {
 		return nil, err
 	}
 	seen := s.cluster.Status(ctx)
 	response := &slimcppb.ClusterStatusResponse{
 		ClusterId: seen.ClusterID, ReplicaId: seen.ReplicaID, LeaderId: seen.LeaderID, Term: seen.Term,
 		Generation: seen.Generation, Index: seen.Index, Schema: seen.Schema,
-		FailureTolerance: uint32(seen.FailureTolerance), Notes: s.notes(), LeaderWorks: seen.LeaderWorks,
-		QuorumLost: seen.QuorumLost, Waiting: unlessZero(seen.Waiting),
+		FailureTolerance: uint32(seen.FailureTolerance), Notes: s.replicaWarnings(), LeaderWorks: seen.LeaderWorks,
+		QuorumLost: seen.QuorumLost, Waiting: nilIfZero(seen.Waiting),
 	}
 	for _, member := range seen.Members {
 		response.Replicas = append(response.Replicas, replicaStatus(member, seen.LeaderID))
-		if member.ReplicaID != seen.ReplicaID { // Its own are among the notes already.
+		if member.ReplicaID != seen.ReplicaID { // this replica's own warnings are already in response.Notes
 			for _, note := range member.Notes {
 				response.Notes = append(response.Notes, member.ReplicaID+": "+note)
 			}
 		}
 	}
-	response.Notes = append(response.Notes, rolesNotes(seen.Members)...)
+	response.Notes = append(response.Notes, roleMismatchWarnings(seen.Members)...)
 	return response, nil
 }
 
 func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.ReplicaStatus {
 	shown := &slimcppb.ReplicaStatus{
 		ReplicaId: member.ReplicaID, Name: fsm.ReplicaName(member.ReplicaID), Address: member.Address,
-		Role: roleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
+		Role: raftRoleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports, EncryptionKeys: member.EncryptionKeys,
 		Snapshots: member.Snapshots, FirstCertificate: member.FirstCertificate,
 	}
 	if member.Problem != "" {
-		shown.Reason = replicaReason(member).Enum()
+		shown.Reason = unhealthyReason(member).Enum()
 	}
 	if member.CertificateUnnamed {
 		shown.CertificateUnnamed = new(true)
@@ -98,7 +97,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 	return shown
 }
 
-func roleOf(member cluster.MemberStatus, leaderID string) slimcppb.ReplicaRole {
+func raftRoleOf(member cluster.MemberStatus, leaderID string) slimcppb.ReplicaRole {
 	switch {
 	case member.ReplicaID == leaderID:
 		return slimcppb.ReplicaRole_REPLICA_ROLE_LEADER
@@ -110,39 +109,38 @@ func roleOf(member cluster.MemberStatus, leaderID string) slimcppb.ReplicaRole {
 	return slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER
 }
 
-// needCluster refuses what a service without a cluster cannot answer.
-func (s *Service) needCluster() error {
+// requireCluster returns an error if the service has no cluster.
+func (s *Service) requireCluster() error {
 	if s.cluster == nil {
-		return s.statusOf(fmt.Errorf("%w: this replica has none", cluster.ErrMembership))
+		return s.grpcStatusOf(fmt.Errorf("%w: this replica has none", cluster.ErrMembership))
 	}
 	return nil
 }
 
-// own makes a change that a replica makes for itself, and leaves one line about it
-// in the log.
-func (s *Service) own(ctx context.Context, action string, subject []any, change func(context.Context) error) error {
-	if err := s.needCluster(); err != nil {
+// changeOwnMembership runs a change of this replica's own membership, and writes an audit line for it.
+func (s *Service) changeOwnMembership(ctx context.Context, action string, subject []any, change func(context.Context) error) error {
+	if err := s.requireCluster(); err != nil {
 		return err
 	}
-	err := s.membershipStatus(change(ctx))
-	s.auditOf(ctx, action, append([]any{"replica", s.cluster.ReplicaID()}, subject...), err)
+	err := s.membershipErrorStatus(change(ctx))
+	s.logAndStoreAudit(ctx, action, append([]any{"replica", s.cluster.ReplicaID()}, subject...), err)
 	return err
 }
 
-// membershipStatus is statusOf for changes of the cluster: whatever was in the way,
-// the operator is told.
-func (s *Service) membershipStatus(err error) error {
+// membershipErrorStatus turns the error of a membership change into a gRPC status. Unlike grpcStatusOf it
+// never hides the text as "internal error", so that the operator learns the cause.
+func (s *Service) membershipErrorStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	return s.statusOf(withKind(err, errChangeFailed))
+	return s.grpcStatusOf(withErrorKind(err, errChangeFailed))
 }
 
 // Init makes this replica the first member of a new cluster. On a member it does
 // nothing.
 func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.InitResponse, error) {
 	var wasMember bool
-	err := s.own(ctx, "init cluster", nil, func(ctx context.Context) error {
+	err := s.changeOwnMembership(ctx, "init cluster", nil, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, initTimeout)
 		defer cancel()
 		wasMember = s.cluster.ClusterID() != ""
@@ -152,7 +150,8 @@ func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.
 		return nil, err
 	}
 	response := &slimcppb.InitResponse{ClusterId: s.cluster.ClusterID(), ReplicaId: s.cluster.ReplicaID()}
-	// A replica that has joined by itself during the call does not lead.
+	// Created is set only if this call made the cluster. The replica may instead have joined another
+	// cluster automatically during the call, but then it is not the leader.
 	if !wasMember && s.cluster.Status(ctx).LeaderID == s.cluster.ReplicaID() {
 		response.Created = new(true)
 	}
@@ -161,41 +160,41 @@ func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.
 
 // Leave removes this replica from its cluster. The process ends soon after.
 func (s *Service) Leave(ctx context.Context, _ *slimcppb.LeaveRequest) (*slimcppb.LeaveResponse, error) {
-	err := s.own(ctx, "leave cluster", nil, func(ctx context.Context) error { return s.cluster.Leave(ctx) })
+	err := s.changeOwnMembership(ctx, "leave cluster", nil, func(ctx context.Context) error { return s.cluster.Leave(ctx) })
 	if err != nil {
 		return nil, err
 	}
 	return &slimcppb.LeaveResponse{ReplicaId: s.cluster.ReplicaID()}, nil
 }
 
-// Join makes this replica a member of a cluster and tells how far it is until it
-// votes, or is a member that an operator keeps from voting.
+// Join makes this replica a member of a cluster. It streams the progress until the replica is a voter,
+// or is a member that an operator has demoted.
 func (s *Service) Join(request *slimcppb.JoinClusterRequest, stream grpc.ServerStreamingServer[slimcppb.JoinProgress]) error {
 	address := request.GetAddress()
-	err := s.own(stream.Context(), "join cluster", []any{"member", address}, func(ctx context.Context) error {
+	err := s.changeOwnMembership(stream.Context(), "join cluster", []any{"member", address}, func(ctx context.Context) error {
 		if err := checkHostPort(address); err != nil {
 			return err
 		}
-		ctx, cancel := context.WithTimeout(ctx, joinAttempt)
+		ctx, cancel := context.WithTimeout(ctx, joinRequestTimeout)
 		defer cancel()
 		return s.cluster.Join(ctx, address)
 	})
 	if err != nil {
 		return err
 	}
-	return s.followJoin(stream)
+	return s.streamJoinProgress(stream)
 }
 
 func checkHostPort(address string) error {
 	host, port, err := net.SplitHostPort(address)
 	if number, numberErr := strconv.ParseUint(port, 10, 16); err != nil || host == "" || len(host) > maxHostBytes || numberErr != nil || number == 0 {
-		return argumentError("address %q: accepted is HOST:PORT of a member's cluster port", shown(address))
+		return argumentError("address %q: accepted is HOST:PORT of a member's cluster port", shortenValue(address))
 	}
 	return nil
 }
 
-// followJoin tells a joiner's progress, each state once.
-func (s *Service) followJoin(stream grpc.ServerStreamingServer[slimcppb.JoinProgress]) error {
+// streamJoinProgress sends each change of a joining replica's progress, until the join is done.
+func (s *Service) streamJoinProgress(stream grpc.ServerStreamingServer[slimcppb.JoinProgress]) error {
 	ticks := time.Tick(joinPollInterval)
 	reported := ""
 	for {
@@ -212,16 +211,16 @@ func (s *Service) followJoin(stream grpc.ServerStreamingServer[slimcppb.JoinProg
 		select {
 		case <-ticks:
 		case <-stream.Context().Done():
-			return s.statusOf(stream.Context().Err())
+			return s.grpcStatusOf(stream.Context().Err())
 		}
 	}
 }
 
-// joinLag is how many entries a member that joins may be behind the leader and count
-// as up to date: while others write, it is always a few behind.
-const joinLag = 100
+// maxJoinLag is how many log entries a joining member may be behind the leader and still count as up to
+// date. While others write, it is always a few behind.
+const maxJoinLag = 100
 
-// joinProgress says how far this replica is.
+// joinProgress returns how far this replica's join has got.
 func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 	seen := s.cluster.Status(ctx)
 	progress := &slimcppb.JoinProgress{ReplicaId: seen.ReplicaID, ClusterId: seen.ClusterID}
@@ -239,7 +238,7 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.Line = "added, replicating the log"
 		return progress
 	}
-	progress.Role = roleOf(*own, seen.LeaderID)
+	progress.Role = raftRoleOf(*own, seen.LeaderID)
 	switch {
 	case own.Voter:
 		progress.Line, progress.Done = "votes", true
@@ -247,7 +246,7 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.Line, progress.Done = "is a member without a vote: an operator keeps it so (cluster promote gives it one)", true
 	case leader == nil:
 		progress.Line = "is a member without a vote, waiting for a leader"
-	case own.Applied+joinLag < leader.Applied:
+	case own.Applied+maxJoinLag < leader.Applied:
 		progress.Line = fmt.Sprintf("is a member without a vote, catching up: state at index %d of %d", own.Applied, leader.Applied)
 	default:
 		progress.Line = "is a member without a vote and up to date: it votes when it has been healthy for cluster.autopilot.stabilization_time"
@@ -256,8 +255,8 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 	return progress
 }
 
-// replicaReason is the reason of a member that is not healthy.
-func replicaReason(member cluster.MemberStatus) slimcppb.Reason {
+// unhealthyReason returns the reason why a member is unhealthy.
+func unhealthyReason(member cluster.MemberStatus) slimcppb.Reason {
 	switch {
 	case member.BootID == "":
 		return slimcppb.Reason_REASON_REPLICA_UNREACHABLE

@@ -78,7 +78,7 @@ func (m *member) Status(context.Context) cluster.Status {
 func (m *member) change(ctx context.Context, format string, args ...any) error {
 	m.mu.Lock()
 	m.changes = append(m.changes, fmt.Sprintf(format, args...))
-	from := callerOf(ctx, "", nil)
+	from := callerForAuditLog(ctx, "", nil)
 	m.callers = append(m.callers, from.GetIdentity()+"@"+from.GetAddress())
 	m.mu.Unlock()
 	if m.during != nil {
@@ -474,7 +474,7 @@ func TestSnapshotIsSentInPieces(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(part.GetData()) > snapshotPart || info != nil {
+		if len(part.GetData()) > snapshotPartBytes || info != nil {
 			t.Fatalf("a piece of %d bytes, after the end: %v", len(part.GetData()), info != nil)
 		}
 		content, info = append(content, part.GetData()...), part.GetInfo()

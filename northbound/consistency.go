@@ -18,30 +18,30 @@ import (
 
 // Metadata keys of the API.
 const (
-	// ConsistencyKey is set by a caller that chooses how a list is read.
+	// ConsistencyKey is the request header by which a caller chooses a linearizable or a stale read.
 	ConsistencyKey = "slimcp-consistency"
-	// IndexKey tells the log index of the view that a list shows.
+	// IndexKey is the response header with the Raft log index of the state that a list shows.
 	IndexKey = "slimcp-index"
-	// GenerationKey tells its generation. A watch can start from the two.
+	// GenerationKey is the response header with the generation of the state that a list shows. A watch
+	// can start from that generation and the index in IndexKey.
 	GenerationKey = "slimcp-generation"
-	// AgeKey tells of a stale list by how many milliseconds it may be behind:
-	// the time since the last command that it shows was stamped. In a quiet
-	// cluster that is more than it really is.
+	// AgeKey is the response header with the milliseconds by which a stale list may be behind: the age
+	// of the last command that this replica has applied. In a quiet cluster that overstates the lag.
 	AgeKey = "slimcp-age-ms"
 )
 
-// Values of ConsistencyKey. Without one a read is linearizable.
+// Values of ConsistencyKey. Without that header a read is linearizable.
 const (
 	Linearizable = "linearizable"
 	Stale        = "stale"
 )
 
-// readTimeout bounds the wait for the leader's confirmation. With listTimeout it
-// stays below the 15 s after which slimctl gives up.
+// readTimeout bounds the wait for the leader to confirm that a read is linearizable. Together with
+// listTimeout it stays below the 15 s after which slimctl gives up.
 const readTimeout = 4 * time.Second
 
-// consistency returns what the caller asked for.
-func consistency(ctx context.Context) (string, error) {
+// requestedConsistency returns the read consistency that the caller requested, by default Linearizable.
+func requestedConsistency(ctx context.Context) (string, error) {
 	values := metadata.ValueFromIncomingContext(ctx, ConsistencyKey)
 	if len(values) == 0 {
 		return Linearizable, nil
@@ -50,23 +50,25 @@ func consistency(ctx context.Context) (string, error) {
 	case Linearizable, Stale:
 		return last, nil
 	default:
-		return "", status.Errorf(codes.InvalidArgument, "%s %q: accepted are %q and %q", ConsistencyKey, shown(last), Linearizable, Stale)
+		return "", status.Errorf(codes.InvalidArgument, "%s %q: accepted are %q and %q", ConsistencyKey, shortenValue(last), Linearizable, Stale)
 	}
 }
 
-type localKey struct{}
+type inProcessCallKey struct{}
 
-// Local returns the context for a call from within this process. It reads the replica's own
-// copy of the state.
-func Local(ctx context.Context) context.Context { return context.WithValue(ctx, localKey{}, true) }
+// Local marks a context as that of a call from within this process. Such a call reads the replica's own
+// copy of the state, without asking the leader.
+func Local(ctx context.Context) context.Context {
+	return context.WithValue(ctx, inProcessCallKey{}, true)
+}
 
-// view returns the state in the consistency that the caller asked for and tells
-// its index in the response headers. Errors carry a gRPC status.
-func (s *Service) view(ctx context.Context) (*fsm.View, error) {
-	if ctx.Value(localKey{}) != nil {
+// viewForCall returns the state in the consistency that the caller requested, and puts its index into
+// the response headers. Errors carry a gRPC status.
+func (s *Service) viewForCall(ctx context.Context) (*fsm.View, error) {
+	if ctx.Value(inProcessCallKey{}) != nil {
 		return s.reader.View(), nil
 	}
-	wanted, err := consistency(ctx)
+	wanted, err := requestedConsistency(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -74,30 +76,31 @@ func (s *Service) view(ctx context.Context) (*fsm.View, error) {
 		view := s.reader.View()
 		return view, grpc.SetHeader(ctx, s.staleHeaders(view))
 	}
-	view, err := s.read(ctx)
+	view, err := s.readLinearizable(ctx)
 	if err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
 	return view, grpc.SetHeader(ctx, indexHeader(view))
 }
 
-func (s *Service) read(ctx context.Context) (*fsm.View, error) {
-	limit := timeout(ctx, readTimeout)
+func (s *Service) readLinearizable(ctx context.Context) (*fsm.View, error) {
+	limit := timeoutWithinDeadline(ctx, readTimeout)
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	bounded, stop := s.whileQuorum(bounded)
 	defer stop()
 	view, err := s.reader.Read(bounded)
-	err = quorumLost(bounded, err)
+	err = explainQuorumLoss(bounded, err)
 	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
 		return nil, fmt.Errorf("%w within %v", errUnconfirmed, limit)
 	}
 	return view, err
 }
 
-// quorumLost returns why no leader can be elected in the place of an error of a call
-// that did not wait for one any longer.
-func quorumLost(ctx context.Context, err error) error {
+// explainQuorumLoss replaces err with the QuorumLostError that ended ctx, if there is one. That error
+// explains why no leader can be elected. cluster.ErrUnknownOutcome is kept, since the change may still
+// take effect.
+func explainQuorumLoss(ctx context.Context, err error) error {
 	var lost *cluster.QuorumLostError
 	if err == nil || errors.Is(err, cluster.ErrUnknownOutcome) || !errors.As(context.Cause(ctx), &lost) {
 		return err
@@ -105,10 +108,10 @@ func quorumLost(ctx context.Context, err error) error {
 	return lost
 }
 
-// timeout is how long a call waits for the cluster: the limit, or less if the
-// caller waits less. A caller whose time runs out learns nothing but that; told
-// before, it learns why.
-func timeout(ctx context.Context, limit time.Duration) time.Duration {
+// timeoutWithinDeadline returns how long a call waits for the cluster: limit, or four fifths of the
+// caller's remaining time if that is less. Failing before the caller's deadline lets the error give the
+// reason; otherwise the caller would see only DeadlineExceeded.
+func timeoutWithinDeadline(ctx context.Context, limit time.Duration) time.Duration {
 	if deadline, ok := ctx.Deadline(); ok {
 		left := time.Until(deadline)
 		limit = min(limit, (left - left/5).Round(10*time.Millisecond))

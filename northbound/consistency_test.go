@@ -153,7 +153,7 @@ func TestUnknownConsistency(t *testing.T) {
 // What the caller wants goes with a call that another replica answers.
 func TestCallsPassedOnKeepWhatTheCallerWants(t *testing.T) {
 	ctx := metadata.NewIncomingContext(t.Context(), metadata.Pairs(ConsistencyKey, "stale", RequestIDKey, "one", "other", "not ours"))
-	passed, _ := metadata.FromOutgoingContext(onBehalf(ctx))
+	passed, _ := metadata.FromOutgoingContext(forwardingContext(ctx))
 	for key, want := range map[string][]string{ConsistencyKey: {"stale"}, RequestIDKey: {"one"}, "other": nil} {
 		if got := passed.Get(key); !slices.Equal(got, want) {
 			t.Errorf("%s is passed on as %q, want %q", key, got, want)

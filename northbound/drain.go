@@ -12,32 +12,33 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// DrainNode marks a node, so that the leader moves its links to its siblings (protocol D7), or routes to
-// another hub (protocol B1).
+// DrainNode drains a node, so that the leader moves its links to its siblings (protocol D7), or moves
+// routes to another hub (protocol B1).
 func (s *Service) DrainNode(ctx context.Context, request *slimcppb.DrainNodeRequest) (*slimcppb.DrainNodeResponse, error) {
 	_, err := s.setDrained(ctx, "drain node", request.GetNodeId(), true)
 	return &slimcppb.DrainNodeResponse{}, err
 }
 
-// UndrainNode lets a node be a gateway again, and ends the hold of a hub.
+// UndrainNode lets a node be a gateway again, and ends a hub's hold-down.
 func (s *Service) UndrainNode(ctx context.Context, request *slimcppb.UndrainNodeRequest) (*slimcppb.UndrainNodeResponse, error) {
 	was, err := s.setDrained(ctx, "undrain node", request.GetNodeId(), false)
 	return &slimcppb.UndrainNodeResponse{Changed: was}, err
 }
 
-// setDrained reports whether the node was drained before.
+// setDrained drains or undrains a node. It reports whether the node was drained before or, for an
+// undrain, held down.
 func (s *Service) setDrained(ctx context.Context, action, id string, drained bool) (was bool, err error) {
 	_, err = s.mutate(ctx, mutation{
-		action: action, subject: []any{"node", id}, fresh: true,
-		judge: func(view *fsm.View) error {
+		auditAction: action, auditKeyValues: []any{"node", id}, needsLatestView: true,
+		validate: func(view *fsm.View) error {
 			node, known := view.Node(id)
 			if !known {
-				return unknownNode(view, id)
+				return unknownNodeError(view, id)
 			}
 			if was = node.Drained() || !drained && node.IsHeldDown(); !was && !drained {
 				return errUnchanged
 			}
-			return needSchema(view, fsm.FlowSchema)
+			return requireSchema(view, fsm.FlowSchema)
 		},
 		command: &slimcppb.Command{
 			Schema: fsm.FlowSchema, Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: id, Drained: drained}},
@@ -46,67 +47,68 @@ func (s *Service) setDrained(ctx context.Context, action, id string, drained boo
 	return was, err
 }
 
-// needSchema refuses a command that replicas of an older version would not know.
-func needSchema(view *fsm.View, schema uint32) error {
+// requireSchema refuses a command that replicas of an older version would not know.
+func requireSchema(view *fsm.View, schema uint32) error {
 	if view.ActiveSchema() >= schema {
 		return nil
 	}
-	return refusal(fsm.ErrInactiveSchema,
+	return errorWithText(fsm.ErrInactiveSchema,
 		`this needs schema %d, and the cluster uses %d: upgrade every replica and run "slim-cp cluster finalize-upgrade"`, schema, view.ActiveSchema())
 }
 
-// ForgetNode drops the record of a node that is gone for good.
+// ForgetNode removes from the state a node that is gone for good.
 func (s *Service) ForgetNode(ctx context.Context, request *slimcppb.ForgetNodeRequest) (*slimcppb.ForgetNodeResponse, error) {
 	id := request.GetNodeId()
 	_, err := s.mutate(ctx, mutation{
-		action: "forget node", subject: []any{"node", id},
-		judge: func(view *fsm.View) error {
-			if _, known := view.Node(id); !known && s.lockoutOf(view, id) == nil {
-				return unlessRepeated(ctx, view, unknownNode(view, id))
+		auditAction: "forget node", auditKeyValues: []any{"node", id},
+		validate: func(view *fsm.View) error {
+			if _, known := view.Node(id); !known && s.refusedRegistrationOf(view, id) == nil {
+				return errorUnlessRetriedRequest(ctx, view, unknownNodeError(view, id))
 			}
-			return cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetNode(id))
+			return cmp.Or(requireSchema(view, fsm.FlowSchema), view.MayForgetNode(id))
 		},
 		command: &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: id}}},
 	})
 	return &slimcppb.ForgetNodeResponse{}, err
 }
 
-// ForgetGroup drops the nodes of a group that is gone for good, and its links in the topology
-// that commands manage.
+// ForgetGroup removes from the state the nodes of a group that is gone for good. Unless a file manages
+// the topology, it also removes the group's links from the topology.
 func (s *Service) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGroupRequest) (*slimcppb.ForgetGroupResponse, error) {
 	group, response := request.GetGroup(), &slimcppb.ForgetGroupResponse{}
 	_, err := s.mutate(ctx, mutation{
-		action: "forget group", subject: []any{"group", group}, fresh: true,
-		judge: func(view *fsm.View) error {
-			response = &slimcppb.ForgetGroupResponse{TopologyLinks: uint64(view.ManagedEdges(group)), Notes: leftOfGroup(view, group)}
+		auditAction: "forget group", auditKeyValues: []any{"group", group}, needsLatestView: true,
+		validate: func(view *fsm.View) error {
+			response = &slimcppb.ForgetGroupResponse{TopologyLinks: uint64(view.ManagedEdges(group)), Notes: forgetGroupWarnings(view, group)}
 			if record, ok := view.Group(group); ok {
 				response.Nodes = uint64(record.Nodes)
 			}
-			switch err := cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetGroup(group)); {
+			switch err := cmp.Or(requireSchema(view, fsm.FlowSchema), view.MayForgetGroup(group)); {
 			case !errors.Is(err, fsm.ErrUnknownGroup):
 				return err
-			case len(response.Notes) > 0, view.Evicted(group, ""): // An eviction has dropped the records.
+			case len(response.Notes) > 0, view.Evicted(group, ""): // nothing to do: only the configuration names the group, or an eviction has removed its nodes
 				return errUnchanged
 			}
-			return unlessRepeated(ctx, view, unknownGroup(view, group))
+			return errorUnlessRetriedRequest(ctx, view, unknownGroupError(view, group))
 		},
 		command: &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_ForgetGroup{ForgetGroup: &slimcppb.ForgetGroup{Group: group}}},
 	})
 	return response, err
 }
 
-// unlessRepeated drops a refusal if the request has been applied before: what it has removed is
-// not found any more, and the log has the first answer (protocol X1).
-func unlessRepeated(ctx context.Context, view *fsm.View, refused error) error {
-	id := lastValue(ctx, RequestIDKey)
+// errorUnlessRetriedRequest returns refused, or nil if a request with the same id has been applied
+// before. A retried removal no longer finds its target, but must pass validation to get its first
+// answer again from the log (protocol X1).
+func errorUnlessRetriedRequest(ctx context.Context, view *fsm.View, refused error) error {
+	id := lastHeaderValue(ctx, RequestIDKey)
 	if id != "" && slices.ContainsFunc(view.History(), func(change *fsm.ChangeRecord) bool { return change.RequestID == id }) {
 		return nil
 	}
 	return refused
 }
 
-// leftOfGroup says what forgetting a group does not remove.
-func leftOfGroup(view *fsm.View, group string) (notes []string) {
+// forgetGroupWarnings returns warnings about what forgetting a group does not remove.
+func forgetGroupWarnings(view *fsm.View, group string) (notes []string) {
 	withoutSecrets := &slimcppb.FleetConfig{
 		Topology: view.Fleet().GetTopology(), Names: view.Fleet().GetNames(), Guard: view.Guard(), GroupConnections: view.Fleet().GetGroupConnections(),
 	}
@@ -119,8 +121,8 @@ func leftOfGroup(view *fsm.View, group string) (notes []string) {
 	return notes
 }
 
-// whyItStays says why a link does not leave a drained node; empty if it does, or need not.
-func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node, drain *slimcppb.Drain) string {
+// whyLinkStays returns why a link does not move away from a drained node, or "" if it moves or need not.
+func whyLinkStays(view *fsm.View, link *fsm.Link, node *fsm.Node, drain *slimcppb.Drain) string {
 	if drain.GetStaying() == 0 {
 		return ""
 	}
@@ -132,7 +134,7 @@ func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node, drain *slimcppb.
 	case fsm.NoEndpoint:
 		return fmt.Sprintf("no peer has an external endpoint, and group %s has none to dial", peer)
 	case fsm.SharedAddress:
-		return fmt.Sprintf("a shared address: %s leads to this node too; take the node out of the load balancer and stop it", shown(link.Endpoint))
+		return fmt.Sprintf("a shared address: %s leads to this node too; take the node out of the load balancer and stop it", shortenValue(link.Endpoint))
 	case fsm.SiblingFailed:
 		return "no peer could make it, so it came back; drain the node again to try once more"
 	}

@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	// maxShown is up to which length a caller's value stands whole in texts and logs,
-	// in bytes: that of the longest group or segment.
+	// maxShown is the length in bytes beyond which a caller's value is shortened in texts and logs. It
+	// equals the maximum length of a group's or segment's name.
 	maxShown = 253
-	// maxStatusBytes bounds the message of a status. It travels as a header, and one
-	// that a client cannot take ends the connection with all its calls.
+	// maxStatusBytes bounds the message of a status. The message travels as a header, and a header that
+	// is too large for a client ends the connection with all its calls.
 	maxStatusBytes = 4 << 10
 )
 
-// shown is a caller's value as texts and logs show it.
-func shown(value string) string { return shorten.Value(value, maxShown) }
+// shortenValue shortens a caller's value for use in texts and logs.
+func shortenValue(value string) string { return shorten.Value(value, maxShown) }
 
-// statusText is an error's text as it goes into a status.
-func statusText(text string) string {
+// truncateStatusText cuts an error's text to maxStatusBytes, for a gRPC status.
+func truncateStatusText(text string) string {
 	const cut = " ..."
 	if len(text) <= maxStatusBytes {
 		return text
@@ -47,38 +47,40 @@ var (
 	errNotProposed  = errors.New("the change was not accepted for the log")
 	errUnchanged    = errors.New("the state is as asked already")
 	errChangeFailed = errors.New("the cluster was not changed")
-	errManySaves    = errors.New("too many snapshots are being saved")
-	errManyCalls    = errors.New("too many calls in flight")
+	errTooManySaves = errors.New("too many snapshots are being saved")
+	errTooManyCalls = errors.New("too many calls in flight")
 	errNeedsForce   = errors.New("the change has to be forced")
 	errState        = errors.New("the state does not allow it")
 	errRole         = errors.New("the caller lacks a role")
 	errStalled      = errors.New("the transfer stands still")
 )
 
-// refusal is an error whose text is all that the caller reads; the cause chooses the status code.
-func refusal(cause error, text string, args ...any) error {
+// errorWithText returns an error with the given text, which is all that the caller sees. It wraps cause,
+// which selects the status code.
+func errorWithText(cause error, text string, args ...any) error {
 	return fmt.Errorf("%s%.0w", fmt.Sprintf(text, args...), cause)
 }
 
-// argumentError says what is wrong with an argument, and what is accepted.
+// argumentError returns an InvalidArgument error. Its text should say what is wrong, and what is accepted.
 func argumentError(text string, args ...any) error {
-	return refusal(errArgument, text, args...)
+	return errorWithText(errArgument, text, args...)
 }
 
-// withKind makes an error count as one of the table's too, and leaves its text as it is.
-func withKind(err, kind error) error {
+// withErrorKind wraps err so that errors.Is also matches kind, which selects the gRPC code in
+// codeOf. The text is unchanged.
+func withErrorKind(err, kind error) error {
 	return fmt.Errorf("%w%.0w", err, kind)
 }
 
-// codeOf is the one table from errors to gRPC codes; the first row that fits
-// counts. Internal stands for an error that the caller can do nothing about.
+// codeOf maps an error to its gRPC code; the first matching row wins. Internal stands for an error that
+// the caller can do nothing about.
 func codeOf(err error) codes.Code {
 	for _, row := range []struct {
 		err  error
 		code codes.Code
 	}{
-		// Nothing else may be said of a change that may yet take effect, whatever
-		// ended the wait for it.
+		// This row comes first: a change that may still take effect must be reported as Aborted,
+		// whatever ended the wait for it.
 		{cluster.ErrUnknownOutcome, codes.Aborted},
 		{errArgument, codes.InvalidArgument},
 		{errState, codes.FailedPrecondition},
@@ -94,14 +96,14 @@ func codeOf(err error) codes.Code {
 		{errNoAnswer, codes.Unavailable},
 		{errUnconfirmed, codes.Unavailable},
 		{errNotProposed, codes.Unavailable},
-		{errManySaves, codes.ResourceExhausted},
-		{errManyCalls, codes.ResourceExhausted},
+		{errTooManySaves, codes.ResourceExhausted},
+		{errTooManyCalls, codes.ResourceExhausted},
 		{watch.ErrTooOld, codes.OutOfRange},
 		{watch.ErrStopped, codes.Unavailable},
 		{keyring.ErrNoKey, codes.FailedPrecondition},
 		{fsm.ErrSecretUnusable, codes.FailedPrecondition},
 		{errStalled, codes.Unavailable},
-		{fsm.ErrGroupsChanged, codes.Unavailable}, // while the change was made
+		{fsm.ErrGroupsChanged, codes.Unavailable}, // the groups changed while the change was being made
 		{errNeedsForce, codes.FailedPrecondition},
 		{fsm.ErrConfigManaged, codes.FailedPrecondition},
 		{fsm.ErrDefaultSegment, codes.FailedPrecondition},
@@ -111,7 +113,7 @@ func codeOf(err error) codes.Code {
 		{fsm.ErrShortSecret, codes.InvalidArgument},
 		{fsm.ErrManyRequests, codes.ResourceExhausted},
 		{fsm.ErrInvalid, codes.InvalidArgument},
-		// A snapshot was restored in between.
+		// ErrStaleGeneration means that a snapshot was restored while the change was under way.
 		{fsm.ErrStaleGeneration, codes.Unavailable},
 		{fsm.ErrNotInitialised, codes.Unavailable},
 		{cluster.ErrNoLeader, codes.Unavailable},
@@ -140,17 +142,17 @@ func codeOf(err error) codes.Code {
 	return codes.Internal
 }
 
-// statusOf turns an error into what the caller gets. The text of an error that
-// is none of the table's stays in the log.
-func (s *Service) statusOf(err error) error {
+// grpcStatusOf turns an error into the gRPC status that the caller gets. The text of an error that codeOf
+// does not know goes only to the log.
+func (s *Service) grpcStatusOf(err error) error {
 	code := codeOf(err)
 	if code == codes.Internal {
-		s.logger.Error("northbound call failed", "error", statusText(err.Error()))
+		s.logger.Error("northbound call failed", "error", truncateStatusText(err.Error()))
 		return status.Error(code, "internal error")
 	}
 	text := err.Error()
 	if errors.Is(err, cluster.ErrMembership) {
-		text = strings.TrimPrefix(text, cluster.ErrMembership.Error()+": ") // a kind of error, no reason
+		text = strings.TrimPrefix(text, cluster.ErrMembership.Error()+": ") // the prefix names only the kind of error
 	}
-	return status.Error(code, statusText(text))
+	return status.Error(code, truncateStatusText(text))
 }

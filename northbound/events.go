@@ -20,12 +20,13 @@ const (
 	maxEventGroups = 2
 )
 
-// history returns the events of this replica once they include a view, nil if it keeps none.
-func (s *Service) history(ctx context.Context, view *fsm.View) *watch.History {
+// awaitEventHistory returns this replica's event history once it has caught up with view, or after
+// historyTimeout. It returns nil if the replica keeps no history.
+func (s *Service) awaitEventHistory(ctx context.Context, view *fsm.View) *watch.History {
 	if s.monitor == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout(ctx, historyTimeout))
+	ctx, cancel := context.WithTimeout(ctx, timeoutWithinDeadline(ctx, historyTimeout))
 	defer cancel()
 	s.monitor.History.Await(ctx, view.Index())
 	return s.monitor.History
@@ -33,17 +34,17 @@ func (s *Service) history(ctx context.Context, view *fsm.View) *watch.History {
 
 // ListEvents returns the latest events that pass the filters.
 func (s *Service) ListEvents(ctx context.Context, request *slimcppb.ListEventsRequest) (*slimcppb.ListEventsResponse, error) {
-	if err := checkKinds(request.GetKinds()); err != nil {
-		return nil, s.statusOf(err)
+	if err := checkEventKinds(request.GetKinds()); err != nil {
+		return nil, s.grpcStatusOf(err)
 	}
 	if len(request.GetGroups()) > maxEventGroups {
-		return nil, s.statusOf(argumentError("groups: accepted are one, or the two of a link"))
+		return nil, s.grpcStatusOf(argumentError("groups: accepted are one, or the two of a link"))
 	}
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
-	history := s.history(ctx, view)
+	history := s.awaitEventHistory(ctx, view)
 	if history == nil {
 		return &slimcppb.ListEventsResponse{}, nil
 	}
@@ -52,17 +53,17 @@ func (s *Service) ListEvents(ctx context.Context, request *slimcppb.ListEventsRe
 	response.KeptSinceUnixNanos = unixNanos(history.Since())
 	if response.Total == 0 {
 		if err := checkEventFilters(view, events, request); err != nil {
-			return nil, s.statusOf(err)
+			return nil, s.grpcStatusOf(err)
 		}
 	}
 	return response, nil
 }
 
-// selectEvents takes events that have the newest first.
+// selectEvents filters events, which are sorted newest first, and returns the latest matches, oldest first.
 func selectEvents(events []*slimcppb.Event, request *slimcppb.ListEventsRequest) *slimcppb.ListEventsResponse {
 	response, size := &slimcppb.ListEventsResponse{}, 0
 	for _, event := range events {
-		if !eventPasses(event, request) {
+		if !eventMatchesFilters(event, request) {
 			continue
 		}
 		response.Total++
@@ -74,7 +75,7 @@ func selectEvents(events []*slimcppb.Event, request *slimcppb.ListEventsRequest)
 	return response
 }
 
-func eventPasses(event *slimcppb.Event, request *slimcppb.ListEventsRequest) bool {
+func eventMatchesFilters(event *slimcppb.Event, request *slimcppb.ListEventsRequest) bool {
 	kinds, id, name, state := request.GetKinds(), request.GetNodeId(), request.GetName(), request.GetState()
 	switch {
 	case event.GetTimeUnixNanos() < request.GetSinceUnixNanos(),
@@ -88,16 +89,16 @@ func eventPasses(event *slimcppb.Event, request *slimcppb.ListEventsRequest) boo
 		slices.Contains(event.GetNodes(), id) || slices.Contains(event.GetFormerNodes(), id)
 }
 
-// checkEventFilters refuses a node, group or name that neither the state nor any event knows.
+// checkEventFilters refuses a node, group or name that occurs neither in the state nor in any event.
 func checkEventFilters(view *fsm.View, events []*slimcppb.Event, request *slimcppb.ListEventsRequest) error {
 	unseen := func(filter *slimcppb.ListEventsRequest) bool {
-		return !slices.ContainsFunc(events, func(event *slimcppb.Event) bool { return eventPasses(event, filter) })
+		return !slices.ContainsFunc(events, func(event *slimcppb.Event) bool { return eventMatchesFilters(event, filter) })
 	}
-	if err := checkKnown(view, request.GetNodeId(), ""); err != nil && unseen(&slimcppb.ListEventsRequest{NodeId: request.GetNodeId()}) {
+	if err := checkNodeAndGroupExist(view, request.GetNodeId(), ""); err != nil && unseen(&slimcppb.ListEventsRequest{NodeId: request.GetNodeId()}) {
 		return err
 	}
 	for _, group := range request.GetGroups() {
-		if err := checkKnown(view, "", group); err != nil && unseen(&slimcppb.ListEventsRequest{Groups: []string{group}}) {
+		if err := checkNodeAndGroupExist(view, "", group); err != nil && unseen(&slimcppb.ListEventsRequest{Groups: []string{group}}) {
 			return err
 		}
 	}
@@ -109,5 +110,5 @@ func checkEventFilters(view *fsm.View, events []*slimcppb.Event, request *slimcp
 			return nil
 		}
 	}
-	return unknownName(view, request.GetName())
+	return unknownNameError(view, request.GetName())
 }

@@ -14,7 +14,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// splitNodeID takes a full id apart. Only that of a node with a group has a slash (protocol A8).
+// splitNodeID splits a full node id into group and local id. Only the id of a node with a group has a
+// slash (protocol A8).
 func splitNodeID(id string) (group, node string) {
 	if group, node, found := strings.Cut(id, "/"); found {
 		return group, node
@@ -22,39 +23,41 @@ func splitNodeID(id string) (group, node string) {
 	return "", id
 }
 
-// evictee returns whom a request names, and the change without its command.
-func evictee(verb, group, id string) (_, node string, m mutation) {
-	m = mutation{action: verb + " group", subject: []any{"group", group}}
+// parseEvictionTarget returns the group and the node that an Evict or Allow request names. It also
+// returns the mutation for the request, with its audit fields and any argument error; the caller adds
+// the command.
+func parseEvictionTarget(verb, group, id string) (_, node string, m mutation) {
+	m = mutation{auditAction: verb + " group", auditKeyValues: []any{"group", group}}
 	if (group == "") == (id == "") {
-		m.refused = argumentError("give either a group or a node")
+		m.argErr = argumentError("give either a group or a node")
 	}
 	if id != "" {
 		group, node = splitNodeID(id)
-		m.action, m.subject = verb+" node", []any{"node", id}
+		m.auditAction, m.auditKeyValues = verb+" node", []any{"node", id}
 	}
 	if err := fsm.CheckEviction(group, node); err != nil || id != "" && (node == "" || fsm.NodeID(group, node) != id) {
-		m.refused = cmp.Or(m.refused, argumentError("no node can have %s %q", m.subject[0], shown(cmp.Or(id, group))))
+		m.argErr = cmp.Or(m.argErr, argumentError("no node can have %s %q", m.auditKeyValues[0], shortenValue(cmp.Or(id, group))))
 	}
 	return group, node, m
 }
 
-// Evict ends a node or a group, and keeps it out (protocol D5).
+// Evict removes a node or a group, and keeps it from registering again (protocol D5).
 func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*slimcppb.SiteChange, error) {
 	response := &slimcppb.SiteChange{}
-	group, node, m := evictee("evict", request.GetGroup(), request.GetNodeId())
+	group, node, m := parseEvictionTarget("evict", request.GetGroup(), request.GetNodeId())
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group, Node: node}}}
-	m.judge = func(view *fsm.View) error {
-		response.Notes = evictionNotes(view, group, node)
-		if request.GetForce() || view.Evicted(group, node) || s.lockoutOf(view, request.GetNodeId()) != nil {
+	m.validate = func(view *fsm.View) error {
+		response.Notes = evictionWarnings(view, group, node)
+		if request.GetForce() || view.Evicted(group, node) || s.refusedRegistrationOf(view, request.GetNodeId()) != nil {
 			return nil
 		}
-		return checkKnown(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not pass for an eviction.
+		return checkNodeAndGroupExist(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not look like a successful eviction.
 	}
-	return response, s.changeSite(ctx, m)
+	return response, s.mutateAdmission(ctx, m)
 }
 
-// evictionNotes says how far an eviction does not reach.
-func evictionNotes(view *fsm.View, group, local string) (notes []string) {
+// evictionWarnings returns warnings about the side effects of an eviction, and about what it does not prevent.
+func evictionWarnings(view *fsm.View, group, local string) (notes []string) {
 	switch kind := view.Fleet().GetRegistrationAuth(); {
 	case kind == "" || kind == fsm.NoAuth:
 		notes = append(notes, "nodes do not authenticate, so one can come back under another id or group: set topology.registration_auth")
@@ -63,21 +66,23 @@ func evictionNotes(view *fsm.View, group, local string) (notes []string) {
 	case local != "":
 		notes = append(notes, "without match_node_id, the node can come back under another id while SPIRE vouches for it")
 	}
-	notes = append(notes, cutOffNotes(view, group, local)...)
-	if node, ok := view.Node(fsm.NodeID(group, local)); local == "" || ok && isLastPresent(view, node) {
-		notes = append(transitNote(view, group), notes...)
+	notes = append(notes, cutOffNodeWarnings(view, group, local)...)
+	if node, ok := view.Node(fsm.NodeID(group, local)); local == "" || ok && isLastNodeOfGroup(view, node) {
+		notes = append(transitGroupWarning(view, group), notes...)
 	}
-	return bounded(notes, maxNamed)
+	return truncateLines(notes, maxWarningsPerKind)
 }
 
-// cutOffNotes names the nodes that cannot learn of the eviction of a node or group, and what they keep.
-func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
+// cutOffNodeWarnings returns warnings about the cut-off nodes that cannot learn of the eviction of a
+// node or group, and about the links and keys that they keep.
+func cutOffNodeWarnings(view *fsm.View, group, local string) (notes []string) {
 	note := func(node *fsm.Node, keeps, whose string) {
 		notes = append(notes, fmt.Sprintf("node %s is cut off: it %s group %s until its sidecar reaches a replica, or sessions.hold is over", node.ID, keeps, whose))
 	}
-	// A hub admits the key of a neighbour also while the two have no link. One node has no key of its own.
+	// A cut-off hub still accepts an evicted group's mTLS key, even while the two have no link. This
+	// applies only to groups: a single node has no key of its own.
 	for node := range view.Nodes() {
-		cutOffHub := hasMTLS(node) && diagnose.IsCutOff(node)
+		cutOffHub := sidecarAcceptsLinks(node) && diagnose.IsCutOff(node)
 		if cutOffHub && local == "" && node.Group != group && view.Allowed(node.Group, group) {
 			note(node, "admits the key of", group)
 		}
@@ -89,7 +94,7 @@ func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
 		case !ok || !concerned || link.Gone || !diagnose.IsCutOff(source):
 		case !isClosedByAcceptor(view, link, local == "" || link.DestGroup == group):
 			note(source, "keeps its link to", link.DestGroup)
-		case link.DestGroup == group && local == "": // An evicted hub that disobeys can accept it again.
+		case link.DestGroup == group && local == "": // An evicted hub that ignores its eviction can accept the link again.
 			note(source, "trusts the key of", group)
 		}
 	}
@@ -97,30 +102,32 @@ func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
 }
 
 // isClosedByAcceptor reports whether the accepting end closes a link at an eviction. A node cannot do
-// that. A sidecar with mTLS does, if it hears of an eviction that concerns it: that of a whole
-// neighbour, or its own.
+// that. A sidecar with mTLS does, if it learns of an eviction that concerns it: the eviction of a whole
+// neighbouring group, or its own.
 func isClosedByAcceptor(view *fsm.View, link *fsm.Link, concernsAcceptor bool) bool {
 	acceptor, ok := view.Node(cmp.Or(link.DestNode, link.EndpointNode))
-	return ok && concernsAcceptor && hasMTLS(acceptor) && !diagnose.IsCutOff(acceptor)
+	return ok && concernsAcceptor && sidecarAcceptsLinks(acceptor) && !diagnose.IsCutOff(acceptor)
 }
 
-// hasMTLS reports whether the sidecar of a node accepts its links.
-func hasMTLS(node *fsm.Node) bool {
+// sidecarAcceptsLinks reports whether the links that other groups dial to a node are accepted by its
+// sidecar, with mTLS.
+func sidecarAcceptsLinks(node *fsm.Node) bool {
 	detail, _ := node.ExternalDetail()
 	return detail.MTLS
 }
 
-func isLastPresent(view *fsm.View, node *fsm.Node) bool {
+func isLastNodeOfGroup(view *fsm.View, node *fsm.Node) bool {
 	group, _ := view.Group(node.Group)
 	return node.State == fsm.NodePresent && group.Present == 1
 }
 
-// transitNote says that others talk through a group, if they do. Once the group has no node, the
-// topology leaves it out, and status misses nothing.
-func transitNote(view *fsm.View, group string) []string {
+// transitGroupWarning returns a warning if messages between other groups pass through a group that is
+// about to be removed. Status cannot warn of that later: once the group has no node, the topology
+// leaves it out.
+func transitGroupWarning(view *fsm.View, group string) []string {
 	for _, class := range view.NameClasses() {
 		forest := view.Paths(class.Class)
-		for _, goal := range atMost(class.Groups, maxNamed) {
+		for _, goal := range atMost(class.Groups, maxWarningsPerKind) {
 			for from := range view.Groups() {
 				if path := forest.Path(from.Name, goal); len(path) > 2 && slices.Contains(path[1:len(path)-1], group) {
 					return []string{fmt.Sprintf("messages from group %s to group %s have passed through group %s: such messages stop unless the topology has another way", from.Name, goal, group)}
@@ -134,30 +141,30 @@ func transitNote(view *fsm.View, group string) []string {
 // Allow ends an eviction.
 func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*slimcppb.SiteChange, error) {
 	response := &slimcppb.SiteChange{}
-	group, node, m := evictee("allow", request.GetGroup(), request.GetNodeId())
+	group, node, m := parseEvictionTarget("allow", request.GetGroup(), request.GetNodeId())
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Allow{Allow: &slimcppb.Allow{Group: group, Node: node}}}
-	m.judge = func(view *fsm.View) error {
+	m.validate = func(view *fsm.View) error {
 		if _, evicted := view.Eviction(group, node); !evicted {
-			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.subject...)}, stillOut(view, group)...), "; ")
-			return unlessRepeated(ctx, view, refusal(errNotFound, "%s", text))
+			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.auditKeyValues...)}, groupEvictedWarning(view, group)...), "; ")
+			return errorUnlessRetriedRequest(ctx, view, errorWithText(errNotFound, "%s", text))
 		}
 		response.Notes = []string{"restart the nodes that have no sidecar: they do not try again"}
-		if _, has := view.Secret(group); !has && needSecrets(view) == nil {
+		if _, has := view.Secret(group); !has && requireSharedSecrets(view) == nil {
 			response.Notes = append(response.Notes, fmt.Sprintf("group %s has no secret, so its nodes are still refused", group))
-		} else if node == "" && needSecrets(view) == nil {
+		} else if node == "" && requireSharedSecrets(view) == nil {
 			response.Notes = append(response.Notes, "every machine that has the group's secret can return: "+
 				`to replace a lost one, evict the group and use "slim-cp group invite --replace"`)
 		}
 		if node != "" {
-			response.Notes = append(response.Notes, stillOut(view, group)...)
+			response.Notes = append(response.Notes, groupEvictedWarning(view, group)...)
 		}
 		return nil
 	}
-	return response, s.changeSite(ctx, m)
+	return response, s.mutateAdmission(ctx, m)
 }
 
-// stillOut says that a group is evicted, if it is.
-func stillOut(view *fsm.View, group string) []string {
+// groupEvictedWarning returns a warning that a group is evicted, or nil if it is not.
+func groupEvictedWarning(view *fsm.View, group string) []string {
 	if eviction, evicted := view.Eviction(group, ""); evicted {
 		return []string{evictionText(eviction)}
 	}
@@ -174,9 +181,9 @@ func evictionText(eviction fsm.Eviction) string {
 	return fmt.Sprintf(`group %s is evicted until "slim-cp group allow"`, eviction.Group)
 }
 
-// ListEvictions returns who is kept out.
+// ListEvictions streams the evicted nodes and groups.
 func (s *Service) ListEvictions(_ *slimcppb.ListEvictionsRequest, stream grpc.ServerStreamingServer[slimcppb.Eviction]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}

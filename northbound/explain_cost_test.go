@@ -61,7 +61,7 @@ func BenchmarkDiagnosis(b *testing.B) {
 	}
 	for _, state := range []string{"idle", "churned"} {
 		measure(state+"/status", func() { f.convergence() })
-		measure(state+"/scrape", func() { takeCensus(service.DiagnosisOf(f.view())); service.takeRouteCensus() })
+		measure(state+"/scrape", func() { countState(service.DiagnosisOf(f.view())); service.countDiagnosis() })
 		for i := range 2400 {
 			f.announce(node(i), fmt.Sprint("client-", i))
 			f.withdraw(node(i), fmt.Sprint("client-", i))

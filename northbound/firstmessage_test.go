@@ -38,8 +38,8 @@ func TestExplainFollowsAFirstMessageFromInstanceToInstance(t *testing.T) {
 	instances.Siblings = []string{"d/9"}
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.setSiblingFaults("d/1", fsm.SiblingFaults{Stale: instances})
-	wanted := diagnose.Query{Name: diagnose.Pattern{Name: instances.Names[0], Any: true}, From: "a"}
-	if got := diagnose.Route(diagnose.Input{View: f.view()}, wanted).Findings; len(got) != 1 || got[0].Subject.Name != "d/1" {
+	wanted := diagnose.RouteQuery{Name: diagnose.NamePattern{Name: instances.Names[0], AnyInstance: true}, From: "a"}
+	if got := diagnose.TraceRoute(diagnose.Input{View: f.view()}, wanted).Findings; len(got) != 1 || got[0].Subject.Name != "d/1" {
 		t.Errorf("the first message is misled by %v", got.Texts())
 	}
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_SIBLING_ROUTES)

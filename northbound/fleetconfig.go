@@ -19,13 +19,13 @@ import (
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
 
-// maxFleetBytes leaves a command room for its other fields.
+// maxFleetBytes bounds a fleet configuration, so that 512 bytes of its Raft command remain for the other fields.
 const maxFleetBytes = cluster.MaxCommandBytes - 512
 
-// ApplyFleetConfig makes a fleet configuration the active one (protocol T1, T2).
-// The document is complete: what it leaves out is not taken from the active one.
-// One that equals the active one changes nothing. One that takes away what is not
-// taken away by accident is refused unless it is forced.
+// ApplyFleetConfig activates a fleet configuration (protocol T1, T2). The document is complete: what it
+// leaves out is not taken from the active configuration. A document that equals the active one changes
+// nothing. A destructive document (see fsm.FleetChange.Losses) is refused unless it is forced, so that
+// it is not applied by accident.
 func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyFleetConfigRequest) (*slimcppb.ApplyFleetConfigResponse, error) {
 	wanted := request.GetConfig()
 	response := &slimcppb.ApplyFleetConfigResponse{}
@@ -43,12 +43,12 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	set := &slimcppb.SetFleetConfig{IfIndex: request.GetIfIndex()}
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: set}}
 	result, err := s.mutate(ctx, mutation{
-		action:  fleetdoc.Action,
-		subject: subject,
-		refused: checkFleetConfig(wanted),
-		fresh:   true, // an older view may lack the nodes and links that would be lost
-		judge: func(view *fsm.View) error {
-			if err := checkSchema(view, wanted); err != nil {
+		auditAction:     fleetdoc.Action,
+		auditKeyValues:  subject,
+		argErr:          checkFleetConfig(wanted),
+		needsLatestView: true, // an older view may lack the nodes and links that would be lost
+		validate: func(view *fsm.View) error {
+			if err := checkConfigSchema(view, wanted); err != nil {
 				return err
 			}
 			wanted, err := s.keyring.EncryptFleet(view, wanted)
@@ -63,7 +63,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			if read := request.GetIfIndex(); read != 0 && read != view.FleetRevision() {
 				return fsm.ErrFleetChanged
 			}
-			rendered, err := renderForLog(ctx, view, wanted)
+			rendered, err := renderAndCheckSize(ctx, view, wanted)
 			if err != nil {
 				return err
 			}
@@ -72,11 +72,11 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			change := view.FleetChange(wanted, rendered)
 			response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
 			if summary := fleetdoc.Summary(response.GetKeys()); proto.Size(set)+len(summary) <= maxFleetBytes {
-				command.Caller.Subject = subjectText(subject) + summary
+				command.Caller.Subject = formatKeyValues(subject) + summary
 			}
 			response.Changes = append(change.Lines(), diagnose.CaseMismatches(view, wanted).Texts()...)
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
-				return refusal(errNeedsForce, "it needs --force: %s", strings.Join(losses, "; "))
+				return errorWithText(errNeedsForce, "it needs --force: %s", strings.Join(losses, "; "))
 			}
 			return nil
 		},
@@ -86,27 +86,27 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	return response, err
 }
 
-// PreviewFleetConfig says what ApplyFleetConfig would change.
+// PreviewFleetConfig returns what ApplyFleetConfig would change.
 func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.PreviewFleetConfigRequest) (*slimcppb.PreviewFleetConfigResponse, error) {
 	wanted := request.GetConfig()
 	if err := checkFleetConfig(wanted); err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if wanted, err = s.keyring.EncryptFleet(view, wanted); err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
-	if err := checkSchema(view, wanted); err != nil {
-		return nil, s.statusOf(err)
+	if err := checkConfigSchema(view, wanted); err != nil {
+		return nil, s.grpcStatusOf(err)
 	}
 	response := &slimcppb.PreviewFleetConfigResponse{Index: view.Index()}
 	rendered := view.Rendered()
 	if !fleetdoc.Equal(view.Fleet(), wanted) {
-		if rendered, err = renderForLog(ctx, view, wanted); err != nil {
-			return nil, s.statusOf(err)
+		if rendered, err = renderAndCheckSize(ctx, view, wanted); err != nil {
+			return nil, s.grpcStatusOf(err)
 		}
 		change := view.FleetChange(wanted, rendered)
 		response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
@@ -116,18 +116,18 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		}
 	}
 	response.Warnings = slices.Concat(fleetdoc.Warnings(view, wanted, rendered),
-		s.unsafeSecrets(view, wanted, groupsWithGivenSecret(request.GetConfig())...),
-		hiddenSecrets(view, wanted, ""), bounded(diagnose.Readmission(s.input(view), wanted, "").Texts(), maxNamed))
+		s.unsafeSecretWarnings(view, wanted, groupsWithGivenSecret(request.GetConfig())...),
+		overriddenSecretWarnings(view, wanted, ""), truncateLines(diagnose.CheckReregistration(s.diagnosisInput(view), wanted, "").Texts(), maxWarningsPerKind))
 	if active := cmp.Or(view.Fleet().GetRegistrationAuth(), fsm.NoAuth); wanted.GetRegistrationAuth() != active {
 		response.Warnings = append(response.Warnings, "a replica whose own file has a topology with another registration_auth takes no nodes until that file is changed and reloaded")
 	}
 	return response, nil
 }
 
-// GetFleetConfig returns the active fleet configuration as ApplyFleetConfig takes it unchanged.
-// Of a secret it tells only that there is one.
+// GetFleetConfig returns the active fleet configuration, in a form that ApplyFleetConfig accepts as
+// unchanged. It shows that a secret exists, but not its value.
 func (s *Service) GetFleetConfig(ctx context.Context, _ *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -137,9 +137,9 @@ func (s *Service) GetFleetConfig(ctx context.Context, _ *slimcppb.GetFleetConfig
 	return fleetdoc.Show(view), nil
 }
 
-// renderForLog is RenderSegments that also refuses what the log would not take, so that a preview
-// fails where the change would.
-func renderForLog(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig) (*slimcppb.RenderedSegments, error) {
+// renderAndCheckSize renders a configuration's topology template with RenderSegments. It also refuses a
+// configuration that is too large for the Raft log, so that a preview fails where the change would.
+func renderAndCheckSize(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig) (*slimcppb.RenderedSegments, error) {
 	rendered, err := RenderSegments(ctx, view, wanted)
 	if size := proto.Size(wanted) + proto.Size(rendered); err == nil && size > maxFleetBytes {
 		err = fmt.Errorf("the fleet configuration has %d bytes: accepted are %d", size, maxFleetBytes)
@@ -150,8 +150,8 @@ func renderForLog(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetCon
 	return rendered, nil
 }
 
-// RenderSegments renders the template of a document, if it has one, for the groups that
-// there are. It is an error if the segments, rendered or not, are too many for them.
+// RenderSegments renders the template of a fleet configuration, if it has one, for the current groups.
+// It returns an error if the segments, rendered or not, are too many for those groups.
 func RenderSegments(ctx context.Context, view *fsm.View, config *slimcppb.FleetConfig) (*slimcppb.RenderedSegments, error) {
 	if err := view.CheckTopology(config.GetTopology()); err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func RenderSegments(ctx context.Context, view *fsm.View, config *slimcppb.FleetC
 	return fsm.NewRenderedSegments(source, groups, segments)
 }
 
-// checkFleetConfig refuses what no file could say.
+// checkFleetConfig refuses a configuration that no valid file could produce.
 func checkFleetConfig(config *slimcppb.FleetConfig) error {
 	if config == nil {
 		return argumentError("config must not be empty")
@@ -195,10 +195,10 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 	return nil
 }
 
-// checkSchema refuses keys that the cluster would not act on yet.
-func checkSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
+// checkConfigSchema refuses configuration keys that need a newer schema than the active one.
+func checkConfigSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
 	if schema, key := fsm.FleetSchema(config); view.ActiveSchema() < schema {
-		return refusal(fsm.ErrInactiveSchema, "%s needs schema %d: run slim-cp cluster finalize-upgrade first", key, schema)
+		return errorWithText(fsm.ErrInactiveSchema, "%s needs schema %d: run slim-cp cluster finalize-upgrade first", key, schema)
 	}
 	return nil
 }

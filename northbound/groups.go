@@ -11,16 +11,16 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ListDomains answers by name with the groups that have a node, connected or
-// not, or a registration secret, and with all their nodes.
+// ListDomains lists the groups that have a node, connected or not, or a registration secret. They are
+// sorted by name, each with all its nodes.
 func (s *Service) ListDomains(ctx context.Context, _ *controlplanepb.ListDomainsRequest) (*controlplanepb.ListDomainsResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
 	names := view.SecretGroups()
 	for group := range view.Groups() {
-		if group.Name != "" { // nodes without a group
+		if group.Name != "" { // the empty name collects the nodes without a group
 			names = append(names, group.Name)
 		}
 	}
@@ -35,7 +35,7 @@ func (s *Service) ListDomains(ctx context.Context, _ *controlplanepb.ListDomains
 	return response, nil
 }
 
-// ListGroups is ListDomains under its older name.
+// ListGroups is the older name of the method ListDomains.
 func (s *Service) ListGroups(ctx context.Context, request *controlplanepb.ListDomainsRequest) (*controlplanepb.ListDomainsResponse, error) {
 	return s.ListDomains(ctx, request)
 }
@@ -46,20 +46,20 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 	name, secret := request.GetDomainName(), request.GetSecret()
 	texts := map[error]string{
 		fsm.ErrNotSharedSecret: "add_domain is only supported in shared_secret auth mode",
-		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: it must have at least %d bytes", shown(name), fsm.MinSecretBytes),
+		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: it must have at least %d bytes", shortenValue(name), fsm.MinSecretBytes),
 	}
 	add := &slimcppb.AddGroup{}
 	from, _ := caller.FromContext(ctx)
 	_, err := s.mutate(ctx, mutation{
-		action:  "add group",
-		subject: []any{"group", name},
-		// Looking first keeps the secret of a refused command out of the log.
-		judge: func(view *fsm.View) error {
+		auditAction:    "add group",
+		auditKeyValues: []any{"group", name},
+		// Validating before the proposal keeps the secret of a refused command out of the Raft log.
+		validate: func(view *fsm.View) error {
 			switch err := view.MaySetSecret(name); {
 			case err != nil:
 				return err
 			case view.ConfigManaged() && view.ActiveSchema() >= fsm.WitnessSchema && from.Role < caller.Admin:
-				return fsm.ErrConfigManaged // This would replace an encrypted secret that took an admin to set.
+				return fsm.ErrConfigManaged // without Admin, a caller must not replace an encrypted secret that only an admin could set
 			case name == "":
 				return argumentError("domain_name must not be empty")
 			case secret == "":
@@ -67,19 +67,19 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 			case len(secret) < fsm.MinSecretBytes:
 				return fsm.ErrShortSecret
 			}
-			err := checkSecretGroup(name)
+			err := checkGroupNameForTokens(name)
 			if err == nil {
 				add.Secret, err = s.keyring.Encrypt(view, name, []byte(secret))
 			}
 			return err
 		},
-		command: &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: add}},
-		texts:   texts,
+		command:    &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: add}},
+		errorTexts: texts,
 	})
 	return &controlplanepb.AddDomainResponse{}, err
 }
 
-// AddGroup is AddDomain under its older name.
+// AddGroup is the older name of the method AddDomain.
 func (s *Service) AddGroup(ctx context.Context, request *controlplanepb.AddDomainRequest) (*controlplanepb.AddDomainResponse, error) {
 	return s.AddDomain(ctx, request)
 }
@@ -89,28 +89,28 @@ func (s *Service) AddGroup(ctx context.Context, request *controlplanepb.AddDomai
 func (s *Service) RemoveDomain(ctx context.Context, request *controlplanepb.RemoveDomainRequest) (*controlplanepb.RemoveDomainResponse, error) {
 	name := request.GetDomainName()
 	_, err := s.mutate(ctx, mutation{
-		action:  "remove group",
-		subject: []any{"group", name},
-		judge: func(view *fsm.View) error {
+		auditAction:    "remove group",
+		auditKeyValues: []any{"group", name},
+		validate: func(view *fsm.View) error {
 			switch {
 			case view.ConfigManaged():
 				return fsm.ErrConfigManaged
 			case name == "":
-				// Nodes without a group must not be taken for its members.
+				// An empty name would match all nodes without a group.
 				return argumentError("domain_name must not be empty")
 			case view.RemovalDropsLimits(name):
 				return fmt.Errorf(`%w: removing this group now would drop the configured limits; run "slim-cp cluster finalize-upgrade" first, `+
 					`or remove the group from the file and run "slim-cp topology apply"`, fsm.ErrInactiveSchema)
 			}
-			return checkLength("domain_name", name)
+			return checkNameLength("domain_name", name)
 		},
-		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: name}}},
-		texts:   map[error]string{fsm.ErrNotSharedSecret: "remove_domain is only supported in shared_secret auth mode"},
+		command:    &slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: name}}},
+		errorTexts: map[error]string{fsm.ErrNotSharedSecret: "remove_domain is only supported in shared_secret auth mode"},
 	})
 	return &controlplanepb.RemoveDomainResponse{}, err
 }
 
-// RemoveGroup is RemoveDomain under its older name.
+// RemoveGroup is the older name of the method RemoveDomain.
 func (s *Service) RemoveGroup(ctx context.Context, request *controlplanepb.RemoveDomainRequest) (*controlplanepb.RemoveDomainResponse, error) {
 	return s.RemoveDomain(ctx, request)
 }

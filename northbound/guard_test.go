@@ -52,7 +52,7 @@ func TestRefusalsOfAllHubsAreOneFinding(t *testing.T) {
 		return &slimcppb.TrafficReport{Refusals: []*slimcppb.GuardRefusals{refusedExport, past}}
 	}
 	service := NewService(options)
-	got := diagnose.Fleet(service.input(f.view())).Findings.Where(func(f *diagnose.Finding) bool { return f.Reason != unguarded }).Texts()
+	got := diagnose.Fleet(service.diagnosisInput(f.view())).Findings.Where(func(f *diagnose.Finding) bool { return f.Reason != unguarded }).Texts()
 	if len(got) != 1 || got[0] != `the guard has refused 6 messages of tenant b, since the destination is not exported to it (for example to "x/y/z")` {
 		t.Errorf("the findings are %q", got)
 	}
@@ -69,7 +69,7 @@ func TestExplainNamesTheGuard(t *testing.T) {
 	guardedBy("enforce", "x")(f)
 	f.wantSaid(t, "a", "b", "it would pass tenant h")
 	guardedBy("enforce", "a")(f)
-	if _, text := diagnose.NewPairs(f.view()).Obstacle("h", "a"); !strings.Contains(text, "group a has no connected node with an external endpoint, and the guard") {
+	if _, text := diagnose.NewLinkObstacles(f.view()).Obstacle("h", "a"); !strings.Contains(text, "group a has no connected node with an external endpoint, and the guard") {
 		t.Errorf("the obstacle is %q", text)
 	}
 }
@@ -80,7 +80,7 @@ func TestAHubThatIsNotTrustedGetsAWarning(t *testing.T) {
 		f.registerWithLinkKey("c", "")
 		f.linkUp()
 		guardedBy("enforce", trusted)(f)
-		got := diagnose.Fleet(NewService(f.options()).input(f.view())).Findings.Texts()
+		got := diagnose.Fleet(NewService(f.options()).diagnosisInput(f.view())).Findings.Texts()
 		if strings.Contains(strings.Join(got, "\n"), "several tenants dial group a") != warned {
 			t.Errorf("with %s trusted, the findings are %q", trusted, got)
 		}
@@ -88,7 +88,7 @@ func TestAHubThatIsNotTrustedGetsAWarning(t *testing.T) {
 }
 
 func (f *fleet) findingsWith(words string) diagnose.Findings {
-	all := diagnose.Fleet(NewService(f.options()).input(f.view())).Findings
+	all := diagnose.Fleet(NewService(f.options()).diagnosisInput(f.view())).Findings
 	return all.Where(func(f *diagnose.Finding) bool { return strings.Contains(f.Cause, words) })
 }
 

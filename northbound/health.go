@@ -23,7 +23,7 @@ func NewHealth() *Health {
 	return h
 }
 
-// SetReady says whether the replica serves. Those who watch are told.
+// SetReady sets whether the replica is serving, and notifies health watchers.
 func (h *Health) SetReady(ready bool) {
 	status := grpc_health_v1.HealthCheckResponse_NOT_SERVING
 	if ready {
@@ -39,7 +39,7 @@ func (h *Health) SetReady(ready bool) {
 	}
 }
 
-// Shutdown answers "not serving" from now on, whatever SetReady says.
+// Shutdown makes Health answer "not serving" from now on, and ignore SetReady.
 func (h *Health) Shutdown() { h.server.Shutdown() }
 
 // RegisterIntrospection adds health and reflection to a gRPC server that does

@@ -6,9 +6,10 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ListChanges returns the last changes that somebody asked for, the oldest first.
+// ListChanges returns the audit list, which the state keeps: the latest changes that callers requested,
+// the oldest first.
 func (s *Service) ListChanges(ctx context.Context, _ *slimcppb.ListChangesRequest) (*slimcppb.ListChangesResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -8,39 +8,39 @@ import (
 )
 
 type (
-	// receiver reads and decodes a request.
-	receiver = func(request any) error
-	// handler answers a call.
-	handler func(ctx context.Context, receive receiver) error
-	// interceptor stands around a handler. Unlike those of gRPC it runs before the request
-	// is read, so a call that it refuses costs little.
-	interceptor func(ctx context.Context, method string, receive receiver, handle handler) error
+	// requestReceiver reads and decodes a request.
+	requestReceiver = func(request any) error
+	// callHandler answers a call.
+	callHandler func(ctx context.Context, receive requestReceiver) error
+	// interceptor wraps a handler. Unlike gRPC's interceptors it runs before the request is read, so a
+	// call that it refuses costs little.
+	interceptor func(ctx context.Context, method string, receive requestReceiver, handle callHandler) error
 )
 
-// intercepted is a server whose calls go through interceptors, from the first to the last.
-type intercepted struct {
+// interceptingServer is a server whose calls go through interceptors, from the first to the last.
+type interceptingServer struct {
 	*grpc.Server
 	chain []interceptor
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (i intercepted) RegisterService(description *grpc.ServiceDesc, implementation any) {
+func (i interceptingServer) RegisterService(description *grpc.ServiceDesc, implementation any) {
 	for _, around := range slices.Backward(i.chain) {
 		description = intercept(description, around)
 	}
 	i.Server.RegisterService(description, implementation)
 }
 
-// answerStreams registers services whose streams of answers go through one more interceptor, behind
-// all others.
-type answerStreams struct {
+// serverStreamRegistrar registers services whose server-streaming calls go through one more
+// interceptor, after all others.
+type serverStreamRegistrar struct {
 	grpc.ServiceRegistrar
-	around interceptor
+	interceptor interceptor
 }
 
 // RegisterService implements grpc.ServiceRegistrar.
-func (a answerStreams) RegisterService(description *grpc.ServiceDesc, implementation any) {
-	changed := intercept(description, a.around)
+func (a serverStreamRegistrar) RegisterService(description *grpc.ServiceDesc, implementation any) {
+	changed := intercept(description, a.interceptor)
 	changed.Methods = description.Methods
 	for i, stream := range description.Streams {
 		if !stream.ServerStreams {
@@ -56,8 +56,8 @@ func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceD
 	changed.Methods, changed.Streams = slices.Clone(description.Methods), slices.Clone(description.Streams)
 	for i, method := range description.Methods {
 		name := "/" + description.ServiceName + "/" + method.MethodName
-		changed.Methods[i].Handler = func(service any, ctx context.Context, receive receiver, inner grpc.UnaryServerInterceptor) (response any, err error) {
-			err = around(ctx, name, receive, func(ctx context.Context, receive receiver) (err error) {
+		changed.Methods[i].Handler = func(service any, ctx context.Context, receive requestReceiver, inner grpc.UnaryServerInterceptor) (response any, err error) {
+			err = around(ctx, name, receive, func(ctx context.Context, receive requestReceiver) (err error) {
 				response, err = method.Handler(service, ctx, receive, inner)
 				return err
 			})
@@ -67,7 +67,7 @@ func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceD
 	for i, method := range description.Streams {
 		name := "/" + description.ServiceName + "/" + method.StreamName
 		changed.Streams[i].Handler = func(service any, stream grpc.ServerStream) error {
-			return around(stream.Context(), name, stream.RecvMsg, func(ctx context.Context, receive receiver) error {
+			return around(stream.Context(), name, stream.RecvMsg, func(ctx context.Context, receive requestReceiver) error {
 				return method.Handler(service, &interceptedStream{stream, ctx, receive})
 			})
 		}
@@ -78,7 +78,7 @@ func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceD
 type interceptedStream struct {
 	grpc.ServerStream
 	ctx     context.Context
-	receive receiver
+	receive requestReceiver
 }
 
 func (s *interceptedStream) Context() context.Context  { return s.ctx }

@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	// Anybody can try to redeem, and each try costs a read at the leader. So a host has some calls in
-	// flight and some turns a second, and all hosts together have maxRedeeming calls at work.
+	// Anybody can try to redeem an invitation, and each try costs a read at the leader. So each host is
+	// limited to maxHostRedeeming calls in flight and redemptionsPerSecond, and all hosts together to
+	// maxRedeeming calls in progress.
 	maxHostRedeeming, redemptionsPerSecond, maxRedeeming = 16, 5, 64
 	// maxRedeemedSecret bounds the secret that a site chooses, in bytes.
 	maxRedeemedSecret = 256
@@ -37,21 +38,21 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 	response := &slimcppb.InviteResponse{Invitation: &slimcppb.Invitation{
 		Id: id, Group: group, State: "OPEN", Replace: request.GetReplace(), ExpiresUnixNanos: s.now().Add(life).UnixNano(),
 	}}
-	return response, s.changeSite(ctx, mutation{
-		action: "invite group", subject: []any{"group", group, "invitation", id, "expires", life, "replace", request.GetReplace()},
-		refused: cmp.Or(checkSecretGroup(group), checkPeriod(life)),
-		judge: func(view *fsm.View) error {
+	return response, s.mutateAdmission(ctx, mutation{
+		auditAction: "invite group", auditKeyValues: []any{"group", group, "invitation", id, "expires", life, "replace", request.GetReplace()},
+		argErr: cmp.Or(checkGroupNameForTokens(group), checkValidityPeriod(life)),
+		validate: func(view *fsm.View) error {
 			if err := view.MayInvite(group, request.GetReplace()); err != nil {
-				return adviseOnReplacement(view, group, err)
+				return addRemoveSecretAdvice(view, group, err)
 			}
 			response.Evicted = view.Evicted(group, "")
-			if s.cannotInvite != "" {
-				return refusal(errState, "an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.cannotInvite)
+			if s.whyCannotInvite != "" {
+				return errorWithText(errState, "an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.whyCannotInvite)
 			}
 			response.FileTopology = view.ConfigManaged()
 			named := slices.Collect(maps.Keys(fleetdoc.NamedGroups(view.Fleet(), nil)))
 			if response.Unlinked = !diagnose.InTopology(view, group) && !view.MayLink(group, named...); response.Unlinked {
-				response.Candidates = reachableGroups(view, group)
+				response.Candidates = dialableGroups(view, group)
 			}
 			return nil
 		},
@@ -61,29 +62,32 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 	})
 }
 
-// adviseOnReplacement completes a refusal that asks for "group allow", as those before schema 7 do.
-// The state stores the texts of its errors, so it cannot say this itself.
-func adviseOnReplacement(view *fsm.View, group string, refused error) error {
-	if needSecrets(view) != nil || !view.Evicted(group, "") || view.MayInvite(group, true) == nil {
+// addRemoveSecretAdvice extends the error that refuses to invite an evicted group before schema 7. That
+// error recommends "group allow", which would let the evicted machines return unless the group's secret
+// is removed first. The advice cannot be added where the error is made, since the replicated state
+// stores the texts of its errors.
+func addRemoveSecretAdvice(view *fsm.View, group string, refused error) error {
+	if requireSharedSecrets(view) != nil || !view.Evicted(group, "") || view.MayInvite(group, true) == nil {
 		return refused
 	}
 	return fmt.Errorf(`%w; first drop its secret with "slim-cp group remove", or the evicted machines return`, refused)
 }
 
-// reachableGroups returns some groups that a site can dial.
-func reachableGroups(view *fsm.View, site string) (groups []string) {
-	pairs := diagnose.NewPairs(view)
+// dialableGroups returns up to maxWarningsPerKind groups that can be dialled, other than site. They are
+// suggested as neighbours for that new site.
+func dialableGroups(view *fsm.View, site string) (groups []string) {
+	pairs := diagnose.NewLinkObstacles(view)
 	for group := range view.Groups() {
-		if group.Name != "" && group.Name != site && len(groups) < maxNamed && pairs.CanBeDialled(group.Name) {
+		if group.Name != "" && group.Name != site && len(groups) < maxWarningsPerKind && pairs.CanBeDialled(group.Name) {
 			groups = append(groups, group.Name)
 		}
 	}
 	return groups
 }
 
-// ListInvitations returns the invitations without their hashes.
+// ListInvitations returns the invitations, without the hashes of their codes.
 func (s *Service) ListInvitations(ctx context.Context, _ *slimcppb.ListInvitationsRequest) (*slimcppb.ListInvitationsResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -99,10 +103,10 @@ func (s *Service) ListInvitations(ctx context.Context, _ *slimcppb.ListInvitatio
 // RevokeInvitation closes an open invitation.
 func (s *Service) RevokeInvitation(ctx context.Context, request *slimcppb.RevokeInvitationRequest) (*slimcppb.SiteChange, error) {
 	id := request.GetId()
-	return &slimcppb.SiteChange{}, s.changeSite(ctx, mutation{
-		action: "revoke invitation", subject: []any{"invitation", id},
-		judge: func(view *fsm.View) error {
-			return unlessRepeated(ctx, view, fsm.CheckOpen(view.Invitation(id), s.now()))
+	return &slimcppb.SiteChange{}, s.mutateAdmission(ctx, mutation{
+		auditAction: "revoke invitation", auditKeyValues: []any{"invitation", id},
+		validate: func(view *fsm.View) error {
+			return errorUnlessRetriedRequest(ctx, view, fsm.CheckOpen(view.Invitation(id), s.now()))
 		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_Revoke{Revoke: &slimcppb.Revoke{Id: id}}},
 	})
@@ -113,48 +117,49 @@ func (s *Service) RegisterRedeem(server *grpc.Server) {
 	service := slimcppb.SiteService_ServiceDesc
 	service.Streams = nil
 	service.Methods = slices.DeleteFunc(slices.Clone(service.Methods), func(method grpc.MethodDesc) bool { return method.MethodName != "Redeem" })
-	calls, turns := budget.NewQuota(maxHostRedeeming), budget.NewRate(redemptionsPerSecond)
-	limit := func(ctx context.Context, _ string, receive receiver, handle handler) error {
+	calls, rate := budget.NewQuota(maxHostRedeeming), budget.NewRate(redemptionsPerSecond)
+	limit := func(ctx context.Context, _ string, receive requestReceiver, handle callHandler) error {
 		release, ok := calls.TryAcquire(budget.Host(ctx))
 		defer release()
 		if !ok {
-			return s.statusOf(errManyCalls)
+			return s.grpcStatusOf(errTooManyCalls)
 		}
-		if turns.Wait(ctx, budget.Host(ctx), func() {}); ctx.Err() != nil {
-			return s.statusOf(ctx.Err())
+		if rate.Wait(ctx, budget.Host(ctx), func() {}); ctx.Err() != nil {
+			return s.grpcStatusOf(ctx.Err())
 		}
 		return handle(caller.NewContext(ctx, caller.FromPeer(ctx)), receive)
 	}
-	intercepted{server, []interceptor{limit}}.RegisterService(&service, s)
+	interceptingServer{server, []interceptor{limit}}.RegisterService(&service, s)
 }
 
-// Redeem gives an invited group the secret that its site has made. Only a code that the state knows
-// leads to a proposal, or to a line among the changes.
+// Redeem lets a joining site use its invitation: it stores the secret that the site has generated as
+// that of the invited group. A call with an unknown invitation code causes neither a Raft proposal nor
+// an entry in the audit list.
 func (s *Service) Redeem(ctx context.Context, request *slimcppb.RedeemRequest) (*slimcppb.RedeemResponse, error) {
 	secret, hash := []byte(request.GetSecret()), sha256.Sum256(request.GetCode())
 	if len(secret) < fsm.MinSecretBytes || len(secret) > maxRedeemedSecret {
-		return nil, s.statusOf(argumentError("secret: accepted are %d to %d bytes", fsm.MinSecretBytes, maxRedeemedSecret))
+		return nil, s.grpcStatusOf(argumentError("secret: accepted are %d to %d bytes", fsm.MinSecretBytes, maxRedeemedSecret))
 	}
-	release, ok := s.redeeming.TryAcquire("all")
+	release, ok := s.redeemQuota.TryAcquire("all")
 	defer release()
 	if !ok {
-		return nil, s.statusOf(errManyCalls)
+		return nil, s.grpcStatusOf(errTooManyCalls)
 	}
-	view, err := s.read(ctx)
-	if err != nil { // A stranger learns nothing about the replicas.
+	view, err := s.readLinearizable(ctx)
+	if err != nil { // An unauthenticated client must learn nothing about the replicas.
 		return nil, status.Error(codes.Unavailable, "the cluster cannot decide now")
 	}
 	from, _ := caller.FromContext(ctx)
 	invitation := view.Invitation(fsm.InvitationID(hash[:]))
 	if !hmac.Equal(invitation.GetCodeHash(), hash[:]) {
-		s.denied(ctx, slimcppb.SiteService_Redeem_FullMethodName, from, "unknown invitation")
-		return nil, s.statusOf(fsm.CheckOpen(nil, s.now()))
+		s.recordDenial(ctx, slimcppb.SiteService_Redeem_FullMethodName, from, "unknown invitation")
+		return nil, s.grpcStatusOf(fsm.CheckOpen(nil, s.now()))
 	}
 	group, redeem := invitation.GetGroup(), &slimcppb.Redeem{CodeHash: hash[:]}
 	from.Name = cmp.Or(from.Name, "invitation "+invitation.GetId())
 	_, err = s.mutate(caller.NewContext(ctx, from), mutation{
-		action: "redeem invitation", subject: []any{"group", group, "invitation", invitation.GetId()},
-		judge: func(*fsm.View) (err error) {
+		auditAction: "redeem invitation", auditKeyValues: []any{"group", group, "invitation", invitation.GetId()},
+		validate: func(*fsm.View) (err error) {
 			present, _ := view.Secret(group)
 			if value, _ := s.keyring.Decrypt(present.Proto()); invitation.GetState() == fsm.InvitationUsed && hmac.Equal(value, secret) {
 				return errUnchanged

@@ -17,13 +17,13 @@ import (
 )
 
 const (
-	// leaderTimeout bounds the wait for a leader, readTimeout like.
+	// leaderTimeout bounds the wait for a leader.
 	leaderTimeout = readTimeout
-	// leaderPollInterval is how often a call that waits for one looks again.
+	// leaderPollInterval is how often a call that waits for a leader checks again.
 	leaderPollInterval = 50 * time.Millisecond
-	// leaderKey is in the headers of every answer on the cluster port: with it,
-	// what failed was answered, and did not break on the way.
-	leaderKey = "slimcp-answered-by"
+	// answeredByKey is a header of every response on the cluster port. If it is present, an error came
+	// from the other replica and not from the transport.
+	answeredByKey = "slimcp-answered-by"
 )
 
 // Leader finds the replica that leads.
@@ -37,48 +37,49 @@ type Leader interface {
 	LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error)
 }
 
-// atLeader answers a call that only the leader can answer: here, or by one hop to
-// the leader under the same method name. Errors carry a gRPC status.
-func atLeader[Response any](
+// runAtLeader answers a call that only the leader can answer. On the leader it calls the function
+// local. Any other replica forwards the call to the leader under the same method name. Errors carry a
+// gRPC status.
+func runAtLeader[Response any](
 	ctx context.Context, s *Service, method string, request proto.Message, local func(context.Context) (*Response, error),
 ) (*Response, error) {
 	conn, err := s.leaderConn(ctx, false)
 	if err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
 	if conn == nil {
-		s.sayWhoAnswers(ctx)
+		s.setAnsweredByHeader(ctx)
 		return local(ctx)
 	}
 	return invokeLeader[Response](ctx, conn, method, request)
 }
 
-// invokeLeader passes a call on whose answer is one message.
+// invokeLeader forwards a unary call to the leader.
 func invokeLeader[Response any](ctx context.Context, conn *grpc.ClientConn, method string, request proto.Message) (*Response, error) {
 	response := new(Response)
 	var headers metadata.MD
-	if err := conn.Invoke(onBehalf(ctx), method, request, response, grpc.Header(&headers)); err != nil {
-		return nil, fromLeader(err, headers)
+	if err := conn.Invoke(forwardingContext(ctx), method, request, response, grpc.Header(&headers)); err != nil {
+		return nil, classifyLeaderError(err, headers)
 	}
-	passIndexOn(ctx, headers)
+	forwardIndexHeader(ctx, headers)
 	return response, nil
 }
 
-// passIndexOn tells the caller of which index the leader's answer is.
-func passIndexOn(ctx context.Context, headers metadata.MD) {
+// forwardIndexHeader copies the log index header of the leader's response into the response to the caller.
+func forwardIndexHeader(ctx context.Context, headers metadata.MD) {
 	if index := headers.Get(IndexKey); len(index) > 0 {
 		_ = grpc.SetHeader(ctx, metadata.Pairs(IndexKey, index[0]))
 	}
 }
 
-// leaderConn returns the connection to the leader, nil if the call is to be
-// answered here: this replica leads, or another one took it for the leader, and a
-// call travels one hop only. It waits for a leader a while.
+// leaderConn returns the connection to the leader, and waits up to leaderTimeout for a leader. It
+// returns nil if the call must be answered here: this replica leads, or another replica has already
+// forwarded the call, which travels one hop only.
 func (s *Service) leaderConn(ctx context.Context, bulk bool) (*grpc.ClientConn, error) {
-	if s.cluster == nil || fromReplica(ctx) {
+	if s.cluster == nil || isCallFromReplica(ctx) {
 		return nil, nil
 	}
-	patient, cancel := context.WithTimeout(ctx, timeout(ctx, leaderTimeout))
+	patient, cancel := context.WithTimeout(ctx, timeoutWithinDeadline(ctx, leaderTimeout))
 	defer cancel()
 	patient, stop := s.whileQuorum(patient)
 	defer stop()
@@ -94,56 +95,59 @@ func (s *Service) leaderConn(ctx context.Context, bulk bool) (*grpc.ClientConn, 
 			return conn, nil
 		}
 		if !sleep.For(patient, leaderPollInterval) {
-			return nil, cmp.Or(ctx.Err(), quorumLost(patient, err))
+			return nil, cmp.Or(ctx.Err(), explainQuorumLoss(patient, err))
 		}
 	}
 }
 
-// sayWhoAnswers marks an answer to another replica.
-func (s *Service) sayWhoAnswers(ctx context.Context) {
-	if s.cluster != nil && fromReplica(ctx) {
-		_ = grpc.SetHeader(ctx, metadata.Pairs(leaderKey, s.cluster.ReplicaID()))
+// setAnsweredByHeader sets the header answeredByKey on a response to another replica.
+func (s *Service) setAnsweredByHeader(ctx context.Context) {
+	if s.cluster != nil && isCallFromReplica(ctx) {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(answeredByKey, s.cluster.ReplicaID()))
 	}
 }
 
-// unansweredByLeader is a call that broke on the way to the leader or back.
-type unansweredByLeader struct{ cause error }
+// leaderTransportError means that a forwarded call failed between this replica and the leader, so that
+// the leader's answer is not known.
+type leaderTransportError struct{ cause error }
 
-func (e *unansweredByLeader) Error() string { return "the leader did not answer: " + e.cause.Error() }
-func (e *unansweredByLeader) Unwrap() error { return e.cause }
+func (e *leaderTransportError) Error() string { return "the leader did not answer: " + e.cause.Error() }
+func (e *leaderTransportError) Unwrap() error { return e.cause }
 
-// GRPCStatus makes it a status of its own.
-func (e *unansweredByLeader) GRPCStatus() *status.Status {
-	return status.New(status.Code(e.cause), statusText("the leader did not answer: "+status.Convert(e.cause).Message()))
+// GRPCStatus returns a status with the cause's code, and a message that the leader did not answer.
+func (e *leaderTransportError) GRPCStatus() *status.Status {
+	return status.New(status.Code(e.cause), truncateStatusText("the leader did not answer: "+status.Convert(e.cause).Message()))
 }
 
-// fromLeader returns the leader's error as it is, and tells it from none. A call for which
-// the leader has no memory is refused before it is read: it surely had no effect.
-func fromLeader(err error, headers metadata.MD) error {
-	if len(headers.Get(leaderKey)) == 0 && status.Code(err) != codes.ResourceExhausted {
-		return &unansweredByLeader{cause: err}
+// classifyLeaderError returns err unchanged if the leader sent it, and otherwise wraps it in a
+// leaderTransportError. ResourceExhausted counts as sent by the leader: a call for which the leader has
+// no memory is refused before it is read, so it surely had no effect.
+func classifyLeaderError(err error, headers metadata.MD) error {
+	if len(headers.Get(answeredByKey)) == 0 && status.Code(err) != codes.ResourceExhausted {
+		return &leaderTransportError{cause: err}
 	}
 	return err
 }
 
-// unknownAtLeader is what a caller gets whose change broke on the way.
-func unknownAtLeader(broken error) error {
-	return status.Error(codes.Aborted, statusText((&cluster.UnknownOutcomeError{Cause: broken}).Error()))
+// unknownOutcomeStatus returns the status for a forwarded change that failed in transit, and whose
+// outcome is therefore unknown.
+func unknownOutcomeStatus(broken error) error {
+	return status.Error(codes.Aborted, truncateStatusText((&cluster.UnknownOutcomeError{Cause: broken}).Error()))
 }
 
-// changeAtLeader is atLeader for a change, of which it leaves one line in the log
-// of the replica that was asked. A change that broke on the way has an unknown
-// outcome.
-func changeAtLeader[Response any](
+// runChangeAtLeader runs a change on the leader, and forwards it there if this replica does not lead.
+// The replica that the operator called writes the line in the audit log. A change that fails in transit
+// has an unknown outcome.
+func runChangeAtLeader[Response any](
 	ctx context.Context, s *Service, action string, subject []any, method string, request proto.Message,
 	local func(context.Context) (*Response, error),
 ) (*Response, error) {
-	response, err := atLeader(ctx, s, method, request, local)
-	if broken, ok := errors.AsType[*unansweredByLeader](err); ok {
-		err = unknownAtLeader(broken)
+	response, err := runAtLeader(ctx, s, method, request, local)
+	if broken, ok := errors.AsType[*leaderTransportError](err); ok {
+		err = unknownOutcomeStatus(broken)
 	}
-	if !fromReplica(ctx) {
-		s.auditOf(ctx, action, subject, err)
+	if !isCallFromReplica(ctx) {
+		s.logAndStoreAudit(ctx, action, subject, err)
 	}
 	return response, err
 }

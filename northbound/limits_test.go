@@ -28,7 +28,7 @@ func TestLimitsOfCalls(t *testing.T) {
 			options.Limits = limits
 			service := NewService(options)
 			server := NewServer(service, NewHealth(), Access{Login: func(ctx context.Context) (caller.Caller, error) {
-				if lastValue(ctx, "authorization") == "wrong" {
+				if lastHeaderValue(ctx, "authorization") == "wrong" {
 					return caller.Caller{}, status.Error(codes.Unauthenticated, "wrong")
 				}
 				return caller.Caller{Name: "alice", Proof: caller.Basic}, nil
@@ -76,7 +76,7 @@ func TestLimitsOfCalls(t *testing.T) {
 			if err := <-ended; !strings.Contains(fmt.Sprint(err), "(limits."+limit+")") {
 				t.Errorf("a second call of an operator: %v", err)
 			}
-			if got := scrape.Collect(t, service.limited).Series[fmt.Sprintf("slimcp_northbound_limited_total{limit=%q}", limit)]; got != 2 {
+			if got := scrape.Collect(t, service.overLimitCounter).Series[fmt.Sprintf("slimcp_northbound_limited_total{limit=%q}", limit)]; got != 2 {
 				t.Errorf("counted %v", got)
 			}
 			_, err = slimcppb.NewClusterServiceClient(connection).ListChanges(metadata.AppendToOutgoingContext(ctx, "authorization", "wrong"), nil)

@@ -10,20 +10,19 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// ListLinks streams the links by id, also deleted ones while they are
-// remembered, and then an entry for each pair of groups that should be linked
-// and is not.
+// ListLinks streams the links by id, including deleted ones that are still in the state. It then sends
+// an entry for each pair of groups that should be linked and is not.
 func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc.ServerStreamingServer[controlplanepb.LinkEntry]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
 	asked := func(source, dest string) bool {
-		return passes(request.GetSrcNodeId(), source) && passes(request.GetDestNodeId(), dest)
+		return passesFilter(request.GetSrcNodeId(), source) && passesFilter(request.GetDestNodeId(), dest)
 	}
-	pairs := newPairs(view)
+	pairs := newUnlinkedPairFinder(view)
 	for link := range view.Links() {
-		pairs.note(link)
+		pairs.observeLink(link)
 		if !asked(link.SourceNode, link.DestNode) {
 			continue
 		}
@@ -32,11 +31,11 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 		}
 	}
 	for a, b := range view.WantedPairs() {
-		// Which group will dial is open, so either may be the source.
-		if !pairs.unlinked(a, b) || !asked(a, b) && !asked(b, a) {
+		// It is not yet decided which group will dial, so either may match the source filter.
+		if !pairs.isUnlinked(a, b) || !asked(a, b) && !asked(b, a) {
 			continue
 		}
-		if err := stream.Send(pairs.entry(a, b)); err != nil {
+		if err := stream.Send(pairs.pendingEntry(a, b)); err != nil {
 			return err
 		}
 	}
@@ -59,7 +58,7 @@ func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 	}
 }
 
-// linkStatus has no value for deleted links: LinkEntry.deleted says it.
+// linkStatus maps a link's status to the API's. Deleted links have no value: LinkEntry.deleted marks them.
 var linkStatus = map[fsm.LinkStatus]controlplanepb.LinkStatus{
 	fsm.LinkPending:    controlplanepb.LinkStatus_LINK_STATUS_PENDING,
 	fsm.LinkConnecting: controlplanepb.LinkStatus_LINK_STATUS_PENDING,

@@ -13,25 +13,25 @@ type LiveAccess struct {
 	current atomic.Pointer[accessVersion]
 }
 
-// accessVersion is an Access from one replacement to the next.
+// accessVersion is an Access, with a channel that signals its replacement.
 type accessVersion struct {
 	Access
-	replaced chan struct{} // It is closed when there is a newer version.
+	replaced chan struct{} // closed when there is a newer version
 }
 
-// NewLiveAccess returns a LiveAccess that begins as an Access.
+// NewLiveAccess returns a LiveAccess whose initial policy is access.
 func NewLiveAccess(access Access) *LiveAccess {
 	l := &LiveAccess{}
 	l.current.Store(&accessVersion{access, make(chan struct{})})
 	return l
 }
 
-// Load returns the Access that holds now.
+// Load returns the current Access.
 func (l *LiveAccess) Load() Access { return l.current.Load().Access }
 
-// Replace has another Access judge all further calls, also those of open connections. It ends the
-// streams of answers whose callers lose the role for them. A change that was received is finished,
-// because its caller would take a refusal for proof that nothing has happened.
+// Replace installs a new policy for all further calls, also on open connections. It ends the server
+// streams whose callers lose the needed role. A change that was already received is finished, because
+// its caller would take a refusal as proof that nothing has happened.
 func (l *LiveAccess) Replace(access Access) {
 	close(l.current.Swap(&accessVersion{access, make(chan struct{})}).replaced)
 }
@@ -40,30 +40,31 @@ func (l *LiveAccess) callerOf(ctx context.Context) (caller.Caller, error) {
 	return l.Load().callerOf(ctx)
 }
 
-// recheck returns an interceptor for calls that were let in, which refuses each message that arrives
-// after its caller has lost the role. Otherwise a call could be opened now and completed later.
-func (l *LiveAccess) recheck(s *Service) interceptor {
-	return func(ctx context.Context, method string, receive receiver, handle handler) error {
+// recheckOnReceive returns an interceptor for authorized calls, which refuses each message that arrives
+// after its caller has lost the role. Otherwise a call could be opened before a revocation and
+// completed after it.
+func (l *LiveAccess) recheckOnReceive(s *Service) interceptor {
+	return func(ctx context.Context, method string, receive requestReceiver, handle callHandler) error {
 		return handle(ctx, func(request any) error {
 			if err := receive(request); err != nil {
 				return err
 			}
-			return s.stillPermitted(ctx, l.Load(), method)
+			return s.reauthorize(ctx, l.Load(), method)
 		})
 	}
 }
 
-// endRevoked returns an interceptor for streams of answers, which ends one as soon as its caller has
-// lost the role.
-func (l *LiveAccess) endRevoked(s *Service) interceptor {
-	return func(ctx context.Context, method string, receive receiver, handle handler) error {
+// endRevokedStreams returns an interceptor that ends a server stream as soon as its caller has lost the
+// needed role.
+func (l *LiveAccess) endRevokedStreams(s *Service) interceptor {
+	return func(ctx context.Context, method string, receive requestReceiver, handle callHandler) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		revoked := make(chan error, 1)
 		go func() {
 			for ctx.Err() == nil {
 				version := l.current.Load()
-				if err := s.stillPermitted(ctx, version.Access, method); err != nil {
+				if err := s.reauthorize(ctx, version.Access, method); err != nil {
 					revoked <- err
 					cancel()
 				}
@@ -82,9 +83,10 @@ func (l *LiveAccess) endRevoked(s *Service) interceptor {
 	}
 }
 
-// stillPermitted judges a call again by what its caller proved at the beginning.
-func (s *Service) stillPermitted(ctx context.Context, access Access, method string) error {
+// reauthorize checks a running call against the policy access, with the identity that its caller proved
+// when the call began.
+func (s *Service) reauthorize(ctx context.Context, access Access, method string) error {
 	c, _ := caller.FromContext(ctx)
 	c.Role = access.roleOf(c)
-	return s.permit(ctx, c, method, NeededRole(method))
+	return s.checkRole(ctx, c, method, NeededRole(method))
 }

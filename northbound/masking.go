@@ -7,24 +7,25 @@ import (
 
 // maskConnections takes a node's credentials out of its list of connections.
 func maskConnections(list *controllerpb.ConnectionListResponse) {
-	masker{}.mask(list.GetEntries())
+	maskedConfigCache{}.mask(list.GetEntries())
 }
 
 // maskRoutes takes a node's credentials out of its list of routes.
 func maskRoutes(list *controllerpb.RouteListResponse) {
-	m := masker{}
+	m := maskedConfigCache{}
 	for _, route := range list.GetEntries() {
 		route.ProtoReflect().SetUnknown(nil)
 		m.mask(route.GetConnections())
 	}
 }
 
-// masker remembers the masked form of each configuration, since a node repeats that of a link with
-// every route over it.
-type masker map[string]string
+// maskedConfigCache caches the masked form of each connection's configuration, since a node repeats a link's
+// configuration with every route over that link.
+type maskedConfigCache map[string]string
 
-// mask also drops the fields that this version does not know, since nobody has judged them harmless.
-func (m masker) mask(connections []*controllerpb.ConnectionEntry) {
+// mask removes credentials from connections. It also drops the fields that this version does not know,
+// since they may contain secrets too.
+func (m maskedConfigCache) mask(connections []*controllerpb.ConnectionEntry) {
 	for _, connection := range connections {
 		masked, known := m[connection.GetConfigData()]
 		if !known {

@@ -13,37 +13,37 @@ import (
 )
 
 const (
-	// censusInterval is how often the records of the state are counted at most, and
-	// routesInterval how often its routes are, which costs more. Both is done aside, on
-	// a view, and only while somebody scrapes.
-	censusInterval = 5 * time.Second
-	routesInterval = 10 * time.Second
+	// stateCountInterval is the minimum time between two counts of the state's nodes, links and names,
+	// and routeCountInterval between two counts of its routes, which cost more. Both counts run in the
+	// background, on a view of the state, and only while somebody scrapes.
+	stateCountInterval = 5 * time.Second
+	routeCountInterval = 10 * time.Second
 )
 
-// census is what a view holds, by status.
-type census struct {
-	nodes                     map[fsm.NodeState]int
-	connected                 int
-	groups, names, tombstones int
-	links                     map[fsm.LinkStatus]int
-	refused, reported         int // announcements
-	limits                    map[fsm.Limit]diagnose.Findings
-	memoryUsed                float64
-	siblingFaults             []*fsm.Node // that have some
+// stateCounts has the numbers of nodes, links, names and other objects in a view of the state, for the metrics.
+type stateCounts struct {
+	nodes                                          map[fsm.NodeState]int
+	connectedNodes                                 int
+	groups, names, tombstones                      int
+	links                                          map[fsm.LinkStatus]int
+	refusedAnnouncements, wouldRefuseAnnouncements int // announcements that a rule refuses, and those that it would refuse if the rules were enforced
+	reachedLimits                                  map[fsm.Limit]diagnose.Findings
+	nameMemoryShare                                float64
+	nodesWithSiblingFaults                         []*fsm.Node // the nodes with faulty routes to their siblings
 }
 
-// takeCensus counts.
-func takeCensus(in diagnose.Input) census {
+// countState counts the nodes, links, names and other objects in a view of the state.
+func countState(in diagnose.Input) stateCounts {
 	view := in.View
-	c := census{nodes: map[fsm.NodeState]int{}, names: view.NameCount(), links: map[fsm.LinkStatus]int{}}
-	c.limits, c.memoryUsed = diagnose.LimitsReached(in), diagnose.MemoryUsed(view)
+	c := stateCounts{nodes: map[fsm.NodeState]int{}, names: view.NameCount(), links: map[fsm.LinkStatus]int{}}
+	c.reachedLimits, c.nameMemoryShare = diagnose.LimitsReached(in), diagnose.NameMemoryShare(view)
 	for node := range view.Nodes() {
 		c.nodes[node.State]++
 		if node.Connected() {
-			c.connected++
+			c.connectedNodes++
 		}
 		if diagnose.SiblingFaults(node) != nil {
-			c.siblingFaults = append(c.siblingFaults, node)
+			c.nodesWithSiblingFaults = append(c.nodesWithSiblingFaults, node)
 		}
 	}
 	for range view.Groups() {
@@ -54,9 +54,9 @@ func takeCensus(in diagnose.Input) census {
 	}
 	for refusal := range view.Refusals() {
 		if refusal.Enforced {
-			c.refused++
+			c.refusedAnnouncements++
 		} else {
-			c.reported++
+			c.wouldRefuseAnnouncements++
 		}
 	}
 	for link := range view.Links() {
@@ -65,25 +65,25 @@ func takeCensus(in diagnose.Input) census {
 	return c
 }
 
-// routeCensus is the diagnosis of a view in numbers.
-type routeCensus struct {
+// diagnosisCounts is the diagnosis of a view in numbers, for the metrics.
+type diagnosisCounts struct {
 	diagnose.Counts
-	risks   map[slimcppb.Reason]int
-	hubs    map[diagnose.Impact]int // that are down
-	counted time.Time
+	riskFindingsByReason map[slimcppb.Reason]int
+	downHubs             map[diagnose.Impact]int // the number of hubs that are down, by impact
+	countedAt            time.Time
 }
 
-func (s *Service) takeRouteCensus() routeCensus {
-	in := s.input(s.reader.View())
+func (s *Service) countDiagnosis() diagnosisCounts {
+	in := s.diagnosisInput(s.reader.View())
 	report := diagnose.Faults(in)
-	c := routeCensus{Counts: report.Counts, counted: in.Now, risks: map[slimcppb.Reason]int{}, hubs: map[diagnose.Impact]int{}}
+	c := diagnosisCounts{Counts: report.Counts, countedAt: in.Now, riskFindingsByReason: map[slimcppb.Reason]int{}, downHubs: map[diagnose.Impact]int{}}
 	for _, f := range report.Findings {
 		if f.Impact > diagnose.None {
-			c.risks[f.Reason]++
+			c.riskFindingsByReason[f.Reason]++
 		}
 	}
 	for _, f := range report.DownHubs() {
-		c.hubs[f.Impact]++
+		c.downHubs[f.Impact]++
 	}
 	return c
 }
@@ -91,13 +91,13 @@ func (s *Service) takeRouteCensus() routeCensus {
 // Collectors returns the metrics of the operator API, and of the state as this replica has
 // applied it.
 func (s *Service) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.stateCollector(), s.trafficCollector(), s.limited, metrics.Counter("northbound", "denied_total",
-		"Calls denied because their caller proved no name, or lacks the required role.", nil, s.denials.Load)}
+	return []prometheus.Collector{s.stateCollector(), s.trafficCollector(), s.overLimitCounter, metrics.Counter("northbound", "denied_total",
+		"Calls denied because their caller proved no name, or lacks the required role.", nil, s.denialCount.Load)}
 }
 
 func (s *Service) stateCollector() prometheus.Collector {
-	state := metrics.NewCached(censusInterval, func() census { return takeCensus(s.input(s.reader.View())) })
-	routeCount := metrics.NewCached(routesInterval, s.takeRouteCensus)
+	state := metrics.NewCached(stateCountInterval, func() stateCounts { return countState(s.diagnosisInput(s.reader.View())) })
+	routeCount := metrics.NewCached(routeCountInterval, s.countDiagnosis)
 	gauges := &metrics.Gauges{}
 	nodes := gauges.Add("state", "nodes", "Nodes in this replica's state, by state.", "state")
 	connected := gauges.Add("state", "connected_nodes", "Nodes with a session, on any replica.")
@@ -120,18 +120,18 @@ func (s *Service) stateCollector() prometheus.Collector {
 			show(nodes, float64(c.nodes[fsm.NodePresent]), "present")
 			show(nodes, float64(c.nodes[fsm.NodeLeaving]), "leaving")
 			show(nodes, float64(c.nodes[fsm.NodeDeparted]), "departed")
-			show(connected, float64(c.connected))
+			show(connected, float64(c.connectedNodes))
 			show(groups, float64(c.groups))
 			show(names, float64(c.names))
-			show(memory, c.memoryUsed)
-			show(refusals, float64(c.refused), "enforce")
-			show(refusals, float64(c.reported), "report")
+			show(memory, c.nameMemoryShare)
+			show(refusals, float64(c.refusedAnnouncements), "enforce")
+			show(refusals, float64(c.wouldRefuseAnnouncements), "report")
 			show(tombstones, float64(c.tombstones))
 			for _, limit := range diagnose.Limits() {
-				show(limits, float64(len(c.limits[limit])), string(limit))
+				show(limits, float64(len(c.reachedLimits[limit])), string(limit))
 			}
-			show(siblings, 0, "") // so that the metric is there before a fault is
-			for _, node := range c.siblingFaults {
+			show(siblings, 0, "") // so that the metric exists before the first fault
+			for _, node := range c.nodesWithSiblingFaults {
 				show(siblings, float64(node.SiblingFaults.Missing.Count+node.SiblingFaults.Stale.Count), node.ID)
 			}
 			for label, status := range linkStatuses {
@@ -142,21 +142,21 @@ func (s *Service) stateCollector() prometheus.Collector {
 			show(routes, float64(c.AppliedRoutes), "applied")
 			show(routes, float64(c.PendingRoutes), "pending")
 			show(routes, float64(c.FailedRoutes), "failed")
-			show(overdue, float64(c.OverdueNodes))
+			show(overdue, float64(c.NodesWithOverdueRoutes))
 			show(unlinked, float64(c.UnlinkedPairs))
 			for _, reason := range diagnose.RiskReasons() {
-				show(risks, float64(c.risks[reason]), strings.ToLower(strings.TrimPrefix(reason.String(), "REASON_")))
+				show(risks, float64(c.riskFindingsByReason[reason]), strings.ToLower(strings.TrimPrefix(reason.String(), "REASON_")))
 			}
-			show(hubs, float64(c.hubs[diagnose.None]), "none")
-			show(hubs, float64(c.hubs[diagnose.Unknown]), "unknown")
-			show(hubs, float64(c.hubs[diagnose.Loss]), "loss")
-			show(counted, float64(c.counted.UnixMilli())/1000)
+			show(hubs, float64(c.downHubs[diagnose.None]), "none")
+			show(hubs, float64(c.downHubs[diagnose.Unknown]), "unknown")
+			show(hubs, float64(c.downHubs[diagnose.Loss]), "loss")
+			show(counted, float64(c.countedAt.UnixMilli())/1000)
 		}
 	}
 	return gauges
 }
 
-// linkStatuses are the statuses of links, as labels.
+// linkStatuses maps the metric's label values to the statuses of links.
 var linkStatuses = map[string]fsm.LinkStatus{
 	"pending": fsm.LinkPending, "connecting": fsm.LinkConnecting, "applied": fsm.LinkApplied, "failed": fsm.LinkFailed, "deleted": fsm.LinkDeleted,
 }

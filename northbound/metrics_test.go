@@ -90,12 +90,12 @@ func BenchmarkStateMetrics(b *testing.B) {
 	service := NewService(f.options())
 	b.Run("records", func(b *testing.B) {
 		for b.Loop() {
-			takeCensus(service.DiagnosisOf(f.view()))
+			countState(service.DiagnosisOf(f.view()))
 		}
 	})
 	b.Run("routes", func(b *testing.B) {
 		for b.Loop() {
-			service.takeRouteCensus()
+			service.countDiagnosis()
 		}
 	})
 }

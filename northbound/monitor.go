@@ -21,18 +21,18 @@ import (
 )
 
 const (
-	// maxDebugCalls bounds the calls of Logs, and those of Diagnostics, on a replica. Each
-	// holds some megabytes.
+	// maxDebugCalls bounds the concurrent calls of Logs, and separately those of Diagnostics, on a
+	// replica. Each call uses some megabytes.
 	maxDebugCalls = 8
 	// maxFilterBytes bounds the text that every log line is searched for.
 	maxFilterBytes = 1 << 10
-	// diagnosticsPart bounds a message of Diagnostics, in bytes.
-	diagnosticsPart = 256 << 10
+	// diagnosticsPartBytes bounds one message of Diagnostics.
+	diagnosticsPartBytes = 256 << 10
 	// diagnosticsTimeout bounds the wait for the files of another replica.
 	diagnosticsTimeout = time.Minute
 )
 
-// Monitor is what slimcppb.MonitorServiceServer needs.
+// Monitor has the dependencies of slimcppb.MonitorServiceServer: watches, logs and diagnostics.
 type Monitor struct {
 	History *watch.History
 	Log     *logging.Log
@@ -49,14 +49,14 @@ func (s *Service) Logs(request *slimcppb.LogsRequest, stream grpc.ServerStreamin
 		err = argumentError("filter: accepted are up to %d bytes", maxFilterBytes)
 	}
 	if err != nil {
-		return s.statusOf(err)
+		return s.grpcStatusOf(err)
 	}
-	return atMember(s, request, stream, streamLifetime+readTimeout, slimcppb.MonitorServiceClient.Logs, func() error {
+	return serveOrRelayStream(s, request, stream, streamLifetime+readTimeout, slimcppb.MonitorServiceClient.Logs, func() error {
 		follower, stop := s.monitor.Log.Follow(level, request.GetFilter())
 		defer stop()
 		line, end := "", time.After(streamLifetime)
 		for {
-			if err := sendInTime(stream.Context(), stream, &slimcppb.LogsResponse{Line: line, Dropped: follower.Dropped.Swap(0)}); err != nil {
+			if err := sendWithTimeout(stream.Context(), stream, &slimcppb.LogsResponse{Line: line, Dropped: follower.Dropped.Swap(0)}); err != nil {
 				return err
 			}
 			select {
@@ -64,9 +64,9 @@ func (s *Service) Logs(request *slimcppb.LogsRequest, stream grpc.ServerStreamin
 			case <-end:
 				return nil
 			case <-s.monitor.History.Stopped():
-				return s.statusOf(watch.ErrStopped)
+				return s.grpcStatusOf(watch.ErrStopped)
 			case <-stream.Context().Done():
-				return s.statusOf(stream.Context().Err())
+				return s.grpcStatusOf(stream.Context().Err())
 			}
 		}
 	})
@@ -74,24 +74,24 @@ func (s *Service) Logs(request *slimcppb.LogsRequest, stream grpc.ServerStreamin
 
 // LogLevel returns or sets the log level of a replica.
 func (s *Service) LogLevel(ctx context.Context, request *slimcppb.LogLevelRequest) (*slimcppb.LogLevelResponse, error) {
-	member, err := s.member(ctx, request.GetReplica())
+	member, err := s.memberClient(ctx, request.GetReplica())
 	if err != nil {
 		return nil, err
 	}
 	if member != nil {
-		ctx, cancel := context.WithTimeout(onBehalf(ctx), readTimeout)
+		ctx, cancel := context.WithTimeout(forwardingContext(ctx), readTimeout)
 		defer cancel()
 		response, err := member.LogLevel(ctx, request)
-		return response, fromMember(request.GetReplica(), err)
+		return response, wrapMemberError(request.GetReplica(), err)
 	}
 	name := fsm.ReplicaName(s.cluster.ReplicaID())
 	if request.GetLevel() != "" {
 		level, err := parseLevel(request.GetLevel())
 		if err != nil {
-			return nil, s.statusOf(err)
+			return nil, s.grpcStatusOf(err)
 		}
-		// Before the change: a higher level hides the audit lines, and must not hide this one.
-		s.auditOf(ctx, "set log level", []any{"replica", name, "level", level.String()}, nil)
+		// Audit before the change: a higher level hides audit lines, and must not hide this line.
+		s.logAndStoreAudit(ctx, "set log level", []any{"replica", name, "level", level.String()}, nil)
 		s.monitor.Log.SetLevel(level)
 	}
 	return &slimcppb.LogLevelResponse{Replica: name, Level: s.monitor.Log.Level().String()}, nil
@@ -100,19 +100,19 @@ func (s *Service) LogLevel(ctx context.Context, request *slimcppb.LogLevelReques
 func parseLevel(text string) (hclog.Level, error) {
 	level := hclog.LevelFromString(text)
 	if level < hclog.Trace || level > hclog.Error {
-		return level, argumentError("level %q: accepted are trace, debug, info, warn and error", shown(text))
+		return level, argumentError("level %q: accepted are trace, debug, info, warn and error", shortenValue(text))
 	}
 	return level, nil
 }
 
 // Diagnostics sends the files of one replica for a debug bundle.
 func (s *Service) Diagnostics(request *slimcppb.DiagnosticsRequest, stream grpc.ServerStreamingServer[slimcppb.DiagnosticsResponse]) error {
-	return atMember(s, request, stream, diagnosticsTimeout, slimcppb.MonitorServiceClient.Diagnostics, func() error {
-		s.logOf(stream.Context(), "collect diagnostics", nil, nil)
+	return serveOrRelayStream(s, request, stream, diagnosticsTimeout, slimcppb.MonitorServiceClient.Diagnostics, func() error {
+		s.logAuditOfCall(stream.Context(), "collect diagnostics", nil, nil)
 		files := s.monitor.Diagnostics()
 		for _, name := range slices.Sorted(maps.Keys(files)) {
-			for data := range slices.Chunk(files[name], diagnosticsPart) {
-				if err := sendInTime(stream.Context(), stream, &slimcppb.DiagnosticsResponse{File: name, Data: data}); err != nil {
+			for data := range slices.Chunk(files[name], diagnosticsPartBytes) {
+				if err := sendWithTimeout(stream.Context(), stream, &slimcppb.DiagnosticsResponse{File: name, Data: data}); err != nil {
 					return err
 				}
 			}
@@ -121,44 +121,45 @@ func (s *Service) Diagnostics(request *slimcppb.DiagnosticsRequest, stream grpc.
 	})
 }
 
-// member returns a client of the replica that a call is about, nil if it is this one. A call
-// travels one hop only. Errors carry a gRPC status.
-func (s *Service) member(ctx context.Context, nameOrID string) (slimcppb.MonitorServiceClient, error) {
-	if nameOrID == "" || fromReplica(ctx) {
+// memberClient returns a client for the replica that a call is about, or nil if that is this replica. A
+// call is forwarded one hop only. Errors carry a gRPC status.
+func (s *Service) memberClient(ctx context.Context, nameOrID string) (slimcppb.MonitorServiceClient, error) {
+	if nameOrID == "" || isCallFromReplica(ctx) {
 		return nil, nil
 	}
 	conn, err := s.monitor.MemberConn(nameOrID)
 	if conn == nil {
-		return nil, s.membershipStatus(err)
+		return nil, s.membershipErrorStatus(err)
 	}
 	return slimcppb.NewMonitorServiceClient(conn), nil
 }
 
-// fromMember names the replica in an error of a call to it.
-func fromMember(name string, err error) error {
-	return status.Error(status.Code(err), statusText("replica "+name+": "+status.Convert(err).Message())) // nil for the code OK
+// wrapMemberError adds a replica's name to the error of a call to it.
+func wrapMemberError(name string, err error) error {
+	return status.Error(status.Code(err), truncateStatusText("replica "+name+": "+status.Convert(err).Message())) // nil for the code OK
 }
 
-// atMember serves a stream here, or relays it from the replica that the request names.
-func atMember[Request interface{ GetReplica() string }, Response any](
+// serveOrRelayStream serves a streaming call with the function local if the request is about this
+// replica, and otherwise relays the stream from the replica that the request names.
+func serveOrRelayStream[Request interface{ GetReplica() string }, Response any](
 	s *Service, request Request, stream grpc.ServerStreamingServer[Response], limit time.Duration,
 	call func(slimcppb.MonitorServiceClient, context.Context, Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error),
 	local func() error,
 ) error {
 	method, _ := grpc.Method(stream.Context())
-	release, ok := s.debugCalls.TryAcquire(method)
+	release, ok := s.debugCallQuota.TryAcquire(method)
 	defer release()
 	if !ok {
-		return s.statusOf(fmt.Errorf("%w: a replica serves %d of this kind", errManyCalls, maxDebugCalls))
+		return s.grpcStatusOf(fmt.Errorf("%w: a replica serves %d of this kind", errTooManyCalls, maxDebugCalls))
 	}
-	member, err := s.member(stream.Context(), request.GetReplica())
+	member, err := s.memberClient(stream.Context(), request.GetReplica())
 	if err != nil {
 		return err
 	}
 	if member == nil {
-		return s.transferStatus(local())
+		return s.stalledTransferStatus(local())
 	}
-	ctx, cancel := context.WithTimeout(onBehalf(stream.Context()), limit)
+	ctx, cancel := context.WithTimeout(forwardingContext(stream.Context()), limit)
 	defer cancel()
 	go func() {
 		select {
@@ -171,16 +172,16 @@ func atMember[Request interface{ GetReplica() string }, Response any](
 	for err == nil {
 		var response *Response
 		if response, err = remote.Recv(); err == nil {
-			err = sendInTime(stream.Context(), stream, response)
+			err = sendWithTimeout(stream.Context(), stream, response)
 		}
 	}
 	switch {
 	case errors.Is(err, io.EOF):
 		return nil
 	case errors.Is(err, errStalled):
-		return s.statusOf(err)
-	case errors.Is(ctx.Err(), context.Canceled): // or the caller has gone
-		return s.statusOf(watch.ErrStopped)
+		return s.grpcStatusOf(err)
+	case errors.Is(ctx.Err(), context.Canceled): // the replica is stopping, or the caller has gone
+		return s.grpcStatusOf(watch.ErrStopped)
 	}
-	return fromMember(request.GetReplica(), err)
+	return wrapMemberError(request.GetReplica(), err)
 }

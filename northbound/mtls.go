@@ -6,13 +6,14 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// linksWithMTLS reports whether a node's links have mTLS by its sidecar (protocol H6). The node itself
-// knows nothing of that, and reports a listener without authentication.
-func linksWithMTLS(view *fsm.View, node *fsm.Node) bool {
+// usesMTLSForLinks reports whether a node's sidecar secures its links with mTLS (protocol H6). The node
+// itself is unaware of that, and reports a listener without authentication.
+func usesMTLSForLinks(view *fsm.View, node *fsm.Node) bool {
 	if external, accepts := node.ExternalDetail(); accepts {
 		return external.MTLS
 	}
-	// A site that only dials has a key. That is of no use at an endpoint which does not ask for it.
+	// A node that only dials uses mTLS if its sidecar gives it a key for links, and every endpoint that
+	// it dials requests that key.
 	session, connected := node.CommandSession()
 	return connected && session.LinkKey && !slices.ContainsFunc(view.GatewayLinks(node), func(link *fsm.Link) bool {
 		dialled, known := view.Node(link.EndpointNode)

@@ -22,81 +22,82 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// mutationTimeout bounds the wait for the log. With readTimeout it stays below
-// the 15 s after which slimctl gives up.
+// mutationTimeout bounds the wait for a change to be committed to the Raft log. Together with
+// readTimeout it stays below the 15 s after which slimctl gives up.
 const mutationTimeout = 8 * time.Second
 
-// Proposer puts commands into the log. cluster.Replica is one.
+// Proposer puts commands into the Raft log. cluster.Replica implements it.
 type Proposer interface {
-	// ProposeNow returns what the command was answered with once it is committed
-	// and applied. It blocks until then or until the context ends, and returns
-	// cluster.ErrOverloaded at once if too much is in flight. After an error that
-	// is cluster.ErrUnknownOutcome the command may take effect, after any other
-	// it does not.
+	// ProposeNow returns the command's result once it is committed and applied. It blocks until then or
+	// until the context ends, and returns cluster.ErrOverloaded at once if too much is in flight. After
+	// cluster.ErrUnknownOutcome the command may still take effect; after any other error it does not.
 	ProposeNow(ctx context.Context, command *slimcppb.Command) (fsm.Result, error)
 }
 
 // mutation is a change that an operator asks for.
 type mutation struct {
-	action string
-	// subject are keys and values for the audit line. No secret may be among them.
-	subject []any
-	// refused says what is wrong with the arguments, nil if nothing is.
-	refused error
-	// judge, if there is one, looks at the state before the command is proposed.
-	// The command is judged again when it is applied. errUnchanged means that the
-	// state is as asked already: nothing is proposed, and that is no error.
-	judge func(*fsm.View) error
-	// fresh: judge is only good by the newest state.
-	fresh   bool
-	command *slimcppb.Command
-	// texts replace those of errors, which do not know the arguments.
-	texts map[error]string
+	auditAction string
+	// auditKeyValues has alternating keys and values for the audit line. No secret may be among them.
+	auditKeyValues []any
+	// argErr is the error in the request's arguments, or nil.
+	argErr error
+	// validate, if set, checks the change against the state before the command is proposed. The command
+	// is validated again when it is applied. errUnchanged means that the state is already as requested:
+	// nothing is proposed, and that is no error.
+	validate func(*fsm.View) error
+	// needsLatestView is true if validate must run on a linearizable view, and not on this replica's
+	// possibly stale copy.
+	needsLatestView bool
+	command         *slimcppb.Command
+	// errorTexts maps errors to the texts that the caller gets instead. Unlike the errors' own texts,
+	// these can name the request's arguments.
+	errorTexts map[error]string
 }
 
-// mutate makes a change and returns when it is committed, or with an error that
-// carries a gRPC status. Either way it leaves one line in the log: who, from
-// where, and what.
+// mutate makes a change and returns when it is committed, or with an error that carries a gRPC status.
+// Either way it writes one audit line: who, from where, and what.
 func (s *Service) mutate(ctx context.Context, m mutation) (fsm.Result, error) {
-	m.command.Caller = callerOf(ctx, m.action, m.subject)
+	m.command.Caller = callerForAuditLog(ctx, m.auditAction, m.auditKeyValues)
 	id, err := requestID(ctx)
 	m.command.RequestId = id
-	m.refused = cmp.Or(err, m.refused)
-	result, err := s.attempt(ctx, m)
-	// A command with an id of ours is repeated by nobody but the cluster itself.
-	result.Repeated = result.Repeated && lastValue(ctx, RequestIDKey) != ""
-	err = m.reword(err)
-	s.auditLine(m, result, err)
+	m.argErr = cmp.Or(err, m.argErr)
+	result, err := s.validateAndPropose(ctx, m)
+	// Treat the change as a repeat only if the caller chose the request id. With a generated id, a
+	// repeat is only the cluster's own retry, and not the caller's.
+	result.Repeated = result.Repeated && lastHeaderValue(ctx, RequestIDKey) != ""
+	err = m.rewordError(err)
+	s.logAuditOfMutation(m, result, err)
 	if err != nil && !errors.Is(err, errUnchanged) {
-		return result, s.statusOf(err)
+		return result, s.grpcStatusOf(err)
 	}
-	// The state is as asked, whether or not the header can tell its index.
+	// The change has succeeded, even if the index header cannot be set.
 	_ = grpc.SetHeader(ctx, metadata.Pairs(IndexKey, strconv.FormatUint(result.Index, 10)))
 	return result, nil
 }
 
-func (s *Service) attempt(ctx context.Context, m mutation) (fsm.Result, error) {
-	if m.refused != nil {
-		return fsm.Result{}, m.refused
+func (s *Service) validateAndPropose(ctx context.Context, m mutation) (fsm.Result, error) {
+	if m.argErr != nil {
+		return fsm.Result{}, m.argErr
 	}
-	// Most changes are good by this replica's own copy, and Apply judges them
-	// again. Only a refusal has to be by the newest state.
-	if m.judge != nil && (m.fresh || m.judge(s.reader.View()) != nil) {
-		view, err := s.read(ctx)
+	// Validate against this replica's own copy of the state first, which saves a linearizable read:
+	// most changes pass, and Apply validates them again. Only a refusal must be based on the latest
+	// state.
+	if m.validate != nil && (m.needsLatestView || m.validate(s.reader.View()) != nil) {
+		view, err := s.readLinearizable(ctx)
 		if err != nil {
 			return fsm.Result{}, err
 		}
-		if err := m.judge(view); err != nil {
+		if err := m.validate(view); err != nil {
 			return fsm.Result{Index: view.Index()}, err
 		}
 	}
-	limit := timeout(ctx, mutationTimeout)
+	limit := timeoutWithinDeadline(ctx, mutationTimeout)
 	bounded, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	bounded, stop := s.whileQuorum(bounded)
 	defer stop()
 	result, err := s.proposer.ProposeNow(bounded, m.command)
-	err = quorumLost(bounded, err)
+	err = explainQuorumLoss(bounded, err)
 	switch {
 	case err == nil:
 		return result, result.Err
@@ -106,60 +107,61 @@ func (s *Service) attempt(ctx context.Context, m mutation) (fsm.Result, error) {
 	return result, err
 }
 
-// auditLine writes the one line about a mutation.
-func (s *Service) auditLine(m mutation, result fsm.Result, err error) {
+// logAuditOfMutation writes the audit line for a mutation.
+func (s *Service) logAuditOfMutation(m mutation, result fsm.Result, err error) {
 	values := []any{"request", m.command.GetRequestId()}
 	switch {
-	case err == nil && result.Repeated: // made at that index, not now
+	case err == nil && result.Repeated: // the change was made earlier, at that index
 		values = append(values, "outcome", "repeated", "index", result.Index)
 	case err == nil:
 		values = append(values, "outcome", "committed", "index", result.Index)
 	case errors.Is(err, errUnchanged):
 		values = append(values, "outcome", "unchanged", "index", result.Index)
 	case errors.Is(err, cluster.ErrUnknownOutcome):
-		values = append(values, "outcome", "unknown", "error", hclog.Quote(statusText(err.Error())))
+		values = append(values, "outcome", "unknown", "error", hclog.Quote(truncateStatusText(err.Error())))
 	default:
-		values = append(values, "outcome", "refused", "error", hclog.Quote(statusText(err.Error())))
+		values = append(values, "outcome", "refused", "error", hclog.Quote(truncateStatusText(err.Error())))
 	}
-	s.writeAudit(m.command.GetCaller(), values)
+	s.writeAuditLine(m.command.GetCaller(), values)
 }
 
-// auditOf writes the one line about a change that is no command of an operator, and puts
-// the change into the history. Its error carries a gRPC status.
-func (s *Service) auditOf(ctx context.Context, action string, subject []any, err error) {
-	from := s.logOf(ctx, action, subject, err)
+// logAndStoreAudit writes a line to the audit log for a change that is not made by a Raft command, such
+// as a membership change. If the change succeeded, it is also added to the audit list in the replicated
+// state. err carries a gRPC status.
+func (s *Service) logAndStoreAudit(ctx context.Context, action string, subject []any, err error) {
+	from := s.logAuditOfCall(ctx, action, subject, err)
 	if err == nil {
-		go s.noteChange(from)
+		go s.storeInAuditList(from)
 	}
 }
 
-// logOf writes the one line about what a caller asked for that is no command. It changes
-// nothing.
-func (s *Service) logOf(ctx context.Context, action string, subject []any, err error) *slimcppb.Caller {
+// logAuditOfCall writes a line to the audit log for a call that makes no Raft command, and returns its
+// caller. It adds nothing to the audit list in the replicated state.
+func (s *Service) logAuditOfCall(ctx context.Context, action string, subject []any, err error) *slimcppb.Caller {
 	values := []any{"outcome", "done"}
 	switch code := status.Code(err); code {
 	case codes.OK:
 	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
-		values = []any{"outcome", "unknown", "error", hclog.Quote(statusText(status.Convert(err).Message()))}
+		values = []any{"outcome", "unknown", "error", hclog.Quote(truncateStatusText(status.Convert(err).Message()))}
 	default:
-		values = []any{"outcome", "refused", "error", hclog.Quote(statusText(status.Convert(err).Message()))}
+		values = []any{"outcome", "refused", "error", hclog.Quote(truncateStatusText(status.Convert(err).Message()))}
 	}
-	from := callerOf(ctx, action, subject)
-	s.writeAudit(from, values)
+	from := callerForAuditLog(ctx, action, subject)
+	s.writeAuditLine(from, values)
 	return from
 }
 
 const (
-	// noteTimeout bounds the wait until a change is in the history, which its caller does
-	// not wait for. It is tried again every notePause.
-	noteTimeout = 10 * time.Second
-	notePause   = 200 * time.Millisecond
+	// historyRecordTimeout bounds the attempts to add a change to the audit list, for which the caller
+	// does not wait. They are repeated every historyRetryInterval.
+	historyRecordTimeout = 10 * time.Second
+	historyRetryInterval = 200 * time.Millisecond
 )
 
-// noteChange puts a change that no command of the log made into the history. It may fail:
-// a replica that has left its cluster can write nothing there.
-func (s *Service) noteChange(from *slimcppb.Caller) {
-	ctx, cancel := context.WithTimeout(context.Background(), noteTimeout)
+// storeInAuditList adds a change that was not made by a Raft command to the audit list in the
+// replicated state. It may fail: a replica that has left its cluster can write nothing there.
+func (s *Service) storeInAuditList(from *slimcppb.Caller) {
+	ctx, cancel := context.WithTimeout(context.Background(), historyRecordTimeout)
 	defer cancel()
 	note := &slimcppb.Command{
 		Schema: fsm.HistorySchema, RequestId: uuid.NewString(), Caller: from, Payload: &slimcppb.Command_Note{Note: &slimcppb.Note{}},
@@ -169,31 +171,31 @@ func (s *Service) noteChange(from *slimcppb.Caller) {
 		if err == nil {
 			return
 		}
-		if !sleep.For(ctx, notePause) { // a restore ends a leadership
+		if !sleep.For(ctx, historyRetryInterval) { // retry: after a restore, for instance, there is no leader for a moment
 			s.logger.Info("change is not in the history", "action", from.GetAction(), "error", err)
 			return
 		}
 	}
 }
 
-// writeAudit says who changed what, from where, and what became of it. Values are
-// quoted and of bounded length: a name with a line break in it must not forge another
-// line, nor one of many megabytes fill the disk.
-func (s *Service) writeAudit(from *slimcppb.Caller, outcome []any) {
+// writeAuditLine logs who changed what, from where, and with which outcome. Values are quoted and of
+// bounded length: a name with a line break must not forge another line, and a name of many megabytes
+// must not fill the disk.
+func (s *Service) writeAuditLine(from *slimcppb.Caller, outcome []any) {
 	values := []any{"action", from.GetAction()}
 	if from.GetSubject() != "" {
 		values = append(values, "subject", hclog.Quote(from.GetSubject()))
 	}
-	values = append(values, "identity", hclog.Quote(shown(from.GetIdentity())), "proof", from.GetProof(), "address", shown(from.GetAddress()))
-	s.audit.Info("operator's change", append(values, outcome...)...)
+	values = append(values, "identity", hclog.Quote(shortenValue(from.GetIdentity())), "proof", from.GetProof(), "address", shortenValue(from.GetAddress()))
+	s.auditLog.Info("operator's change", append(values, outcome...)...)
 }
 
-// subjectText renders keys and values. A value that could be taken for something else is
-// quoted.
-func subjectText(pairs []any) string {
+// formatKeyValues formats alternating keys and values as "key=value key=value". It quotes a value that
+// is empty, or has a space, "=" or a character that needs escaping.
+func formatKeyValues(pairs []any) string {
 	var text strings.Builder
 	for i := 0; i+1 < len(pairs); i += 2 {
-		value := shown(fmt.Sprint(pairs[i+1]))
+		value := shortenValue(fmt.Sprint(pairs[i+1]))
 		if quoted := strconv.Quote(value); value == "" || strings.ContainsAny(value, " =") || quoted != `"`+value+`"` {
 			value = quoted
 		}
@@ -205,11 +207,11 @@ func subjectText(pairs []any) string {
 	return text.String()
 }
 
-// reword gives an error the text that the mutation has for it.
-func (m mutation) reword(err error) error {
-	for known, text := range m.texts {
+// rewordError replaces an error's text with the text in m.errorTexts, if there is one.
+func (m mutation) rewordError(err error) error {
+	for known, text := range m.errorTexts {
 		if errors.Is(err, known) {
-			return refusal(err, "%s", text)
+			return errorWithText(err, "%s", text)
 		}
 	}
 	return err

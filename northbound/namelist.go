@@ -12,23 +12,24 @@ import (
 )
 
 const (
-	// maxPageBytes ends a page, so that it fits into the 4 MiB that gRPC clients accept by default.
+	// maxPageBytes is the size at which a page ends, so that it fits into the 4 MiB that gRPC clients
+	// accept by default.
 	maxPageBytes = 2 << 20
-	// maxListed bounds a list within one entry.
-	maxListed = 1000
+	// maxEntryItems bounds the length of a list within one entry of a response.
+	maxEntryItems = 1000
 )
 
 // ListNames returns a page of the announced names. It costs a pass over all of them.
 func (s *Service) ListNames(ctx context.Context, request *slimcppb.ListNamesRequest) (*slimcppb.ListNamesResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if err := checkKnown(view, request.GetNodeId(), request.GetGroup()); err != nil {
-		return nil, s.statusOf(err)
+	if err := checkNodeAndGroupExist(view, request.GetNodeId(), request.GetGroup()); err != nil {
+		return nil, s.grpcStatusOf(err)
 	}
 	asked := func(announcer fsm.Announcer) bool {
-		return passes(request.GetGroup(), announcer.Group) && passes(request.GetNodeId(), announcer.NodeID)
+		return passesFilter(request.GetGroup(), announcer.Group) && passesFilter(request.GetNodeId(), announcer.NodeID)
 	}
 	response, after, size := &slimcppb.ListNamesResponse{}, pageStart(request.GetAfter()), 0
 	var last fsm.Name
@@ -47,7 +48,7 @@ func (s *Service) ListNames(ctx context.Context, request *slimcppb.ListNamesRequ
 		}
 	}
 	if !prefixKnown {
-		return nil, s.statusOf(unknownName(view, request.GetPrefix()))
+		return nil, s.grpcStatusOf(unknownNameError(view, request.GetPrefix()))
 	}
 	if response.Total > uint64(len(response.Names)) {
 		response.Next = last.Proto()
@@ -55,8 +56,8 @@ func (s *Service) ListNames(ctx context.Context, request *slimcppb.ListNamesRequ
 	return response, nil
 }
 
-// passes reports whether a value passes a filter, which is empty if there is none.
-func passes(filter, value string) bool { return filter == "" || filter == value }
+// passesFilter reports whether value equals filter, or filter is empty.
+func passesFilter(filter, value string) bool { return filter == "" || filter == value }
 
 func hasPrefix(name fsm.Name, prefix string) bool {
 	return prefix == "" || strings.HasPrefix(name.String(), prefix)
@@ -75,9 +76,9 @@ func pageStart(after *slimcppb.Name) *fsm.Name {
 func nameInfo(view *fsm.View, record *fsm.NameRecord) *slimcppb.NameInfo {
 	info := &slimcppb.NameInfo{
 		Name: record.Name.String(), NodeCount: uint64(len(record.Announcers)),
-		Groups: atMost(record.Groups(), maxListed), ChangedUnixNanos: unixNanos(record.UpdatedAt),
+		Groups: atMost(record.Groups(), maxEntryItems), ChangedUnixNanos: unixNanos(record.UpdatedAt),
 	}
-	for _, announcer := range atMost(record.Announcers, maxListed) {
+	for _, announcer := range atMost(record.Announcers, maxEntryItems) {
 		info.Nodes = append(info.Nodes, announcer.NodeID)
 	}
 	if refusal, refused := view.FirstRefusal(record); refused {

@@ -148,8 +148,8 @@ func TestRefusalsAreShown(t *testing.T) {
 				t.Errorf("no warning %v in %v", reason, got)
 			}
 		}
-		if c := takeCensus(NewService(f.options()).DiagnosisOf(f.view())); c.refused+c.reported != 1 || c.reported == 1 != report {
-			t.Errorf("the metric counts %d refused and %d reported", c.refused, c.reported)
+		if c := countState(NewService(f.options()).DiagnosisOf(f.view())); c.refusedAnnouncements+c.wouldRefuseAnnouncements != 1 || c.wouldRefuseAnnouncements == 1 != report {
+			t.Errorf("the metric counts %d refused and %d reported", c.refusedAnnouncements, c.wouldRefuseAnnouncements)
 		}
 		names, err := NewService(f.options()).ListNames(handlerContext(), &slimcppb.ListNamesRequest{Group: "b"})
 		if err != nil || names.GetNames()[0].GetRule() != "org/*/*" || !strings.Contains(names.GetNames()[0].GetRefusal(), "refused") {

@@ -18,18 +18,18 @@ const (
 
 // GetNode returns what is known of one node.
 func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest) (*slimcppb.NodeInfo, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
 	node, known := view.Node(request.GetNodeId())
 	if !known {
-		return s.nodeOutside(view, request.GetNodeId())
+		return s.refusedNodeInfo(view, request.GetNodeId())
 	}
 	info := &slimcppb.NodeInfo{
 		NodeId: node.ID, Group: node.Group, State: watch.NodeState(node), FirstSeenUnixNanos: unixNanos(node.CreatedAt),
 		SinceUnixNanos: unixNanos(node.LastSession.At), Replica: fsm.ReplicaName(node.LastSession.Name.ReplicaID),
-		Endpoints: node.Endpoints(), Drain: diagnose.Drain(view, node), Sidecar: s.sidecarOf(node),
+		Endpoints: node.Endpoints(), Drain: diagnose.DrainProgress(view, node), Sidecar: s.sidecarOf(node),
 	}
 	s.addFindings(view, info)
 	if session, ok := node.CommandSession(); ok {
@@ -43,10 +43,10 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	}
 	links := view.GatewayLinks(node)
 	info.LinkCount = uint64(len(links))
-	for _, link := range atMost(links, maxListed) {
+	for _, link := range atMost(links, maxEntryItems) {
 		info.Links = append(info.Links, &slimcppb.NodeLink{
 			LinkId: link.ID, PeerGroup: link.PeerGroup(node.Group), PeerNodeId: link.PeerOf(node.ID), Outgoing: link.SourceNode == node.ID,
-			Endpoint: link.Endpoint, Status: link.Status.String(), Detail: shown(link.StatusMessage), Stays: whyItStays(view, link, node, info.GetDrain()),
+			Endpoint: link.Endpoint, Status: link.Status.String(), Detail: shortenValue(link.StatusMessage), Stays: whyLinkStays(view, link, node, info.GetDrain()),
 		})
 	}
 	for name := range view.NamesOf(node.ID) {
@@ -59,7 +59,7 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 			}
 		}
 	}
-	if history := s.history(ctx, view); history != nil {
+	if history := s.awaitEventHistory(ctx, view); history != nil {
 		info.Events = selectEvents(history.Recent(), &slimcppb.ListEventsRequest{
 			NodeId: node.ID, Limit: maxNodeEvents, Kinds: []slimcppb.EventKind{slimcppb.EventKind_EVENT_KIND_NODE, slimcppb.EventKind_EVENT_KIND_LINK},
 		}).GetEvents()
@@ -67,37 +67,39 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	return info, nil
 }
 
-// nodeOutside describes a node that has no record, since it is not let in.
-func (s *Service) nodeOutside(view *fsm.View, id string) (*slimcppb.NodeInfo, error) {
+// refusedNodeInfo describes a node that is not in the state because it is evicted, or its registration
+// was refused or delayed. It returns NotFound for any other id.
+func (s *Service) refusedNodeInfo(view *fsm.View, id string) (*slimcppb.NodeInfo, error) {
 	group, local := splitNodeID(id)
 	info := &slimcppb.NodeInfo{NodeId: id, Group: group}
 	eviction, evicted := view.Eviction(group, local)
 	if !evicted {
 		eviction, evicted = view.Eviction(group, "")
 	}
-	switch lockout := s.lockoutOf(view, id); {
+	switch lockout := s.refusedRegistrationOf(view, id); {
 	case evicted && local != "":
 		info.State, info.SinceUnixNanos, info.Problem = "EVICTED", unixNanos(eviction.At), evictionText(eviction)
 	case lockout != nil:
 		info.State, info.SinceUnixNanos = watch.LockoutState(lockout), lockout.GetUnixNanos()
 		s.addFindings(view, info)
 	default:
-		return nil, s.statusOf(unknownNode(view, id))
+		return nil, s.grpcStatusOf(unknownNodeError(view, id))
 	}
 	return info, nil
 }
 
-// addFindings adds the diagnosis of a node. Its problem is what concerns the node itself, and has no field of its own.
+// addFindings adds a node's diagnosis to info. info.Problem gets the findings about the node itself,
+// except a drain, which has its own field.
 func (s *Service) addFindings(view *fsm.View, info *slimcppb.NodeInfo) {
-	findings := diagnose.Node(s.input(view), info.GetNodeId())
+	findings := diagnose.NodeFindings(s.diagnosisInput(view), info.GetNodeId())
 	problems := findings.Where(func(f *diagnose.Finding) bool {
 		return f.Subject.Name == info.GetNodeId() && f.Reason != slimcppb.Reason_REASON_NODE_DRAINED
 	})
-	info.Findings, info.Problem = findingMessages(findings), strings.Join(problems.Texts(), "; ")
+	info.Findings, info.Problem = findingsToProto(findings), strings.Join(problems.Texts(), "; ")
 }
 
-// lockoutOf returns nil if a node was not locked out lately.
-func (s *Service) lockoutOf(view *fsm.View, id string) *slimcppb.Lockout {
+// refusedRegistrationOf returns the recent refusal or delay of a node's registration, or nil.
+func (s *Service) refusedRegistrationOf(view *fsm.View, id string) *slimcppb.Lockout {
 	if id == "" {
 		return nil
 	}

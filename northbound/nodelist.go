@@ -17,24 +17,24 @@ import (
 )
 
 const (
-	// maxNodeIDBytes is more than the id of a node can have.
+	// maxNodeIDBytes is longer than any valid node id.
 	maxNodeIDBytes = 4 << 10
-	// remoteListTimeout bounds a list that comes from the leader: the node's answer, the
-	// wait for memory, and its parts.
+	// remoteListTimeout bounds the fetch of a node's list from the leader: the node's answer, the wait
+	// for memory, and the transfer of the parts.
 	remoteListTimeout = listTimeout + 2*parts.Timeout
 )
 
-// nodeLists answers what operators ask other replicas about nodes.
-type nodeLists struct {
+// nodeListServer serves the requests for a node's connections or routes that other replicas forward.
+type nodeListServer struct {
 	slimcppb.UnimplementedNodeListServiceServer
 	service *Service
 }
 
 // NodeList implements slimcppb.NodeListServiceServer.
-func (l nodeLists) NodeList(request *slimcppb.NodeListRequest, stream grpc.ServerStreamingServer[slimcppb.Part]) error {
+func (l nodeListServer) NodeList(request *slimcppb.NodeListRequest, stream grpc.ServerStreamingServer[slimcppb.Part]) error {
 	s, ctx := l.service, stream.Context()
-	s.sayWhoAnswers(ctx)
-	list, err := s.listOf(ctx, request)
+	s.setAnsweredByHeader(ctx)
+	list, err := s.localNodeList(ctx, request)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (l nodeLists) NodeList(request *slimcppb.NodeListRequest, stream grpc.Serve
 	return nil
 }
 
-func (s *Service) listOf(ctx context.Context, request *slimcppb.NodeListRequest) (proto.Message, error) {
+func (s *Service) localNodeList(ctx context.Context, request *slimcppb.NodeListRequest) (proto.Message, error) {
 	node := &controlplanepb.Node{Id: request.GetNodeId()}
 	if request.GetRoutes() {
 		return s.listNodeRoutes(ctx, node)
@@ -61,25 +61,26 @@ func (s *Service) listOf(ctx context.Context, request *slimcppb.NodeListRequest)
 	return s.listConnections(ctx, node)
 }
 
-// listAtLeader answers a question about a node: here, or by one hop to the leader, from
-// which the answer comes in parts. Memory for it is taken before it is read. The leader's answer is
-// masked here too, since a leader before 0.5.0 passes the node's credentials on.
-func listAtLeader[Response any, Pointer interface {
+// fetchNodeListViaLeader returns a node's list of connections or routes: locally on the leader, and otherwise
+// from the leader, which sends it in parts. Memory for the list is reserved before it is read.
+// Credentials are removed from the leader's answer here too, since a leader before 0.5.0 passes the
+// node's credentials on.
+func fetchNodeListViaLeader[Response any, Pointer interface {
 	*Response
 	proto.Message
 }](
 	ctx context.Context, s *Service, method string, node *controlplanepb.Node, routes bool,
 	local func(context.Context, *controlplanepb.Node) (Pointer, error), mask func(Pointer),
 ) (Pointer, error) {
-	if len(node.GetId()) > maxNodeIDBytes { // no node has it, and the leader does not take it
+	if len(node.GetId()) > maxNodeIDBytes { // answer "not found" here: no node has such an id, and the leader would reject the request
 		return local(ctx, node)
 	}
 	conn, err := s.leaderConn(ctx, true)
 	if err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
 	if conn == nil {
-		s.sayWhoAnswers(ctx)
+		s.setAnsweredByHeader(ctx)
 		return local(ctx, node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, remoteListTimeout)
@@ -87,7 +88,7 @@ func listAtLeader[Response any, Pointer interface {
 	response := Pointer(new(Response))
 	headers, err := s.receiveList(ctx, conn, &slimcppb.NodeListRequest{NodeId: node.GetId(), Routes: routes}, response)
 	if status.Code(err) == codes.Unimplemented { // an older leader answers in one message
-		whole, err := wholeFromLeader[Response](ctx, s, conn, method, node)
+		whole, err := listFromOldLeader[Response](ctx, s, conn, method, node)
 		if err != nil {
 			return nil, err
 		}
@@ -95,22 +96,22 @@ func listAtLeader[Response any, Pointer interface {
 		return whole, nil
 	}
 	if err != nil {
-		return nil, fromLeader(err, headers)
+		return nil, classifyLeaderError(err, headers)
 	}
-	passIndexOn(ctx, headers)
+	forwardIndexHeader(ctx, headers)
 	mask(response)
 	return response, nil
 }
 
-// receiveList asks the leader, and puts its answer together.
+// receiveList requests a list from the leader, and assembles its parts into response.
 func (s *Service) receiveList(ctx context.Context, conn *grpc.ClientConn, request *slimcppb.NodeListRequest, response proto.Message) (metadata.MD, error) {
-	ctx, cancel := context.WithCancelCause(onBehalf(ctx))
+	ctx, cancel := context.WithCancelCause(forwardingContext(ctx))
 	defer cancel(nil)
 	stream, err := slimcppb.NewNodeListServiceClient(conn).NodeList(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	assembly := parts.NewAssembly(s.memory, maxAnswerBytes, func() { cancel(parts.ErrSlow) })
+	assembly := parts.NewAssembly(s.responseMemory, maxAnswerBytes, func() { cancel(parts.ErrSlow) })
 	defer assembly.Close()
 	for complete := false; !complete; {
 		part, err := stream.Recv()
@@ -130,12 +131,12 @@ func (s *Service) receiveList(ctx context.Context, conn *grpc.ClientConn, reques
 	return stream.Header()
 }
 
-// wholeFromLeader asks a leader of an older version. Memory for the longest answer is
-// taken.
-func wholeFromLeader[Response any](ctx context.Context, s *Service, conn *grpc.ClientConn, method string, node *controlplanepb.Node) (*Response, error) {
-	release, err := s.memory.Acquire(ctx, maxAnswerBytes)
+// listFromOldLeader requests a list from a leader of an older version, which answers in one message. It
+// first reserves memory for the largest possible answer.
+func listFromOldLeader[Response any](ctx context.Context, s *Service, conn *grpc.ClientConn, method string, node *controlplanepb.Node) (*Response, error) {
+	release, err := s.responseMemory.Acquire(ctx, maxAnswerBytes)
 	if err != nil {
-		return nil, s.statusOf(err)
+		return nil, s.grpcStatusOf(err)
 	}
 	defer release()
 	return invokeLeader[Response](ctx, conn, method, node)

@@ -13,56 +13,58 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// DuplicateKey is in the trailer of ListNodes with each id that two processes use, up to
-// maxDuplicates. Upstream's entries have no field for it.
+// DuplicateKey is a key in the gRPC trailer of ListNodes. Its values are the node ids that two
+// processes use, up to maxDuplicates. Upstream's NodeEntry has no field for that.
 const DuplicateKey = "slimcp-duplicate-bin"
 
-// maxDuplicates of the longest ids fit into the 8 KiB that clients accept as a trailer.
+// maxDuplicates bounds the duplicate ids in a trailer. That many of the longest ids fit into the 8 KiB
+// that clients accept.
 const maxDuplicates = 10
 
-// departedKey is in the trailer of ListNodes if nodes have departed. Its value is a big-endian
-// number in which bit N stands for the Nth entry, for the first maxMarked of them.
-const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
+// departedKey is in the trailer of ListNodes if nodes have departed. Its value is a bitmap, a
+// big-endian number in which bit N stands for the Nth entry, for the first maxBitmapNodes entries.
+const departedKey, maxBitmapNodes = "slimcp-departed-bin", 1 << 14
 
-// These mark the drained nodes, those with a sidecar and the silent ones in the same way.
-const drainedKey, heldKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
+// These trailer keys have bitmaps, like that of departedKey, of the drained nodes, the nodes with a
+// sidecar and the silent nodes.
+const drainedKey, sidecarKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
 
-// mtlsKey marks the nodes whose links have mTLS by their sidecars.
+// mtlsKey is the trailer key for the bitmap of the nodes whose sidecars secure their links with mTLS.
 const mtlsKey = "slimcp-mtls-bin"
 
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
-	provisional, duplicates := s.provisionalNodes(stream), 0
-	for _, f := range atMost(diagnose.Duplicates(s.input(view)), maxDuplicates) {
+	provisional, duplicates := s.uncommittedNodeIDs(stream), 0
+	for _, f := range atMost(diagnose.DuplicateIDFindings(s.diagnosisInput(view)), maxDuplicates) {
 		duplicates++
 		stream.SetTrailer(metadata.Pairs(DuplicateKey, f.Subject.Name))
 	}
-	var departed, drained, held, silent, mtls big.Int
+	var departed, drained, withSidecar, silent, mtls big.Int
 	sent := 0
 	for node := range view.Nodes() {
 		for len(provisional) > 0 && provisional[0] < node.ID {
-			if err := stream.Send(provisionalEntry(provisional[0])); err != nil {
+			if err := stream.Send(uncommittedNodeEntry(provisional[0])); err != nil {
 				return err
 			}
 			provisional, sent = provisional[1:], sent+1
 		}
-		if node.State == fsm.NodeDeparted && sent < maxMarked {
+		if node.State == fsm.NodeDeparted && sent < maxBitmapNodes {
 			departed.SetBit(&departed, sent, 1)
 		}
-		if node.Drained() && sent < maxMarked {
+		if node.Drained() && sent < maxBitmapNodes {
 			drained.SetBit(&drained, sent, 1)
 		}
-		if node.HasSidecar() && sent < maxMarked {
-			held.SetBit(&held, sent, 1)
+		if node.HasSidecar() && sent < maxBitmapNodes {
+			withSidecar.SetBit(&withSidecar, sent, 1)
 		}
-		if node.Silent && sent < maxMarked {
+		if node.Silent && sent < maxBitmapNodes {
 			silent.SetBit(&silent, sent, 1)
 		}
-		if sent < maxMarked && linksWithMTLS(view, node) {
+		if sent < maxBitmapNodes && usesMTLSForLinks(view, node) {
 			mtls.SetBit(&mtls, sent, 1)
 		}
 		sent++
@@ -75,43 +77,44 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 			return err
 		}
 	}
-	if departed.Sign() > 0 && duplicates <= maxDuplicates/2 { // both must fit into the trailer
+	if departed.Sign() > 0 && duplicates <= maxDuplicates/2 { // the bitmap and the duplicate ids must both fit into the trailer
 		stream.SetTrailer(metadata.Pairs(departedKey, string(departed.Bytes())))
 	}
 	if drained.Sign() > 0 && duplicates == 0 {
 		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
 	}
-	room := 2*maxMarked - departed.BitLen() - drained.BitLen() - duplicates*maxMarked/4
-	if silent.Sign() > 0 && silent.BitLen() <= room {
-		room -= silent.BitLen()
+	remaining := 2*maxBitmapNodes - departed.BitLen() - drained.BitLen() - duplicates*maxBitmapNodes/4
+	if silent.Sign() > 0 && silent.BitLen() <= remaining {
+		remaining -= silent.BitLen()
 		stream.SetTrailer(metadata.Pairs(silentKey, string(silent.Bytes())))
 	}
-	if held.Sign() > 0 && held.BitLen() <= room {
-		room -= held.BitLen()
-		stream.SetTrailer(metadata.Pairs(heldKey, string(held.Bytes())))
+	if withSidecar.Sign() > 0 && withSidecar.BitLen() <= remaining {
+		remaining -= withSidecar.BitLen()
+		stream.SetTrailer(metadata.Pairs(sidecarKey, string(withSidecar.Bytes())))
 	}
-	if mtls.Sign() > 0 && mtls.BitLen() <= room {
+	if mtls.Sign() > 0 && mtls.BitLen() <= remaining {
 		stream.SetTrailer(metadata.Pairs(mtlsKey, string(mtls.Bytes())))
 	}
 	for _, id := range provisional {
-		if err := stream.Send(provisionalEntry(id)); err != nil {
+		if err := stream.Send(uncommittedNodeEntry(id)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// provisionalNodes returns in order the nodes that only a stale list of this
-// replica knows as connected (protocol S6).
-func (s *Service) provisionalNodes(stream grpc.ServerStream) []string {
-	if wanted, err := consistency(stream.Context()); err != nil || wanted != Stale {
+// uncommittedNodeIDs returns the sorted ids of the nodes that are connected to this replica, but whose
+// registration is not in the replicated state yet (protocol S6). Only a stale read shows them, so it
+// returns nil for a linearizable one.
+func (s *Service) uncommittedNodeIDs(stream grpc.ServerStream) []string {
+	if wanted, err := requestedConsistency(stream.Context()); err != nil || wanted != Stale {
 		return nil
 	}
-	return slices.Compact(slices.Sorted(slices.Values(s.provisional())))
+	return slices.Compact(slices.Sorted(slices.Values(s.listUncommittedNodes())))
 }
 
-// provisionalEntry shows a node of which the state knows nothing yet.
-func provisionalEntry(id string) *controlplanepb.NodeEntry {
+// uncommittedNodeEntry returns the list entry for a connected node that is not in the state yet.
+func uncommittedNodeEntry(id string) *controlplanepb.NodeEntry {
 	group, _ := splitNodeID(id)
 	return &controlplanepb.NodeEntry{Id: id, Domain: group, Status: controlplanepb.NodeStatus_NODE_STATUS_CONNECTED}
 }
@@ -135,7 +138,7 @@ func connectionDetails(detail fsm.ConnectionDetail) *controllerpb.ConnectionDeta
 	shown := &controllerpb.ConnectionDetails{
 		Endpoint:    detail.Endpoint,
 		TlsRequired: detail.TLSRequired,
-		// Both enums have the wire's numbers.
+		// Both enums use the numbers of the wire format, so the conversion is safe.
 		AuthMethod: controllerpb.AuthMethod(detail.AuthMethod),
 	}
 	if detail.HasExternal {

@@ -6,36 +6,37 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// pairs finds the pairs of groups that the topology links and that have no
-// link. It looks at all links, whatever the caller filters by: a pair is not
-// unlinked because its link was asked out of the list.
-type pairs struct {
+// unlinkedPairFinder finds the pairs of groups that the topology links and that have no link. It must
+// observe all links, whatever the caller's filter: a pair whose link is filtered out of the list is not
+// unlinked.
+type unlinkedPairFinder struct {
 	view      *fsm.View
-	obstacles *diagnose.Pairs
-	// dropping holds pairs whose deleted link its source still has.
-	dropping map[[2]string]struct{}
+	obstacles *diagnose.LinkObstacles
+	// withDeletedLink has the pairs with a deleted link that its source node still has.
+	withDeletedLink map[[2]string]struct{}
 }
 
-func newPairs(view *fsm.View) *pairs {
-	return &pairs{view: view, obstacles: diagnose.NewPairs(view), dropping: map[[2]string]struct{}{}}
+func newUnlinkedPairFinder(view *fsm.View) *unlinkedPairFinder {
+	return &unlinkedPairFinder{view: view, obstacles: diagnose.NewLinkObstacles(view), withDeletedLink: map[[2]string]struct{}{}}
 }
 
-// note takes a link of the view into account.
-func (p *pairs) note(link *fsm.Link) {
+// observeLink records a link's pair if the link is deleted but its source still has it.
+func (p *unlinkedPairFinder) observeLink(link *fsm.Link) {
 	if !link.Live() && !link.Gone {
 		a, b := min(link.SourceGroup, link.DestGroup), max(link.SourceGroup, link.DestGroup)
-		p.dropping[[2]string{a, b}] = struct{}{}
+		p.withDeletedLink[[2]string{a, b}] = struct{}{}
 	}
 }
 
-// unlinked reports whether a pair, in order, has no link. All links must have been noted.
-func (p *pairs) unlinked(a, b string) bool {
+// isUnlinked reports whether groups a and b, with a < b, have no link. observeLink must have been
+// called for all links.
+func (p *unlinkedPairFinder) isUnlinked(a, b string) bool {
 	_, linked := p.view.LinkBetween(a, b)
-	_, dropping := p.dropping[[2]string{a, b}]
+	_, dropping := p.withDeletedLink[[2]string{a, b}]
 	return !linked && !dropping
 }
 
-func (p *pairs) entry(a, b string) *controlplanepb.LinkEntry {
+func (p *unlinkedPairFinder) pendingEntry(a, b string) *controlplanepb.LinkEntry {
 	const none = "-"
 	_, text := p.obstacles.Obstacle(a, b)
 	return &controlplanepb.LinkEntry{

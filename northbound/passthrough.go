@@ -13,14 +13,14 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// listTimeout bounds the wait for a node's answer, behind the command that it
-// may be working on.
+// listTimeout bounds the wait for a node's list of connections or routes, including any command that
+// the node must finish first.
 const listTimeout = 10 * time.Second
 
-// ListConnections answers with the connections that a node reports now, without its credentials. Only
-// the leader asks nodes.
+// ListConnections returns the connections that a node reports now, without its credentials. Only the
+// leader queries nodes.
 func (s *Service) ListConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false, s.listConnections, maskConnections)
+	return fetchNodeListViaLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false, s.listConnections, maskConnections)
 }
 
 func (s *Service) listConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
@@ -28,20 +28,20 @@ func (s *Service) listConnections(ctx context.Context, request *controlplanepb.N
 	if err != nil {
 		return nil, err
 	}
-	entries, err := askNode(ctx, s, asked.node.ID, s.nodes.ListConnections)
+	entries, err := queryNode(ctx, s, asked.node.ID, s.nodes.ListConnections)
 	if err != nil {
 		return nil, err
 	}
-	asked.namePeers(entries)
+	asked.fillPeerIDs(entries)
 	list := &controllerpb.ConnectionListResponse{Entries: entries, Done: true}
 	maskConnections(list)
 	return list, nil
 }
 
-// ListNodeRoutes answers with the routes that a node reports now, without its credentials. Only
-// the leader asks nodes.
+// ListNodeRoutes returns the routes that a node reports now, without its credentials. Only the leader
+// queries nodes.
 func (s *Service) ListNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true, s.listNodeRoutes, maskRoutes)
+	return fetchNodeListViaLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true, s.listNodeRoutes, maskRoutes)
 }
 
 func (s *Service) listNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {
@@ -49,42 +49,43 @@ func (s *Service) listNodeRoutes(ctx context.Context, request *controlplanepb.No
 	if err != nil {
 		return nil, err
 	}
-	entries, err := askNode(ctx, s, asked.node.ID, s.nodes.ListRoutes)
+	entries, err := queryNode(ctx, s, asked.node.ID, s.nodes.ListRoutes)
 	if err != nil {
 		return nil, err
 	}
 	for _, entry := range entries {
-		asked.namePeers(entry.GetConnections())
+		asked.fillPeerIDs(entry.GetConnections())
 	}
 	list := &controllerpb.RouteListResponse{Entries: entries, Done: true}
 	maskRoutes(list)
 	return list, nil
 }
 
-// askedNode is a node in the view in which it was found.
-type askedNode struct {
+// nodeInView is a node together with the view in which it was found.
+type nodeInView struct {
 	view *fsm.View
 	node *fsm.Node
 }
 
-// connectedNode finds a node that can be asked. Errors carry a gRPC status.
-func (s *Service) connectedNode(ctx context.Context, id string) (askedNode, error) {
-	view, err := s.view(ctx)
+// connectedNode looks up a node, and fails unless it is connected. Errors carry a gRPC status.
+func (s *Service) connectedNode(ctx context.Context, id string) (nodeInView, error) {
+	view, err := s.viewForCall(ctx)
 	if err != nil {
-		return askedNode{}, err
+		return nodeInView{}, err
 	}
 	node, known := view.Node(id)
 	switch {
 	case !known:
-		return askedNode{}, s.statusOf(unknownNode(view, id))
+		return nodeInView{}, s.grpcStatusOf(unknownNodeError(view, id))
 	case !node.Connected():
-		return askedNode{}, s.statusOf(fmt.Errorf("node %s %w", id, errNotConnected))
+		return nodeInView{}, s.grpcStatusOf(fmt.Errorf("node %s %w", id, errNotConnected))
 	}
-	return askedNode{view: view, node: node}, nil
+	return nodeInView{view: view, node: node}, nil
 }
 
-// askNode calls a method of the lister with a deadline.
-func askNode[Answer any](
+// queryNode sends a request to a node by calling list, waits at most listTimeout, and turns its errors
+// into gRPC statuses.
+func queryNode[Answer any](
 	ctx context.Context, s *Service, nodeID string, list func(context.Context, string) (Answer, error),
 ) (none Answer, err error) {
 	bounded, cancel := context.WithTimeout(ctx, listTimeout)
@@ -94,30 +95,31 @@ func askNode[Answer any](
 	case err == nil:
 		return entries, nil
 	case ctx.Err() != nil:
-		return none, s.statusOf(ctx.Err())
+		return none, s.grpcStatusOf(ctx.Err())
 	case errors.Is(err, southbound.ErrNoSession), errors.Is(err, southbound.ErrStreamEnded):
-		return none, s.statusOf(fmt.Errorf("node %s %w", nodeID, errNotConnected))
+		return none, s.grpcStatusOf(fmt.Errorf("node %s %w", nodeID, errNotConnected))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, southbound.ErrTimeout):
-		return none, s.statusOf(fmt.Errorf("node %s %w within %v", nodeID, errNoAnswer, listTimeout))
+		return none, s.grpcStatusOf(fmt.Errorf("node %s %w within %v", nodeID, errNoAnswer, listTimeout))
 	}
-	// Whatever kept the node from answering, the caller may try again.
-	return none, s.statusOf(withKind(err, errNoAnswer))
+	// Any other error is reported as Unavailable too, so that the caller may try again.
+	return none, s.grpcStatusOf(withErrorKind(err, errNoAnswer))
 }
 
-// namePeers fills in full node ids where a node knows bare ones, or none.
-func (a askedNode) namePeers(connections []*controllerpb.ConnectionEntry) {
+// fillPeerIDs sets the full node id of the other end of each connection, where the node reports a local
+// id or none.
+func (a nodeInView) fillPeerIDs(connections []*controllerpb.ConnectionEntry) {
 	for _, connection := range connections {
 		switch connection.GetConnectionType() {
 		case controllerpb.ConnectionType_CONNECTION_TYPE_PEER:
-			a.namePeer(connection)
+			a.qualifySiblingID(connection)
 		case controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE:
-			a.nameLinkEnd(connection)
+			a.fillLinkEndID(connection)
 		}
 	}
 }
 
-// namePeer names a node of the same group.
-func (a askedNode) namePeer(connection *controllerpb.ConnectionEntry) {
+// qualifySiblingID prefixes the id of a connection's peer with the node's group.
+func (a nodeInView) qualifySiblingID(connection *controllerpb.ConnectionEntry) {
 	prefix := a.node.Group + "/"
 	if connection.PeerNodeId == nil || a.node.Group == "" || strings.HasPrefix(connection.GetPeerNodeId(), prefix) {
 		return
@@ -125,9 +127,9 @@ func (a askedNode) namePeer(connection *controllerpb.ConnectionEntry) {
 	connection.PeerNodeId = new(prefix + connection.GetPeerNodeId())
 }
 
-// nameLinkEnd names the node at the other end of a link. While nobody has
-// claimed it, the node's own word is the best there is.
-func (a askedNode) nameLinkEnd(connection *controllerpb.ConnectionEntry) {
+// fillLinkEndID sets the id of the node at the other end of a link from the state. While no node has
+// claimed the link, it keeps the id that the node reported.
+func (a nodeInView) fillLinkEndID(connection *controllerpb.ConnectionEntry) {
 	link, ok := a.view.Link(connection.GetLinkId())
 	if !ok || (link.SourceNode != a.node.ID && link.DestNode != a.node.ID) {
 		return

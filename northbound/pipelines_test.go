@@ -77,7 +77,7 @@ func TestRuleThatMatchesANameIsNoTypo(t *testing.T) {
 func TestForgettingAGroupNamesTheRuleThatRemains(t *testing.T) {
 	f := serviceFleet(t, "ab", "", mesh())
 	f.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Announce: groupList("a")})
-	if a, b := leftOfGroup(f.view(), "a"), leftOfGroup(f.view(), "b"); len(a) != 1 || len(b) != 0 {
+	if a, b := forgetGroupWarnings(f.view(), "a"), forgetGroupWarnings(f.view(), "b"); len(a) != 1 || len(b) != 0 {
 		t.Errorf("%q and %q", a, b)
 	}
 }

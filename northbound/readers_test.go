@@ -54,7 +54,7 @@ func TestAllReadersAgree(t *testing.T) {
 	}
 	for number := range slimcppb.Reason_name {
 		reason := slimcppb.Reason(number)
-		if _, section := diagnose.Describe(reason); number > 0 && (section == "" || !slices.Contains(covered, reason)) {
+		if _, section := diagnose.ImpactAndHelpSection(reason); number > 0 && (section == "" || !slices.Contains(covered, reason)) {
 			t.Errorf("%v needs a situation, and a row in the table of reasons", reason)
 		}
 	}

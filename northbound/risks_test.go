@@ -21,7 +21,7 @@ func (f *fleet) wantRisk(t *testing.T, reason slimcppb.Reason, words string) {
 	}) {
 		t.Errorf("no warning %v with %q in %v", reason, words, causes)
 	}
-	if count := NewService(f.options()).takeRouteCensus().risks[reason]; count != 1 {
+	if count := NewService(f.options()).countDiagnosis().riskFindingsByReason[reason]; count != 1 {
 		t.Errorf("the metric counts %d of %v", count, reason)
 	}
 }

@@ -10,11 +10,11 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// NoRoles stands in cluster.MemberStatus.Roles for a listener without roles.
+// NoRoles is the value in cluster.MemberStatus.Roles for a listener without configured roles.
 const NoRoles = "none"
 
-// rolesNotes warn that a caller's role may depend on the replica that is asked.
-func rolesNotes(members []cluster.MemberStatus) (notes []string) {
+// roleMismatchWarnings returns warnings if a caller's role may depend on which replica it calls.
+func roleMismatchWarnings(members []cluster.MemberStatus) (notes []string) {
 	byRoles := map[string][]string{}
 	var older []string
 	for _, member := range members {
@@ -22,7 +22,7 @@ func rolesNotes(members []cluster.MemberStatus) (notes []string) {
 		switch {
 		case roles != "":
 			byRoles[roles] = append(byRoles[roles], name)
-		case member.BootID != "": // It has answered.
+		case member.BootID != "": // the member answered but reports no roles, so it is an older version
 			older = append(older, name)
 		}
 	}

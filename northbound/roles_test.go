@@ -31,7 +31,7 @@ func TestDifferentRolesAreNoted(t *testing.T) {
 			}
 			members = append(members, member)
 		}
-		if got := strings.Join(rolesNotes(members), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+		if got := strings.Join(roleMismatchWarnings(members), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: the notes are %q, want %q", name, got, c.want)
 		}
 	}

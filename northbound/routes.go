@@ -10,11 +10,11 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// ListRoutes streams templates first, then the routes of each node, one row for
-// each announcer (protocol N2). It waits for a slow reader, which costs the
-// memory of the view's age but none for rows that wait.
+// ListRoutes streams the template routes first, then the routes of each node, one row for each node
+// that announces the name (protocol N2). It buffers no rows, but waits for a slow reader, which keeps
+// an old view of the state in memory.
 func (s *Service) ListRoutes(request *controlplanepb.RouteListRequest, stream grpc.ServerStreamingServer[controlplanepb.RouteEntry]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -39,8 +39,8 @@ func routeEntry(route fsm.Route) *controlplanepb.RouteEntry {
 	}
 }
 
-// routeID is a version 5 UUID in the OID namespace of what makes a row the row
-// it is. The order of the parts is the wire schema's, not ours.
+// routeID returns a version 5 UUID, in the OID namespace, of the fields that identify a route's row.
+// The wire schema fixes the order of the fields.
 func routeID(route fsm.Route) string {
 	var instance string
 	if route.Name.ID != fsm.NoInstance {

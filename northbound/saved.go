@@ -16,75 +16,72 @@ import (
 )
 
 const (
-	// snapshotPart bounds one message of a snapshot's way to an operator, in bytes.
-	snapshotPart = 64 << 10
-	// maxSaves bounds the snapshots that are on their way at a time. Each holds a
-	// view, and what its stream has not taken yet.
+	// snapshotPartBytes bounds one message of a snapshot that is sent to an operator.
+	snapshotPartBytes = 64 << 10
+	// maxSaves bounds the snapshots that are being sent at a time. Each keeps in memory a view of the
+	// state, and the data that its stream has not yet sent.
 	maxSaves = 4
-	// stallTimeout is how long one part of a snapshot may take, either way.
+	// stallTimeout is how long one part of a snapshot may take to send or to receive.
 	stallTimeout = 30 * time.Second
-	// saveTimeout bounds the whole way of a snapshot to an operator.
+	// saveTimeout bounds the whole transfer of a snapshot to an operator.
 	saveTimeout = 10 * time.Minute
 )
 
-// Snapshots are the whole state, as a file.
+// Snapshots saves the whole state as a file, and restores it.
 type Snapshots interface {
-	// SaveSnapshot writes the state with everything that was answered before the
-	// call.
+	// SaveSnapshot writes the state, including every change that was acknowledged before the call.
 	SaveSnapshot(ctx context.Context, w io.Writer) (fsm.SnapshotInfo, error)
-	// SaveStaleSnapshot writes what this replica has, which needs no leader.
+	// SaveStaleSnapshot writes this replica's own copy of the state, which needs no leader.
 	SaveStaleSnapshot(w io.Writer) (fsm.SnapshotInfo, error)
-	// RestoreSnapshot makes a snapshot the state of the cluster (protocol X3). It
-	// is the leader's.
+	// RestoreSnapshot makes a snapshot the state of the cluster (protocol X3). It must be called on the leader.
 	RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (fsm.SnapshotInfo, error)
 }
 
-// SaveSnapshot sends the state of the cluster. It waits for a slow reader, within
-// bounds.
+// SaveSnapshot sends the state of the cluster. It waits for a slow reader, within stallTimeout and saveTimeout.
 func (s *Service) SaveSnapshot(request *slimcppb.SaveSnapshotRequest, stream grpc.ServerStreamingServer[slimcppb.SaveSnapshotResponse]) error {
-	if err := s.needCluster(); err != nil {
+	if err := s.requireCluster(); err != nil {
 		return err
 	}
 	select {
-	case s.saves <- struct{}{}:
-		defer func() { <-s.saves }()
+	case s.saveSemaphore <- struct{}{}:
+		defer func() { <-s.saveSemaphore }()
 	default:
-		return s.statusOf(fmt.Errorf("%w: this replica sends at most %d at a time", errManySaves, maxSaves))
+		return s.grpcStatusOf(fmt.Errorf("%w: this replica sends at most %d at a time", errTooManySaves, maxSaves))
 	}
 	ctx, cancel := context.WithTimeoutCause(stream.Context(), saveTimeout,
 		fmt.Errorf("%w: not sent within %v", errStalled, saveTimeout))
 	defer cancel()
 	writer := snapshotWriter{ctx: ctx, stream: stream}
-	save := func() (fsm.SnapshotInfo, error) { return s.saveNewest(ctx, writer) }
+	save := func() (fsm.SnapshotInfo, error) { return s.saveLatestSnapshot(ctx, writer) }
 	if request.GetStale() {
 		save = func() (fsm.SnapshotInfo, error) { return s.cluster.SaveStaleSnapshot(writer) }
 	}
 	info, err := save()
 	if err == nil {
-		err = sendInTime(ctx, stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Info{Info: snapshotInfo(info)}})
+		err = sendWithTimeout(ctx, stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Info{Info: snapshotInfo(info)}})
 	}
-	err = s.membershipStatus(err)
-	s.logOf(ctx, "save snapshot", nil, err) // with it the secrets of groups have left
+	err = s.membershipErrorStatus(err)
+	s.logAuditOfCall(ctx, "save snapshot", nil, err) // logged although nothing changes, since a snapshot contains the groups' secrets
 	return err
 }
 
-// saveNewest writes the newest state, if there is a quorum to say which it is.
-func (s *Service) saveNewest(ctx context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
+// saveLatestSnapshot writes the latest state. It fails if there is no quorum to confirm that state.
+func (s *Service) saveLatestSnapshot(ctx context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
 	ctx, stop := s.whileQuorum(ctx)
 	defer stop()
 	info, err := s.cluster.SaveSnapshot(ctx, w)
-	return info, quorumLost(ctx, err)
+	return info, explainQuorumLoss(ctx, err)
 }
 
-// snapshotWriter sends what is written.
+// snapshotWriter is an io.Writer that sends its data to the caller of SaveSnapshot, in parts.
 type snapshotWriter struct {
 	ctx    context.Context
 	stream grpc.ServerStreamingServer[slimcppb.SaveSnapshotResponse]
 }
 
-// sendInTime returns when the stream has taken a part. Nothing but the end of the call ends
-// a Send, so one that takes too long is left to it.
-func sendInTime[T any](ctx context.Context, stream grpc.ServerStreamingServer[T], part *T) error {
+// sendWithTimeout sends one message, and fails after stallTimeout or when ctx ends. Only the end of the
+// call interrupts a Send, so a Send that takes too long stays blocked until then.
+func sendWithTimeout[T any](ctx context.Context, stream grpc.ServerStreamingServer[T], part *T) error {
 	sent := make(chan error, 1)
 	go func() { sent <- stream.Send(part) }()
 	select {
@@ -99,8 +96,8 @@ func sendInTime[T any](ctx context.Context, stream grpc.ServerStreamingServer[T]
 
 func (w snapshotWriter) Write(p []byte) (int, error) {
 	sent := 0
-	for part := range slices.Chunk(p, snapshotPart) {
-		if err := sendInTime(w.ctx, w.stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Data{Data: part}}); err != nil {
+	for part := range slices.Chunk(p, snapshotPartBytes) {
+		if err := sendWithTimeout(w.ctx, w.stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Data{Data: part}}); err != nil {
 			return sent, err
 		}
 		sent += len(part)
@@ -125,13 +122,13 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	return shown
 }
 
-// restoring is the stream of a restore.
-type restoring = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
+// restoreStream is the server's side of a RestoreSnapshot call.
+type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
 
 // RestoreSnapshot makes a snapshot the state of the cluster. A file that is damaged
 // or another cluster's changes nothing.
-func (s *Service) RestoreSnapshot(stream restoring) error {
-	if err := s.needCluster(); err != nil {
+func (s *Service) RestoreSnapshot(stream restoreStream) error {
+	if err := s.requireCluster(); err != nil {
 		return err
 	}
 	ctx := stream.Context()
@@ -139,14 +136,14 @@ func (s *Service) RestoreSnapshot(stream restoring) error {
 	var response *slimcppb.RestoreSnapshotResponse
 	switch {
 	case err != nil:
-		err = s.statusOf(err)
+		err = s.grpcStatusOf(err)
 	case conn == nil:
-		response, err = s.restoreHere(stream)
+		response, err = s.restoreLocally(stream)
 	default:
-		response, err = s.restoreAt(conn, stream)
+		response, err = s.forwardRestore(conn, stream)
 	}
-	if !fromReplica(ctx) {
-		s.auditOf(ctx, "restore snapshot", nil, err)
+	if !isCallFromReplica(ctx) {
+		s.logAndStoreAudit(ctx, "restore snapshot", nil, err)
 	}
 	if err != nil {
 		return err
@@ -154,26 +151,26 @@ func (s *Service) RestoreSnapshot(stream restoring) error {
 	return stream.SendAndClose(response)
 }
 
-func (s *Service) restoreHere(stream restoring) (*slimcppb.RestoreSnapshotResponse, error) {
-	s.sayWhoAnswers(stream.Context())
-	first, err := receivePart(stream)
+func (s *Service) restoreLocally(stream restoreStream) (*slimcppb.RestoreSnapshotResponse, error) {
+	s.setAnsweredByHeader(stream.Context())
+	first, err := receiveRestorePart(stream)
 	if err != nil {
-		return nil, s.transferStatus(err)
+		return nil, s.stalledTransferStatus(err)
 	}
 	if first.GetOptions() == nil {
-		return nil, s.statusOf(argumentError("the first message of a restore must carry its options"))
+		return nil, s.grpcStatusOf(argumentError("the first message of a restore must carry its options"))
 	}
 	info, err := s.cluster.RestoreSnapshot(stream.Context(), &snapshotReader{stream: stream}, first.GetOptions().GetForce())
 	if err != nil {
-		return nil, s.membershipStatus(err)
+		return nil, s.membershipErrorStatus(err)
 	}
 	return &slimcppb.RestoreSnapshotResponse{Info: snapshotInfo(info)}, nil
 }
 
-// receivePart returns the next part of a restore, once it is there. Nothing but the
-// end of the call ends a Recv, so one that takes too long is left to it, and there
-// must be no other.
-func receivePart(stream restoring) (*slimcppb.RestoreSnapshotRequest, error) {
+// receiveRestorePart waits up to stallTimeout for the next part of a restore. Only the end of the call
+// interrupts a Recv, so a Recv that takes too long stays blocked until then, and receiveRestorePart must not
+// be called again.
+func receiveRestorePart(stream restoreStream) (*slimcppb.RestoreSnapshotRequest, error) {
 	var part *slimcppb.RestoreSnapshotRequest
 	arrived := make(chan error, 1)
 	go func() {
@@ -189,71 +186,72 @@ func receivePart(stream restoring) (*slimcppb.RestoreSnapshotRequest, error) {
 	}
 }
 
-// transferStatus leaves the stream's own errors as they are.
-func (s *Service) transferStatus(err error) error {
+// stalledTransferStatus turns the error of a transfer that made no progress (errStalled) into a gRPC
+// status, and leaves the stream's own errors as they are.
+func (s *Service) stalledTransferStatus(err error) error {
 	if errors.Is(err, errStalled) {
-		return s.statusOf(err)
+		return s.grpcStatusOf(err)
 	}
 	return err
 }
 
-// snapshotReader reads what is sent.
+// snapshotReader is an io.Reader over the parts that the caller of RestoreSnapshot sends.
 type snapshotReader struct {
-	stream restoring
-	rest   []byte
+	stream restoreStream
+	unread []byte
 }
 
 func (r *snapshotReader) Read(p []byte) (int, error) {
-	for len(r.rest) == 0 {
-		part, err := receivePart(r.stream)
+	for len(r.unread) == 0 {
+		part, err := receiveRestorePart(r.stream)
 		if err != nil {
 			return 0, err
 		}
-		r.rest = part.GetData()
+		r.unread = part.GetData()
 	}
-	n := copy(p, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(p, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
-// restoreAt passes a restore on to the leader.
-func (s *Service) restoreAt(conn *grpc.ClientConn, from restoring) (*slimcppb.RestoreSnapshotResponse, error) {
-	ctx, cancel := context.WithCancel(onBehalf(from.Context()))
+// forwardRestore forwards a restore to the leader.
+func (s *Service) forwardRestore(conn *grpc.ClientConn, from restoreStream) (*slimcppb.RestoreSnapshotResponse, error) {
+	ctx, cancel := context.WithCancel(forwardingContext(from.Context()))
 	defer cancel()
 	to, err := slimcppb.NewClusterServiceClient(conn).RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
 	for {
-		part, err := receivePart(from)
+		part, err := receiveRestorePart(from)
 		if errors.Is(err, io.EOF) {
 			break
 		}
 		if err != nil {
-			return nil, s.transferStatus(err)
+			return nil, s.stalledTransferStatus(err)
 		}
-		if err := sendPart(to, part); err != nil {
-			break // the leader has answered, or is gone: CloseAndRecv tells
+		if err := sendRestorePart(to, part); err != nil {
+			break // the leader has answered, or is gone: CloseAndRecv returns which
 		}
 	}
 	response, err := to.CloseAndRecv()
 	if err != nil {
 		headers, _ := to.Header()
-		if err = fromLeader(err, headers); errors.As(err, new(*unansweredByLeader)) {
-			err = unknownAtLeader(err) // The leader's answer got lost.
+		if err = classifyLeaderError(err, headers); errors.As(err, new(*leaderTransportError)) {
+			err = unknownOutcomeStatus(err) // The leader's answer got lost.
 		}
 		return nil, err
 	}
 	return response, nil
 }
 
-// sendPart sends a part of a restore to the leader, which takes no longer parts than
-// this replica sends to an operator.
-func sendPart(to grpc.ClientStreamingClient[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse], part *slimcppb.RestoreSnapshotRequest) error {
-	if len(part.GetData()) <= snapshotPart {
+// sendRestorePart sends a part of a restore to the leader, split into messages of at most snapshotPartBytes,
+// since the leader accepts no larger ones.
+func sendRestorePart(to grpc.ClientStreamingClient[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse], part *slimcppb.RestoreSnapshotRequest) error {
+	if len(part.GetData()) <= snapshotPartBytes {
 		return to.Send(part)
 	}
-	for data := range slices.Chunk(part.GetData(), snapshotPart) {
+	for data := range slices.Chunk(part.GetData(), snapshotPartBytes) {
 		if err := to.Send(&slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Data{Data: data}}); err != nil {
 			return err
 		}

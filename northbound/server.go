@@ -11,44 +11,44 @@ import (
 )
 
 const (
-	// maxRequestBytes bounds a message of a caller, 1 MiB: no change is larger than a
-	// command of the log may be, and a snapshot comes in parts.
+	// maxRequestBytes bounds a caller's message to 1 MiB. That is enough: every change must fit into a
+	// Raft command, and a snapshot comes in parts.
 	maxRequestBytes = 2 * cluster.MaxCommandBytes
-	// streamWindow is what a caller can send before its request is read. Left to gRPC, it
-	// grows to 16 MiB.
+	// streamWindow is how many bytes a caller can send before its request is read. By default gRPC
+	// would let the window grow to 16 MiB.
 	streamWindow = 64 << 10
-	// maxAnswerBytes bounds a message to a caller. The largest is a node's own table.
+	// maxAnswerBytes bounds a message to a caller. The largest is the route or connection list that a
+	// node reports.
 	maxAnswerBytes = 64 << 20
 	// maxHeaderBytes bounds the metadata of a call.
 	maxHeaderBytes = 64 << 10
-	// maxConcurrentStreams bounds the calls of one connection: each list holds a
-	// view.
+	// maxConcurrentStreams bounds the calls of one connection, since each list call keeps a view of the
+	// state in memory.
 	maxConcurrentStreams = 256
-	// keepaliveTime and keepaliveTimeout end the calls of a client that is gone
-	// without a word; its lists would hold their views for hours.
+	// keepaliveTime and keepaliveTimeout end the calls of a client that has silently vanished. Its
+	// lists would otherwise keep their views in memory for hours.
 	keepaliveTime    = 20 * time.Second
 	keepaliveTimeout = 10 * time.Second
-	// streamWorkers answer calls on stacks that have grown already: a goroutine for
-	// each call copies its stack several times on the way to the log. Calls beyond
-	// them get a goroutine.
+	// streamWorkers is the number of reused goroutines that handle calls; further calls get a new
+	// goroutine. Reuse saves time, because a new goroutine grows and copies its stack several times
+	// before its call reaches the Raft log.
 	streamWorkers = 128
-	// minClientKeepalive is how often a client may ping before it is cut off.
+	// minClientKeepalive is the shortest interval at which a client may ping without being disconnected.
 	minClientKeepalive = 5 * time.Second
 )
 
-// NewServer returns a gRPC server with the services of the operator API, health
-// and reflection.
-// Access says who may do what; health and reflection are for everybody. The options come
-// on top, for instance the transport's credentials.
+// NewServer returns a gRPC server with the services of the operator API, health and reflection. access
+// decides who may do what; health and reflection are open to everybody. options are added to the
+// defaults, for instance the transport's credentials.
 func NewServer(service *Service, health *Health, access Access, options ...grpc.ServerOption) *grpc.Server {
 	return NewLiveServer(service, health, NewLiveAccess(access), options...)
 }
 
-// NewLiveServer is NewServer for a listener whose roles may be replaced.
+// NewLiveServer returns a server as NewServer does, but its access policy can be replaced while it serves.
 func NewLiveServer(service *Service, health *Health, access *LiveAccess, options ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append([]grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(unaryWords),
-		grpc.ChainStreamInterceptor(streamWords),
+		grpc.ChainUnaryInterceptor(rewordUnary),
+		grpc.ChainStreamInterceptor(rewordStream),
 		grpc.MaxRecvMsgSize(maxRequestBytes),
 		grpc.StaticStreamWindowSize(streamWindow),
 		grpc.StaticConnWindowSize(maxRequestBytes),
@@ -64,11 +64,11 @@ func NewLiveServer(service *Service, health *Health, access *LiveAccess, options
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientKeepalive, PermitWithoutStream: true}),
 	}, options...)...)
-	// Strangers must not use up the operators' calls: a call counts for all only after its
-	// login, and health and reflection are counted apart.
-	guard := guarded{server, service, access.callerOf}
-	calls := intercepted{server, []interceptor{service.limitHosts(), guard.serve, access.recheck(service), service.limitAll(), service.limitLists()}}
-	service.register(answerStreams{calls, access.endRevoked(service)})
-	RegisterIntrospection(intercepted{server, []interceptor{service.limitHosts(), service.limitAll()}}, health)
+	// Unauthenticated clients must not use up the operators' calls. So a call counts against the
+	// overall limit only after its login, and health and reflection are counted separately.
+	guard := authorizingRegistrar{server, service, access.callerOf}
+	calls := interceptingServer{server, []interceptor{service.limitCallsPerHost(), guard.intercept, access.recheckOnReceive(service), service.limitTotalCalls(), service.limitListCalls()}}
+	service.register(serverStreamRegistrar{calls, access.endRevokedStreams(service)})
+	RegisterIntrospection(interceptingServer{server, []interceptor{service.limitCallsPerHost(), service.limitTotalCalls()}}, health)
 	return server
 }

@@ -19,52 +19,53 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Reader reads the replicated state. cluster.Replica is one.
+// Reader reads the replicated state. cluster.Replica implements it.
 type Reader interface {
-	// Read returns a view that holds every command answered before the call
-	// (protocol X2). It blocks until the leader confirmed that or the context
+	// Read returns a view of the state that includes every command answered before the call (protocol
+	// X2). It blocks until the leader has confirmed that this replica is up to date, or the context
 	// ends.
 	Read(ctx context.Context) (*fsm.View, error)
 	// View returns what this replica has applied so far. It never blocks.
 	View() *fsm.View
 }
 
-// NodeLister asks connected nodes for their own tables. Calls block until the
-// node answered or the context ends. The caller owns the entries. An error's
-// text is shown to the operator unless it is a context's: it should name the
-// node and say what keeps it from answering.
+// NodeLister queries connected nodes for their own tables. Calls block until the node has answered or
+// the context ends. The caller owns the entries. The operator sees the text of any error but a context
+// error, so the text should name the node and say what keeps it from answering.
 type NodeLister interface {
 	ListConnections(ctx context.Context, nodeID string) ([]*controllerpb.ConnectionEntry, error)
 	ListRoutes(ctx context.Context, nodeID string) ([]*controllerpb.RouteEntry, error)
 }
 
-// Options are what a Service works with.
+// Options has the dependencies and settings of a Service.
 type Options struct {
 	Reader   Reader
 	Proposer Proposer
 	Nodes    NodeLister
-	// Cluster is what the replica is part of. Nil: there is nobody else.
+	// Cluster is the cluster that the replica is part of, or nil if there is none.
 	Cluster Cluster
-	// WhileQuorum returns a context that also ends when no leader can be elected, and
-	// whose cause says why. Nil: that is never known.
+	// WhileQuorum returns a context that also ends, with the reason as its cause, when no leader can be
+	// elected. If it is nil, a lost quorum is never detected.
 	WhileQuorum func(context.Context) (context.Context, context.CancelFunc)
-	// Notes returns what an operator should know of this replica beside the
-	// cluster's status. Nil: nothing.
+	// Notes returns warnings about this replica, to be shown beside the cluster's status. It may be nil.
 	Notes func() []string
-	// Provisional returns the full ids of the nodes whose session on this replica
-	// is not in the state yet (protocol S6). Nil: there are none.
+	// Provisional returns the full ids of the nodes that are connected to this replica, but whose
+	// registration is not in the replicated state yet (protocol S6). If it is nil, there are none.
 	Provisional func() []string
-	// Sidecars returns what the sidecar of a session says of itself, or nil. Nil: that is never known.
+	// Sidecars returns what the sidecar behind a node's registration has reported about itself, or nil.
+	// The function itself may be nil.
 	Sidecars func(fsm.SessionName) *slimcppb.SidecarReport
-	// Traffic returns what the sidecar of a session has counted on its links, or nil. Nil: that is never known.
+	// Traffic returns the traffic that the sidecar behind a node's registration has counted on its
+	// links, or nil. The function itself may be nil.
 	Traffic func(fsm.SessionName) *slimcppb.TrafficReport
-	// TrustReplicas: only members of the cluster can pass calls on, so what they say of
-	// their callers counts.
+	// TrustReplicas is true if only members of the cluster can forward calls, so that the caller
+	// identities in those calls are trusted.
 	TrustReplicas bool
-	// CannotInvite says why no southbound listener of this replica redeems invitations; empty if one does.
+	// CannotInvite is the reason why no southbound listener of this replica redeems invitations, or
+	// empty if one does.
 	CannotInvite string
-	// Memory is for long answers of other replicas; nil: as much as without a limit of
-	// memory.
+	// Memory is the memory budget for large responses from other replicas. If it is nil, the default
+	// for a process without a memory limit applies.
 	Memory *budget.Memory
 	// Keyring encrypts secrets before they are proposed.
 	Keyring keyring.Keyring
@@ -72,10 +73,10 @@ type Options struct {
 	Monitor *Monitor
 	Limits  Limits
 	Logger  hclog.Logger
-	// Changes gets a line for each change; nil: Logger does. Denials gets one for each
-	// denied call, beside Logger. Neither may block.
+	// Changes gets a line for each change; if it is nil, Logger does. Denials gets a line for each
+	// denied call, in addition to Logger. Neither may block.
 	Changes, Denials hclog.Logger
-	// Now is time.Now if nil.
+	// Now returns the current time. If it is nil, time.Now is used.
 	Now func() time.Time
 }
 
@@ -93,85 +94,84 @@ type Service struct {
 	slimcppb.UnimplementedSidecarListServiceServer
 	slimcppb.UnimplementedTrafficServiceServer
 
-	reader        Reader
-	proposer      Proposer
-	nodes         NodeLister
-	cluster       Cluster
-	whileQuorum   func(context.Context) (context.Context, context.CancelFunc)
-	notes         func() []string
-	provisional   func() []string
-	sidecars      func(fsm.SessionName) *slimcppb.SidecarReport
-	traffic       func(fsm.SessionName) *slimcppb.TrafficReport
-	trustReplicas bool
-	cannotInvite  string
-	redeeming     *budget.Quota
-	memory        *budget.Memory
-	logger        hclog.Logger
-	audit         hclog.Logger
-	denialLog     hclog.Logger
-	keyring       keyring.Keyring
-	limits        Limits
-	limited       *prometheus.CounterVec
-	denials       atomic.Uint64
-	// loggedSecrets is the text of the last warning about unsafe secrets.
-	loggedSecrets atomic.Value
-	// saves holds one value for each snapshot that is on its way to an operator.
-	saves chan struct{}
-	now   func() time.Time
+	reader               Reader
+	proposer             Proposer
+	nodes                NodeLister
+	cluster              Cluster
+	whileQuorum          func(context.Context) (context.Context, context.CancelFunc)
+	replicaWarnings      func() []string
+	listUncommittedNodes func() []string
+	sidecarReportOf      func(fsm.SessionName) *slimcppb.SidecarReport
+	trafficReportOf      func(fsm.SessionName) *slimcppb.TrafficReport
+	trustReplicas        bool
+	whyCannotInvite      string
+	redeemQuota          *budget.Quota
+	responseMemory       *budget.Memory
+	logger               hclog.Logger
+	auditLog             hclog.Logger
+	denialLog            hclog.Logger
+	keyring              keyring.Keyring
+	limits               Limits
+	overLimitCounter     *prometheus.CounterVec
+	denialCount          atomic.Uint64
+	// lastSecretsWarning is the text of the last warning about unsafe secrets.
+	lastSecretsWarning atomic.Value
+	// saveSemaphore has one element for each snapshot that is being sent to an operator.
+	saveSemaphore chan struct{}
+	now           func() time.Time
 
-	monitor                          *Monitor
-	watches, hostWatches, debugCalls *budget.Quota
+	monitor                                    *Monitor
+	watchQuota, hostWatchQuota, debugCallQuota *budget.Quota
 }
 
 // NewService returns the operator API over a replica.
 func NewService(options Options) *Service {
 	s := &Service{
-		reader:        options.Reader,
-		proposer:      options.Proposer,
-		nodes:         options.Nodes,
-		cluster:       options.Cluster,
-		whileQuorum:   options.WhileQuorum,
-		notes:         options.Notes,
-		provisional:   options.Provisional,
-		sidecars:      options.Sidecars,
-		traffic:       options.Traffic,
-		trustReplicas: options.TrustReplicas,
-		cannotInvite:  options.CannotInvite,
-		redeeming:     budget.NewQuota(maxRedeeming),
-		memory:        cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
-		logger:        cmp.Or(options.Logger, hclog.NewNullLogger()),
-		now:           options.Now,
-		denialLog:     cmp.Or(options.Denials, hclog.NewNullLogger()),
-		keyring:       options.Keyring,
-		limits:        options.Limits,
-		limited:       metrics.NewCounterVec("northbound", "limited_total", "Calls refused because too many were in flight.", "limit", limitCalls, limitHostCalls),
-		saves:         make(chan struct{}, maxSaves),
-		monitor:       options.Monitor,
-		watches:       budget.NewQuota(maxWatches),
-		hostWatches:   budget.NewQuota(maxHostWatches),
-		debugCalls:    budget.NewQuota(maxDebugCalls),
+		reader:               options.Reader,
+		proposer:             options.Proposer,
+		nodes:                options.Nodes,
+		cluster:              options.Cluster,
+		whileQuorum:          options.WhileQuorum,
+		replicaWarnings:      options.Notes,
+		listUncommittedNodes: options.Provisional,
+		sidecarReportOf:      options.Sidecars,
+		trafficReportOf:      options.Traffic,
+		trustReplicas:        options.TrustReplicas,
+		whyCannotInvite:      options.CannotInvite,
+		redeemQuota:          budget.NewQuota(maxRedeeming),
+		responseMemory:       cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
+		logger:               cmp.Or(options.Logger, hclog.NewNullLogger()),
+		now:                  options.Now,
+		denialLog:            cmp.Or(options.Denials, hclog.NewNullLogger()),
+		keyring:              options.Keyring,
+		limits:               options.Limits,
+		overLimitCounter:     metrics.NewCounterVec("northbound", "limited_total", "Calls refused because too many were in flight.", "limit", limitCalls, limitHostCalls),
+		saveSemaphore:        make(chan struct{}, maxSaves),
+		monitor:              options.Monitor,
+		watchQuota:           budget.NewQuota(maxWatches),
+		hostWatchQuota:       budget.NewQuota(maxHostWatches),
+		debugCallQuota:       budget.NewQuota(maxDebugCalls),
 	}
-	if s.provisional == nil {
-		s.provisional = func() []string { return nil }
+	if s.listUncommittedNodes == nil {
+		s.listUncommittedNodes = func() []string { return nil }
 	}
 	if s.whileQuorum == nil {
 		s.whileQuorum = context.WithCancel
 	}
-	if s.notes == nil {
-		s.notes = func() []string { return nil }
+	if s.replicaWarnings == nil {
+		s.replicaWarnings = func() []string { return nil }
 	}
-	s.audit = cmp.Or(options.Changes, s.logger.Named("audit"))
+	s.auditLog = cmp.Or(options.Changes, s.logger.Named("audit"))
 	if s.now == nil {
 		s.now = time.Now
 	}
 	return s
 }
 
-// RegisterPeerServices adds the services to a replica's cluster port, for calls that
-// other replicas pass on.
+// RegisterPeerServices adds the services to a replica's cluster port, for calls that other replicas forward.
 func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
-	slimcppb.RegisterNodeListServiceServer(registrar, nodeLists{service: s})
-	s.register(guarded{registrar, s, s.forwarded})
+	slimcppb.RegisterNodeListServiceServer(registrar, nodeListServer{service: s})
+	s.register(authorizingRegistrar{registrar, s, s.forwardedCaller})
 }
 
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
@@ -190,7 +190,7 @@ func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	}
 }
 
-// unixSeconds is a time as lists show it, 0 for none.
+// unixSeconds returns a time in Unix seconds, or 0 for the zero time.
 func unixSeconds(at time.Time) int64 {
 	if at.IsZero() {
 		return 0
@@ -198,7 +198,7 @@ func unixSeconds(at time.Time) int64 {
 	return at.Unix()
 }
 
-// unixNanos is unixSeconds in nanoseconds.
+// unixNanos returns a time in Unix nanoseconds, or 0 for the zero time.
 func unixNanos(at time.Time) int64 {
 	if at.IsZero() {
 		return 0

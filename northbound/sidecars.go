@@ -7,9 +7,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ListSidecars streams what the sidecars of the connected nodes say of themselves.
+// ListSidecars streams the reports of the connected nodes' sidecars about themselves.
 func (s *Service) ListSidecars(_ *slimcppb.ListSidecarsRequest, stream grpc.ServerStreamingServer[slimcppb.SidecarEntry]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
@@ -23,10 +23,10 @@ func (s *Service) ListSidecars(_ *slimcppb.ListSidecarsRequest, stream grpc.Serv
 	return nil
 }
 
-// sidecarOf returns nil unless a node is connected through a sidecar of which this replica has heard.
+// sidecarOf returns the report of a connected node's sidecar, or nil if this replica has none.
 func (s *Service) sidecarOf(node *fsm.Node) *slimcppb.SidecarReport {
-	if session, connected := node.CommandSession(); connected && s.sidecars != nil {
-		return s.sidecars(session.Name)
+	if session, connected := node.CommandSession(); connected && s.sidecarReportOf != nil {
+		return s.sidecarReportOf(session.Name)
 	}
 	return nil
 }

@@ -18,32 +18,33 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxSitePeriod bounds how long an old secret or an invitation lives.
-const maxSitePeriod = 365 * 24 * time.Hour
+// maxValidityPeriod bounds how long an invitation, or a group's replaced secret, stays valid.
+const maxValidityPeriod = 365 * 24 * time.Hour
 
-// changeSite is mutate for a change of who may register. Where a file manages the topology, only
-// an admin could do that before, and anonymous callers are operators by default.
-func (s *Service) changeSite(ctx context.Context, m mutation) error {
-	judge := m.judge
+// mutateAdmission commits a change of who may register: a secret, an invitation or an eviction. If a
+// file manages the topology it requires the role Admin, since only an admin can change that file's
+// secrets, and anonymous callers are operators by default.
+func (s *Service) mutateAdmission(ctx context.Context, m mutation) error {
+	validate := m.validate
 	m.command.Schema = fsm.WitnessSchema
-	m.fresh, m.judge = true, func(view *fsm.View) error {
+	m.needsLatestView, m.validate = true, func(view *fsm.View) error {
 		if view.ConfigManaged() {
 			method, _ := grpc.Method(ctx)
 			admitted := func(ctx context.Context) (caller.Caller, error) { c, _ := caller.FromContext(ctx); return c, nil }
-			if _, err := (guarded{service: s, callerOf: admitted}).require(ctx, method, caller.Admin); err != nil {
-				return refusal(errRole, "a file manages the topology, so %s", status.Convert(err).Message())
+			if _, err := (authorizingRegistrar{service: s, callerOf: admitted}).requireRole(ctx, method, caller.Admin); err != nil {
+				return errorWithText(errRole, "a file manages the topology, so %s", status.Convert(err).Message())
 			}
 		}
-		return cmp.Or(needSchema(view, fsm.WitnessSchema), judge(view))
+		return cmp.Or(requireSchema(view, fsm.WitnessSchema), validate(view))
 	}
 	_, err := s.mutate(ctx, m)
 	return err
 }
 
-// needSecrets refuses what only registration by shared secrets has.
-func needSecrets(view *fsm.View) error {
+// requireSharedSecrets returns an error unless nodes register with shared secrets.
+func requireSharedSecrets(view *fsm.View) error {
 	if kind := view.Fleet().GetRegistrationAuth(); kind != fsm.SharedSecret {
-		return refusal(errState, "this needs topology.registration_auth of type %s, and it is %s", fsm.SharedSecret, cmp.Or(kind, fsm.NoAuth))
+		return errorWithText(errState, "this needs topology.registration_auth of type %s, and it is %s", fsm.SharedSecret, cmp.Or(kind, fsm.NoAuth))
 	}
 	return nil
 }
@@ -55,14 +56,15 @@ func checkSecret(secret string) error {
 	return nil
 }
 
-func checkPeriod(period time.Duration) error {
-	if period <= 0 || period > maxSitePeriod {
+func checkValidityPeriod(period time.Duration) error {
+	if period <= 0 || period > maxValidityPeriod {
 		return argumentError("a time of %v: accepted is up to a year", period)
 	}
 	return nil
 }
 
-// SetSecret is AddDomain for any topology, and can keep the old secret valid.
+// SetSecret sets the registration secret of a group. Unlike AddDomain it works whether a file or the
+// API manages the topology, and it can keep the old secret valid for a while.
 func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest) (*slimcppb.SiteChange, error) {
 	group, keepOld := request.GetGroup(), time.Duration(request.GetKeepOldNanos())
 	if keepOld == 0 && s.reader.View().ActiveSchema() < fsm.WitnessSchema {
@@ -71,10 +73,10 @@ func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequ
 	}
 	add := &slimcppb.AddGroup{AnyTopology: true, KeepOldNanos: int64(keepOld)}
 	m := mutation{
-		action: "add group", subject: []any{"group", group},
-		refused: cmp.Or(checkSecretGroup(group), checkSecret(request.GetSecret())),
-		judge: func(view *fsm.View) (err error) {
-			if err = needSecrets(view); err == nil || view.MaySetSecret(group) == nil {
+		auditAction: "add group", auditKeyValues: []any{"group", group},
+		argErr: cmp.Or(checkGroupNameForTokens(group), checkSecret(request.GetSecret())),
+		validate: func(view *fsm.View) (err error) {
+			if err = requireSharedSecrets(view); err == nil || view.MaySetSecret(group) == nil {
 				add.Secret, err = s.keyring.Encrypt(view, group, []byte(request.GetSecret()))
 			}
 			return err
@@ -82,36 +84,37 @@ func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequ
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: add}},
 	}
 	if keepOld != 0 {
-		m.subject, m.refused = append(m.subject, "keep_old", keepOld), cmp.Or(m.refused, checkPeriod(keepOld))
+		m.auditKeyValues, m.argErr = append(m.auditKeyValues, "keep_old", keepOld), cmp.Or(m.argErr, checkValidityPeriod(keepOld))
 	}
-	if err := s.changeSite(ctx, m); err != nil {
+	if err := s.mutateAdmission(ctx, m); err != nil {
 		return nil, err
 	}
-	view, err := s.read(ctx)
+	view, err := s.readLinearizable(ctx)
 	if err != nil {
 		return &slimcppb.SiteChange{}, nil //nolint:nilerr // The change is made, and status or the log has the same notes.
 	}
-	notes := bounded(diagnose.Readmission(s.input(view), view.Fleet(), group).Texts(), maxNamed)
+	notes := truncateLines(diagnose.CheckReregistration(s.diagnosisInput(view), view.Fleet(), group).Texts(), maxWarningsPerKind)
 	return &slimcppb.SiteChange{Notes: slices.Concat(
-		s.unsafeSecrets(view, view.Fleet(), group), notes, hiddenSecrets(view, view.Fleet(), group), stillOut(view, group),
+		s.unsafeSecretWarnings(view, view.Fleet(), group), notes, overriddenSecretWarnings(view, view.Fleet(), group), groupEvictedWarning(view, group),
 	)}, nil
 }
 
-// RemoveSecret is RemoveDomain for any topology.
+// RemoveSecret drops the registration secret of a group and evicts its nodes. Unlike RemoveDomain it
+// also works if a file manages the topology.
 func (s *Service) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretRequest) (*slimcppb.SiteChange, error) {
 	group, response := request.GetGroup(), &slimcppb.SiteChange{}
 	if s.reader.View().ActiveSchema() < fsm.WitnessSchema {
 		_, err := s.RemoveDomain(ctx, &controlplanepb.RemoveDomainRequest{DomainName: group})
 		return response, err
 	}
-	return response, s.changeSite(ctx, mutation{
-		action: "remove group", subject: []any{"group", group}, refused: checkSecretGroup(group),
-		judge: func(view *fsm.View) error {
-			response.Notes = bounded(append(transitNote(view, group), cutOffNotes(view, group, "")...), maxNamed)
+	return response, s.mutateAdmission(ctx, mutation{
+		auditAction: "remove group", auditKeyValues: []any{"group", group}, argErr: checkGroupNameForTokens(group),
+		validate: func(view *fsm.View) error {
+			response.Notes = truncateLines(append(transitGroupWarning(view, group), cutOffNodeWarnings(view, group, "")...), maxWarningsPerKind)
 			if secretIn(view.Fleet(), group) != nil {
 				response.Notes = append(response.Notes, "delete its secret in the file too: the next change of the file would let the group in again")
 			}
-			return needSecrets(view)
+			return requireSharedSecrets(view)
 		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: group, AnyTopology: true}}},
 	})
@@ -126,9 +129,10 @@ func secretIn(fleet *slimcppb.FleetConfig, group string) *slimcppb.GroupSecret {
 	return nil
 }
 
-// hiddenSecrets says where a fleet configuration, in its stored form, does not decide a secret since
-// a command has set one. Without a group it looks at all.
-func hiddenSecrets(view *fsm.View, fleet *slimcppb.FleetConfig, group string) (lines []string) {
+// overriddenSecretWarnings returns a warning for each group whose secret was set by a command or a
+// redeemed invitation, and so overrides the secret in the configuration fleet. The secrets in fleet
+// must be encrypted, as they are in the state. An empty group means all groups.
+func overriddenSecretWarnings(view *fsm.View, fleet *slimcppb.FleetConfig, group string) (lines []string) {
 	for own, ofFile := range view.Secrets() {
 		if ofFile || group != "" && own.Group != group || fleet.GetRegistrationAuth() != fsm.SharedSecret {
 			continue
@@ -140,5 +144,5 @@ func hiddenSecrets(view *fsm.View, fleet *slimcppb.FleetConfig, group string) (l
 			lines = append(lines, fmt.Sprintf(`group %s keeps the secret that a command has given it: "slim-cp group remove" drops that`, own.Group))
 		}
 	}
-	return bounded(lines, maxNamed)
+	return truncateLines(lines, maxWarningsPerKind)
 }

@@ -191,7 +191,7 @@ func TestRefusalHidesNoTroubleOfANode(t *testing.T) {
 	f.silence("a/1")
 	service := NewService(f.options())
 	node, _ := f.view().Node("a/1")
-	trouble := strings.Join(diagnose.Node(service.input(f.view()), node.ID).Texts(), "; ")
+	trouble := strings.Join(diagnose.NodeFindings(service.diagnosisInput(f.view()), node.ID).Texts(), "; ")
 	info, err := service.GetNode(handlerContext(), &slimcppb.GetNodeRequest{NodeId: "a/1"})
 	if trouble == "" || !strings.Contains(info.GetProblem(), trouble) || !strings.Contains(info.GetProblem(), "a wrong token") {
 		t.Errorf("want %q and the refusal: %q, %v", trouble, info.GetProblem(), err)
@@ -234,7 +234,7 @@ func TestEvictionOfEitherEndNamesTheCutOffDialler(t *testing.T) {
 	f.apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: source.Sessions[0].Name.Proto()}}})
 	f.lose(source.ID)
 	for group, want := range map[string]bool{"a": true, "hub": true, "other": false} {
-		if notes := strings.Join(evictionNotes(f.view(), group, ""), "\n"); strings.Contains(notes, source.ID+" is cut off") != want {
+		if notes := strings.Join(evictionWarnings(f.view(), group, ""), "\n"); strings.Contains(notes, source.ID+" is cut off") != want {
 			t.Errorf("the eviction of %s says: %s", group, notes)
 		}
 	}
@@ -268,7 +268,7 @@ func TestEvictionWithMTLSNamesTheEndThatKeepsTrusting(t *testing.T) {
 		for id := range strings.FieldsSeq(c.cutOff) {
 			f.lose(id)
 		}
-		if notes := cutOffNotes(f.view(), c.group, c.node); !slices.EqualFunc(notes, c.want, strings.HasPrefix) {
+		if notes := cutOffNodeWarnings(f.view(), c.group, c.node); !slices.EqualFunc(notes, c.want, strings.HasPrefix) {
 			t.Errorf("with %s cut off, the eviction of %s/%s says %q, want %q", c.cutOff, c.group, c.node, notes, c.want)
 		}
 	}

@@ -87,7 +87,7 @@ func TestStallIsBlamedOnTheGroupAtItsEnd(t *testing.T) {
 		brief := strings.NewReplacer(
 			"groups ", "", "group ", "", " does not take its messages", ": ", " fast enough", ", slowly", ", and all messages from", ";", " wait", " waits")
 		var got []string
-		for _, finding := range diagnose.Fleet(f.serveCongested(named.Replace(hops)).input(f.view())).Findings {
+		for _, finding := range diagnose.Fleet(f.serveCongested(named.Replace(hops)).diagnosisInput(f.view())).Findings {
 			if finding.Reason == stalled {
 				got = append(got, strings.Join(strings.Fields(brief.Replace(finding.Cause)), " "))
 				if waits := strings.Contains(finding.Cause, "wait"); waits != (finding.Impact > diagnose.None) || finding.Blocking {
@@ -114,7 +114,7 @@ func TestStallInAMeshEndsAtTheReceiver(t *testing.T) {
 			continue
 		}
 		checked = true
-		found := diagnose.Fleet(f.serveCongested(by[0] + "=" + site + " " + site + "-" + by[1]).input(f.view())).Findings
+		found := diagnose.Fleet(f.serveCongested(by[0] + "=" + site + " " + site + "-" + by[1]).diagnosisInput(f.view())).Findings
 		if found = found.Where(func(f *diagnose.Finding) bool { return f.Reason == stalled }); len(found) != 1 || found[0].Subject.Name != site {
 			t.Errorf("%s does not take its messages, and status says %q", site, found.Texts())
 		}
@@ -126,10 +126,10 @@ func TestStallInAMeshEndsAtTheReceiver(t *testing.T) {
 
 func TestStallConcernsOnlyTheMessagesOnItsHops(t *testing.T) {
 	f := threeSites(t)
-	in := f.serveCongested("a=h h=c").input(f.view())
+	in := f.serveCongested("a=h h=c").diagnosisInput(f.view())
 	for way, works := range map[string]bool{"ab": false, "ac": false, "bc": false, "ba": true, "cb": true} {
-		name := diagnose.Pattern{Name: fsm.Name{C0: "org", C1: "ns", C2: way[1:]}, Any: true}
-		if trace := diagnose.Route(in, diagnose.Query{Name: name, From: way[:1]}); trace.Works() != works || !works && trace.Reason() != stalled {
+		name := diagnose.NamePattern{Name: fsm.Name{C0: "org", C1: "ns", C2: way[1:]}, AnyInstance: true}
+		if trace := diagnose.TraceRoute(in, diagnose.RouteQuery{Name: name, From: way[:1]}); trace.Works() != works || !works && trace.Reason() != stalled {
 			t.Errorf("%c to %c: %q", way[0], way[1], trace.Lines)
 		}
 	}
@@ -139,7 +139,7 @@ func TestStallConcernsOnlyTheMessagesOnItsHops(t *testing.T) {
 func TestLinkThatIsDownHasNoTraffic(t *testing.T) {
 	f := threeSites(t)
 	f.failLink("c", "h")
-	in := f.serveCongested("h=c").input(f.view())
+	in := f.serveCongested("h=c").diagnosisInput(f.view())
 	if down, up := in.TrafficOf(f.link("c", "h")), in.TrafficOf(f.link("a", "h")); down != nil || up == nil {
 		t.Errorf("the link that is down has %v, and one that is up %v", down, up)
 	}
@@ -149,7 +149,7 @@ func TestLinkThatIsDownHasNoTraffic(t *testing.T) {
 func TestUnreachableHubHasNoTraffic(t *testing.T) {
 	f := threeSites(t)
 	f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
-	if got := f.serveCongested("h=c").input(f.view()).TrafficOf(f.link("c", "h")); got != nil {
+	if got := f.serveCongested("h=c").diagnosisInput(f.view()).TrafficOf(f.link("c", "h")); got != nil {
 		t.Errorf("got %v", got)
 	}
 }

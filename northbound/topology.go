@@ -16,17 +16,16 @@ import (
 // maxNameBytes bounds the names of segments and groups, in bytes.
 const maxNameBytes = 253
 
-// ListSegments answers with the segments: those of the API as they were made,
-// the default one first; those of a file by name, templates expanded for the
-// groups that have nodes.
+// ListSegments lists the segments by name. If the API manages the topology, the default segment comes
+// first. The segments of a file have their templates expanded for the groups that have nodes.
 func (s *Service) ListSegments(ctx context.Context, _ *controlplanepb.SegmentListRequest) (*controlplanepb.SegmentListResponse, error) {
-	view, err := s.view(ctx)
+	view, err := s.viewForCall(ctx)
 	if err != nil {
 		return nil, err
 	}
 	response := &controlplanepb.SegmentListResponse{}
 	if view.ConfigManaged() && view.NodeCount() == 0 {
-		return response, nil // nothing has an edge yet
+		return response, nil // without nodes no segment has an edge yet
 	}
 	for _, segment := range view.Segments() {
 		response.Segments = append(response.Segments, segmentEntry(segment))
@@ -42,27 +41,27 @@ func segmentEntry(segment fsm.SegmentInfo) *controlplanepb.SegmentEntry {
 	return entry
 }
 
-// AddSegment makes a segment. One that is there already is left as it is.
+// AddSegment creates a segment. An existing segment is left as it is.
 func (s *Service) AddSegment(ctx context.Context, request *controlplanepb.AddSegmentRequest) (*controlplanepb.AddSegmentResponse, error) {
 	name := request.GetName()
 	_, err := s.mutate(ctx, mutation{
-		action:  "add segment",
-		subject: []any{"segment", name},
-		refused: checkNewSegment(name),
-		command: &slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: name}}},
+		auditAction:    "add segment",
+		auditKeyValues: []any{"segment", name},
+		argErr:         checkNewSegment(name),
+		command:        &slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: name}}},
 	})
 	return &controlplanepb.AddSegmentResponse{}, err
 }
 
-// RemoveSegment ends a segment and the links that no other one asks for.
+// RemoveSegment removes a segment, and the links that no other segment needs.
 func (s *Service) RemoveSegment(ctx context.Context, request *controlplanepb.RemoveSegmentRequest) (*controlplanepb.RemoveSegmentResponse, error) {
 	name := request.GetName()
 	_, err := s.mutate(ctx, mutation{
-		action:  "remove segment",
-		subject: []any{"segment", name},
-		refused: checkSegmentName(name),
-		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
-		texts:   map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
+		auditAction:    "remove segment",
+		auditKeyValues: []any{"segment", name},
+		argErr:         checkSegmentName(name),
+		command:        &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
+		errorTexts:     map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
 	})
 	return &controlplanepb.RemoveSegmentResponse{}, err
 }
@@ -71,25 +70,27 @@ func checkSegmentName(name string) error {
 	if name == "" {
 		return argumentError("segment name must not be empty")
 	}
-	return checkLength("segment name", name)
+	return checkNameLength("segment name", name)
 }
 
-// checkLength refuses a name that is too long for anything to have it.
-func checkLength(what, name string) error {
+// checkNameLength refuses a name that is longer than maxNameBytes.
+func checkNameLength(what, name string) error {
 	if len(name) > maxNameBytes {
-		return argumentError("%s %q: at most %d bytes are accepted", what, shown(name), maxNameBytes)
+		return argumentError("%s %q: at most %d bytes are accepted", what, shortenValue(name), maxNameBytes)
 	}
 	return nil
 }
 
 func checkNewSegment(name string) error {
 	if len(name) > maxNameBytes || strings.ContainsFunc(name, unicode.IsControl) {
-		return argumentError("segment name %q: accepted are at most %d bytes without control characters", shown(name), maxNameBytes)
+		return argumentError("segment name %q: accepted are at most %d bytes without control characters", shortenValue(name), maxNameBytes)
 	}
 	return checkSegmentName(name)
 }
 
-func segmentNotFound(name string) string { return fmt.Sprintf("segment '%s' not found", shown(name)) }
+func segmentNotFound(name string) string {
+	return fmt.Sprintf("segment '%s' not found", shortenValue(name))
+}
 
 // AddTopologyLink links two groups in a segment. It warns of groups without a
 // node: their link is made when they have one.
@@ -97,17 +98,17 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 	a, b, segment := request.GetDomainA(), request.GetDomainB(), cmp.Or(request.GetSegment(), fsm.DefaultSegment)
 	response := &controlplanepb.AddTopologyLinkResponse{}
 	_, err := s.mutate(ctx, mutation{
-		action:  "add topology link",
-		subject: []any{"group_a", a, "group_b", b, "segment", segment},
-		refused: cmp.Or(checkNewEdge(a, b), checkLength("segment", segment)),
-		judge: func(view *fsm.View) error {
-			response.Warnings = missingGroups(view, a, b)
+		auditAction:    "add topology link",
+		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
+		argErr:         cmp.Or(checkNewTopologyLink(a, b), checkNameLength("segment", segment)),
+		validate: func(view *fsm.View) error {
+			response.Warnings = missingGroupWarnings(view, a, b)
 			return nil
 		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{
 			AddEdge: &slimcppb.AddEdge{Segment: segment, GroupA: a, GroupB: b},
 		}},
-		texts: map[error]string{fsm.ErrUnknownSegment: segmentNotFound(segment)},
+		errorTexts: map[error]string{fsm.ErrUnknownSegment: segmentNotFound(segment)},
 	})
 	return response, err
 }
@@ -116,63 +117,63 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanepb.RemoveTopologyLinkRequest) (*controlplanepb.RemoveTopologyLinkResponse, error) {
 	a, b, segment := request.GetDomainA(), request.GetDomainB(), cmp.Or(request.GetSegment(), fsm.DefaultSegment)
 	_, err := s.mutate(ctx, mutation{
-		action:  "remove topology link",
-		subject: []any{"group_a", a, "group_b", b, "segment", segment},
-		refused: cmp.Or(checkEnds(a, b), checkLength("segment", segment)),
+		auditAction:    "remove topology link",
+		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
+		argErr:         cmp.Or(checkLinkGroups(a, b), checkNameLength("segment", segment)),
 		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveEdge{
 			RemoveEdge: &slimcppb.RemoveEdge{Segment: segment, GroupA: a, GroupB: b},
 		}},
-		texts: map[error]string{
+		errorTexts: map[error]string{
 			fsm.ErrUnknownSegment: segmentNotFound(segment),
-			fsm.ErrUnknownEdge:    fmt.Sprintf("link %s↔%s not found in segment '%s'", shown(a), shown(b), shown(segment)),
+			fsm.ErrUnknownEdge:    fmt.Sprintf("link %s↔%s not found in segment '%s'", shortenValue(a), shortenValue(b), shortenValue(segment)),
 		},
 	})
 	return &controlplanepb.RemoveTopologyLinkResponse{}, err
 }
 
-func checkEnds(a, b string) error {
+func checkLinkGroups(a, b string) error {
 	if a == "" || b == "" {
 		return argumentError("domain_a and domain_b must not be empty")
 	}
-	return cmp.Or(checkLength("domain_a", a), checkLength("domain_b", b))
+	return cmp.Or(checkNameLength("domain_a", a), checkNameLength("domain_b", b))
 }
 
-func checkNewEdge(a, b string) error {
-	if err := checkEnds(a, b); err != nil {
+func checkNewTopologyLink(a, b string) error {
+	if err := checkLinkGroups(a, b); err != nil {
 		return err
 	}
 	if a == b {
 		return argumentError("domain_a and domain_b are both '%s': a domain cannot be linked with itself", a)
 	}
-	return cmp.Or(checkGroup(a), checkGroup(b))
+	return cmp.Or(checkGroupName(a), checkGroupName(b))
 }
 
-// checkGroup refuses a group that no node could register with (protocol A8).
-func checkGroup(group string) error {
+// checkGroupName refuses a group that no node could register with (protocol A8).
+func checkGroupName(group string) error {
 	if err := fsm.CheckGroup(group); err != nil {
 		return argumentError("%v", err)
 	}
 	return nil
 }
 
-// checkSecretGroup refuses a group that no token can name: ":" separates the parts of
-// one, and no part has white space in it.
-func checkSecretGroup(group string) error {
+// checkGroupNameForTokens refuses a group name that cannot appear in a registration token: ":"
+// separates the parts of a token, and no part contains white space.
+func checkGroupNameForTokens(group string) error {
 	if strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace) {
-		return argumentError("no token can name group %q: ':' and white space are not accepted beside shared secrets", shown(group))
+		return argumentError("no token can name group %q: ':' and white space are not accepted beside shared secrets", shortenValue(group))
 	}
-	return checkGroup(group)
+	return checkGroupName(group)
 }
 
-func missingGroups(view *fsm.View, groups ...string) []string {
+func missingGroupWarnings(view *fsm.View, groups ...string) []string {
 	var warnings []string
-	p := diagnose.NewPairs(view)
+	p := diagnose.NewLinkObstacles(view)
 	for _, group := range groups {
 		if _, registered := view.Group(group); !registered {
 			warnings = append(warnings, fmt.Sprintf(
 				"domain '%s' has no registered nodes yet; physical link will be created when nodes register", group))
 		}
-		if other, found := p.OtherCase(group); found {
+		if other, found := p.GroupDifferingByCase(group); found {
 			warnings = append(warnings, fmt.Sprintf("domain '%s' differs from the registered domain '%s' only by case", group, other))
 		}
 	}

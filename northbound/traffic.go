@@ -12,13 +12,13 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ListTraffic streams what passes each link, as far as that is known (protocol H12).
+// ListTraffic streams the traffic of each link, as far as it is known (protocol H12).
 func (s *Service) ListTraffic(_ *slimcppb.ListTrafficRequest, stream grpc.ServerStreamingServer[slimcppb.LinkTraffic]) error {
-	view, err := s.view(stream.Context())
+	view, err := s.viewForCall(stream.Context())
 	if err != nil {
 		return err
 	}
-	for link, traffic := range s.input(view).CountedLinks() {
+	for link, traffic := range s.diagnosisInput(view).LinksWithTraffic() {
 		entry := &slimcppb.LinkTraffic{
 			LinkId: link.ID, SourceNodeId: link.SourceNode, DestNodeId: link.DestNode,
 			ToDest: traffic.GetReceived(), ToSource: traffic.GetSent(),
@@ -30,15 +30,16 @@ func (s *Service) ListTraffic(_ *slimcppb.ListTrafficRequest, stream grpc.Server
 	return nil
 }
 
-// trafficOf returns nil unless a node is connected through a sidecar whose counts this replica has.
+// trafficOf returns the traffic report of a connected node's sidecar, or nil if this replica has none.
 func (s *Service) trafficOf(node *fsm.Node) *slimcppb.TrafficReport {
-	if session, connected := node.CommandSession(); connected && s.traffic != nil {
-		return s.traffic(session.Name)
+	if session, connected := node.CommandSession(); connected && s.trafficReportOf != nil {
+		return s.trafficReportOf(session.Name)
 	}
 	return nil
 }
 
-// trafficCollector gives the sidecars' counts as they are at each scrape. A link whose traffic is unknown has no series.
+// trafficCollector exports the sidecars' current counters at each scrape. A link whose traffic is
+// unknown has no series.
 type trafficCollector struct {
 	service                   *Service
 	messages, bytes, refusals *prometheus.Desc
@@ -67,12 +68,12 @@ func (c trafficCollector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(c.messages, prometheus.CounterValue, float64(flow.GetMessages()), labels...)
 		ch <- prometheus.MustNewConstMetric(c.bytes, prometheus.CounterValue, float64(flow.GetBytes()), labels...)
 	}
-	in := c.service.input(c.service.reader.View())
-	for node, r := range in.Refusals() {
+	in := c.service.diagnosisInput(c.service.reader.View())
+	for node, r := range in.GuardRefusals() {
 		reason := strings.ToLower(strings.TrimPrefix(r.GetReason().String(), "GUARD_REASON_"))
 		ch <- prometheus.MustNewConstMetric(c.refusals, prometheus.CounterValue, float64(r.GetCount()), node.ID, r.GetTenant(), reason, note.GuardModeOf(r))
 	}
-	for link, traffic := range in.CountedLinks() {
+	for link, traffic := range in.LinksWithTraffic() {
 		show(traffic.GetReceived(), link.DestNode, link.SourceGroup, link.DestGroup)
 		show(traffic.GetSent(), link.DestNode, link.DestGroup, link.SourceGroup)
 	}

@@ -8,29 +8,31 @@ import (
 	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
-// The errors of this file say that something is not found, and what may have been meant.
+// unknownNodeError returns a not-found error for a node. Like the other errors of this file, it suggests
+// what may have been meant.
 
-func unknownNode(view *fsm.View, id string) error {
+func unknownNodeError(view *fsm.View, id string) error {
 	ids := nearest.Names(view.Nodes(), func(node *fsm.Node) string { return node.ID })
-	return fmt.Errorf("node %s %w%s", shown(id), errNotFound, nearest.Hint(id, ids))
+	return fmt.Errorf("node %s %w%s", shortenValue(id), errNotFound, nearest.Hint(id, ids))
 }
 
-func unknownGroup(view *fsm.View, group string) error {
-	return fmt.Errorf("group %s %w%s", shown(group), errNotFound, diagnose.GroupHint(view, group))
+func unknownGroupError(view *fsm.View, group string) error {
+	return fmt.Errorf("group %s %w%s", shortenValue(group), errNotFound, diagnose.GroupHint(view, group))
 }
 
-// unknownName takes a name or the beginning of one.
-func unknownName(view *fsm.View, text string) error {
-	return fmt.Errorf("name %s %w%s", shown(text), errNotFound, diagnose.NameHint(view, text))
+// unknownNameError returns a not-found error for a name, or a prefix of a name.
+func unknownNameError(view *fsm.View, text string) error {
+	return fmt.Errorf("name %s %w%s", shortenValue(text), errNotFound, diagnose.NameHint(view, text))
 }
 
-// checkKnown refuses a node or a group that the state does not know. Empty ones are not asked for.
-func checkKnown(view *fsm.View, nodeID, group string) error {
+// checkNodeAndGroupExist returns a not-found error for a node or a group that is not in the state. An empty
+// argument is not checked.
+func checkNodeAndGroupExist(view *fsm.View, nodeID, group string) error {
 	if _, known := view.Node(nodeID); !known && nodeID != "" {
-		return unknownNode(view, nodeID)
+		return unknownNodeError(view, nodeID)
 	}
-	if _, known := view.Group(group); !known && group != "" && !diagnose.NamedGroup(view, group) {
-		return unknownGroup(view, group)
+	if _, known := view.Group(group); !known && group != "" && !diagnose.IsGroupConfigured(view, group) {
+		return unknownGroupError(view, group)
 	}
 	return nil
 }

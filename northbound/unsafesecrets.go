@@ -15,11 +15,13 @@ import (
 // maxSharersNamed bounds the groups that one warning about a shared secret lists.
 const maxSharersNamed = 5
 
-// unsafeSecrets warns of the secrets that would be guessable or shared under a fleet configuration in
-// its stored form. It looks at those of some groups.
+// unsafeSecretWarnings returns warnings about the secrets that would be guessable, or shared by several
+// groups, under the configuration fleet. The secrets in fleet must be encrypted, as they are in the
+// state. It checks only the secrets of the given groups.
 //
-// These warnings are no findings of status, since they would tell every reader which group to attack.
-func (s *Service) unsafeSecrets(view *fsm.View, fleet *slimcppb.FleetConfig, groups ...string) (lines []string) {
+// Status does not show these warnings, since they would tell everybody with the role reader which group
+// to attack.
+func (s *Service) unsafeSecretWarnings(view *fsm.View, fleet *slimcppb.FleetConfig, groups ...string) (lines []string) {
 	if fleet.GetRegistrationAuth() != fsm.SharedSecret {
 		return nil
 	}
@@ -28,14 +30,14 @@ func (s *Service) unsafeSecrets(view *fsm.View, fleet *slimcppb.FleetConfig, gro
 		asked[group] = true
 	}
 	var shared []string
-	for secret, holders := range s.holdersBySecret(view, fleet) {
+	for secret, holders := range s.groupsBySecret(view, fleet) {
 		first := slices.IndexFunc(holders, func(group string) bool { return asked[group] })
 		if first < 0 {
 			continue
 		}
 		if len(holders) > 1 {
 			shared = append(shared, fmt.Sprintf("groups %s have the same secret, so each can register and link as another: give each its own",
-				strings.Join(bounded(holders, maxSharersNamed), ", ")))
+				strings.Join(truncateLines(holders, maxSharersNamed), ", ")))
 		}
 		if linkkey.Guessable(secret) {
 			lines = append(lines, linkkey.GuessableText(holders[first]))
@@ -43,10 +45,11 @@ func (s *Service) unsafeSecrets(view *fsm.View, fleet *slimcppb.FleetConfig, gro
 	}
 	slices.Sort(lines)
 	slices.Sort(shared)
-	return slices.Concat(bounded(lines, maxNamed), bounded(shared, maxNamed))
+	return slices.Concat(truncateLines(lines, maxWarningsPerKind), truncateLines(shared, maxWarningsPerKind))
 }
 
-// groupsWithGivenSecret returns the groups whose secret a request spells out, and does not just keep.
+// groupsWithGivenSecret returns the groups for which a request gives a secret's value, instead of
+// keeping the stored one.
 func groupsWithGivenSecret(fleet *slimcppb.FleetConfig) (groups []string) {
 	for _, secret := range fleet.GetSecrets() {
 		if !secret.GetKeep() {
@@ -56,21 +59,21 @@ func groupsWithGivenSecret(fleet *slimcppb.FleetConfig) (groups []string) {
 	return groups
 }
 
-// holdersBySecret returns the sorted groups that have each secret. It leaves out old secrets, which are
+// groupsBySecret returns the sorted groups that have each secret. It leaves out old secrets, which are
 // being replaced already.
-func (s *Service) holdersBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) map[string][]string {
+func (s *Service) groupsBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) map[string][]string {
 	stored := map[string]*slimcppb.GroupSecret{}
 	for _, secret := range fleet.GetSecrets() {
 		stored[secret.GetGroup()] = secret
 	}
 	for secret, ofFile := range view.Secrets() {
-		if !ofFile { // What a command has set hides the file's.
+		if !ofFile { // A secret set by a command overrides the file's.
 			stored[secret.Group] = secret.Proto()
 		}
 	}
 	holders := map[string][]string{}
 	for _, group := range slices.Sorted(maps.Keys(stored)) {
-		if value, err := s.keyring.Decrypt(stored[group]); err == nil { // A missing key has a warning of its own.
+		if value, err := s.keyring.Decrypt(stored[group]); err == nil { // a missing encryption key has a warning of its own
 			bare := input.Bare(string(input.Text(value)))
 			holders[bare] = append(holders[bare], group)
 		}
@@ -78,12 +81,13 @@ func (s *Service) holdersBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) m
 	return holders
 }
 
-// logUnsafeSecrets covers the ways of setting a secret that have no answer to warn in: a replica's
-// file, upstream's calls, a redemption, an import and a restore. It logs only when the warnings change.
+// logUnsafeSecrets logs warnings about guessable or shared secrets. It covers the secrets whose source
+// gets no such warning in a response: a replica's configuration file, calls of upstream's API, a
+// redeemed invitation, an import and a restore. It logs only when the warnings change.
 func (s *Service) logUnsafeSecrets() {
 	view := s.reader.View()
-	lines := s.unsafeSecrets(view, view.Fleet(), view.SecretGroups()...)
-	if text := strings.Join(lines, "\n"); s.loggedSecrets.Swap(text) != text {
+	lines := s.unsafeSecretWarnings(view, view.Fleet(), view.SecretGroups()...)
+	if text := strings.Join(lines, "\n"); s.lastSecretsWarning.Swap(text) != text {
 		for _, line := range lines {
 			s.logger.Warn("unsafe secret", "problem", line)
 		}

@@ -8,8 +8,8 @@ import (
 // use. It costs a pass over the nodes.
 func (s *Service) LogWarnings() {
 	s.logUnsafeSecrets()
-	in := s.input(s.reader.View())
-	if found := diagnose.Duplicates(in); len(found) > 0 {
+	in := s.diagnosisInput(s.reader.View())
+	if found := diagnose.DuplicateIDFindings(in); len(found) > 0 {
 		s.logger.Warn("duplicate node ids", "count", len(found), "first", found[0].Text())
 	}
 	reached := diagnose.LimitsReached(in)

@@ -13,32 +13,32 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// domainWords are what the user agent of a tool begins with that calls groups domains:
-// the product's slimctl, and upstream's, which is the only tool that its gRPC library
-// is known for.
-var domainWords = []string{"slimctl", "tonic/"}
+// domainUserAgents are the user agent prefixes of the tools that say "domain" for a group: this
+// product's slimctl, and upstream's, which is the only tool known to use the gRPC library tonic.
+var domainUserAgents = []string{"slimctl", "tonic/"}
 
-// saysDomain reports whether the tool that asks calls groups domains.
-func saysDomain(ctx context.Context) bool {
+// clientUsesDomains reports whether the calling tool uses the word "domain" for a group.
+func clientUsesDomains(ctx context.Context) bool {
 	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, "user-agent"), func(agent string) bool {
-		return slices.ContainsFunc(domainWords, func(prefix string) bool { return strings.HasPrefix(agent, prefix) })
+		return slices.ContainsFunc(domainUserAgents, func(prefix string) bool { return strings.HasPrefix(agent, prefix) })
 	})
 }
 
-// naming are the words of our texts that a name follows; true: a list of names.
-var naming = map[string]bool{
+// wordsBeforeNames has the words in our texts that are followed by a name. The value is true if a list
+// of names follows.
+var wordsBeforeNames = map[string]bool{
 	"group": false, "node": false, "segment": false,
 	"groups": true, "nodes": true, "segments": true,
 }
 
-// inDomains returns a text of ours in the words of slimctl. A group, node or segment
-// may be called "group", too: the word behind one of these is a name and stays.
-func inDomains(text string) string {
+// toDomainWording replaces "group" with "domain" in one of our texts, as slimctl expects. A group, node
+// or segment may itself be named "group", so a word in the position of a name stays unchanged.
+func toDomainWording(text string) string {
 	if !strings.Contains(text, "group") {
 		return text
 	}
 	words := strings.Split(text, " ")
-	name, list := false, false // the next word is a name; others may follow it
+	name, list := false, false // name: the next word is a name; list: more names may follow it
 	for i, word := range words {
 		bare := strings.Trim(word, "(),;:")
 		switch {
@@ -49,8 +49,8 @@ func inDomains(text string) string {
 			name, list = true, false
 			continue
 		}
-		list, name = naming[bare]
-		name = name && bare == strings.TrimPrefix(word, "(") // not at the end of a clause
+		list, name = wordsBeforeNames[bare]
+		name = name && bare == strings.TrimPrefix(word, "(") // no name follows a word that ends a clause
 		if bare == "group" || bare == "groups" {
 			words[i] = strings.Replace(word, "group", "domain", 1)
 		}
@@ -58,28 +58,29 @@ func inDomains(text string) string {
 	return strings.Join(words, " ")
 }
 
-func domainError(err error) error {
+func rewordStatus(err error) error {
 	answer, ok := status.FromError(err)
 	if err == nil || !ok {
 		return err
 	}
 	changed := answer.Proto()
-	changed.Message = inDomains(changed.GetMessage())
+	changed.Message = toDomainWording(changed.GetMessage())
 	return status.ErrorProto(changed)
 }
 
-// domainTexts changes the texts of an answer, which belongs to the call.
-func domainTexts(answer any) {
+// rewordResponse replaces "group" with "domain" in the texts of a response, in place. So no other call
+// may share the response.
+func rewordResponse(answer any) {
 	change := func(lines []string) {
 		for i, line := range lines {
-			lines[i] = inDomains(line)
+			lines[i] = toDomainWording(line)
 		}
 	}
 	switch answer := answer.(type) {
 	case *controlplanepb.LinkEntry:
-		answer.StatusMsg = inDomains(answer.GetStatusMsg())
+		answer.StatusMsg = toDomainWording(answer.GetStatusMsg())
 	case *controlplanepb.RouteEntry:
-		answer.StatusMsg = inDomains(answer.GetStatusMsg())
+		answer.StatusMsg = toDomainWording(answer.GetStatusMsg())
 	case *controlplanepb.AddTopologyLinkResponse:
 		change(answer.GetWarnings())
 	case *slimcppb.Explanation:
@@ -90,29 +91,30 @@ func domainTexts(answer any) {
 	}
 }
 
-// unaryWords and streamWords answer a tool in its own words.
-func unaryWords(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+// rewordUnary and rewordStream are interceptors that replace "group" with "domain" in responses and
+// errors, for tools that use that word.
+func rewordUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
 	answer, err := handle(ctx, request)
-	if !saysDomain(ctx) {
+	if !clientUsesDomains(ctx) {
 		return answer, err
 	}
 	if err == nil {
-		domainTexts(answer)
+		rewordResponse(answer)
 	}
-	return answer, domainError(err)
+	return answer, rewordStatus(err)
 }
 
-func streamWords(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	if !saysDomain(stream.Context()) {
+func rewordStream(service any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	if !clientUsesDomains(stream.Context()) {
 		return handle(service, stream)
 	}
-	return domainError(handle(service, &domainStream{stream}))
+	return rewordStatus(handle(service, &domainWordingStream{stream}))
 }
 
-// domainStream is a stream whose answers are in the words of slimctl.
-type domainStream struct{ grpc.ServerStream }
+// domainWordingStream is a server stream whose responses say "domain" for "group", as slimctl expects.
+type domainWordingStream struct{ grpc.ServerStream }
 
-func (s *domainStream) SendMsg(answer any) error {
-	domainTexts(answer)
+func (s *domainWordingStream) SendMsg(answer any) error {
+	rewordResponse(answer)
 	return s.ServerStream.SendMsg(answer)
 }

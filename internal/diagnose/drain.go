@@ -8,20 +8,20 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Drain says how far a node's links have moved, or how far routes lead around it if it is a hub. It is
-// nil if the node is not drained.
-func Drain(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
-	return newChecker(Input{View: view}).drain(node)
+// DrainProgress returns the progress of a node's drain: how far its links have moved or, for a hub, how far
+// routes lead around it. It returns nil if the node is not drained.
+func DrainProgress(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
+	return newChecker(Input{View: view}).drainProgress(node)
 }
 
-func (c *checker) drain(node *fsm.Node) *slimcppb.Drain {
+func (c *checker) drainProgress(node *fsm.Node) *slimcppb.Drain {
 	if !node.Drained() {
 		return nil
 	}
 	view := c.view
 	drain, links := &slimcppb.Drain{SinceUnixNanos: node.DrainedAt.UnixNano()}, view.GatewayLinks(node)
 	if len(links) > 1 && view.Bypassed(node.Group) && (view.Relays(node.Group) || c.isHub(node.Group)) {
-		describeBypass(view, node, uint64(len(links)), drain)
+		fillHubDrainProgress(view, node, uint64(len(links)), drain)
 		return drain
 	}
 	for _, link := range links {
@@ -34,7 +34,7 @@ func (c *checker) drain(node *fsm.Node) *slimcppb.Drain {
 	if link, moving := view.Moving(node); moving {
 		drain.Moving++
 		drain.WaitsFor = fmt.Sprintf("the link with group %s is %v: %s",
-			link.PeerGroup(node.Group), link.Status, shown(cmp.Or(link.StatusMessage, "its routes are being set")))
+			link.PeerGroup(node.Group), link.Status, shortenValue(cmp.Or(link.StatusMessage, "its routes are being set")))
 	}
 	if drain.Staying > 0 && view.ActiveSchema() < fsm.BypassSchema && view.Relays(node.Group) {
 		drain.Harm = new(`routes lead around a drained hub only after "slim-cp cluster finalize-upgrade"`)
@@ -42,22 +42,24 @@ func (c *checker) drain(node *fsm.Node) *slimcppb.Drain {
 	return drain
 }
 
-// describeBypass is Drain for a hub whose nodes are all drained (protocol B1).
-func describeBypass(view *fsm.View, node *fsm.Node, links uint64, drain *slimcppb.Drain) {
-	if harm := harmOfStop(view, node); harm != "" {
+// fillHubDrainProgress fills in the progress of the drain of a hub whose nodes are all drained: how
+// many neighbours have yet to acknowledge routes around it, and what its stop would lose (protocol B1).
+func fillHubDrainProgress(view *fsm.View, node *fsm.Node, links uint64, drain *slimcppb.Drain) {
+	if harm := describeLossIfStopped(view, node); harm != "" {
 		drain.Harm, drain.Staying = &harm, links
 		if view.Relays(node.Group) && !view.HasWayAround(node.Group) {
-			return // No route moves, so there is nothing to wait for.
+			return // no other path exists, so no route moves and there is nothing to wait for
 		}
 	}
 	drain.Bypassed = new(true)
 	if waiting := view.Unconfirmed(node); len(waiting) > 0 {
-		drain.Moving, drain.WaitsFor = uint64(len(waiting)), whyUnconfirmed(waiting[0])
+		drain.Moving, drain.WaitsFor = uint64(len(waiting)), whyNewRoutesUnconfirmed(waiting[0])
 	}
 }
 
-// harmOfStop returns "" if the node can stop, once its neighbours have their routes.
-func harmOfStop(view *fsm.View, node *fsm.Node) string {
+// describeLossIfStopped describes what would be lost if the node stopped after its neighbours have their new
+// routes. It returns "" if nothing would.
+func describeLossIfStopped(view *fsm.View, node *fsm.Node) string {
 	if view.Relays(node.Group) {
 		if pair, found := view.Separates(node.Group); found {
 			return fmt.Sprintf("a stop would separate groups %s and %s: they have no other way that works", pair[0], pair[1])
@@ -68,12 +70,12 @@ func harmOfStop(view *fsm.View, node *fsm.Node) string {
 		}
 	}
 	if service, found := view.SoleService(node); found {
-		return fmt.Sprintf("a stop would lose %s: not every neighbour reaches another instance that is not drained", shown(service))
+		return fmt.Sprintf("a stop would lose %s: not every neighbour reaches another instance that is not drained", shortenValue(service))
 	}
 	return ""
 }
 
-func whyUnconfirmed(neighbour *fsm.Node) string {
+func whyNewRoutesUnconfirmed(neighbour *fsm.Node) string {
 	switch {
 	case !neighbour.Connected():
 		return fmt.Sprintf("node %s reaches no replica, so it keeps its old routes", neighbour.ID)
@@ -85,12 +87,12 @@ func whyUnconfirmed(neighbour *fsm.Node) string {
 	return fmt.Sprintf("node %s has yet to confirm its new routes", neighbour.ID)
 }
 
-func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
-	drain := c.drain(node)
+func (c *checker) checkDraining(node *fsm.Node) *Finding {
+	drain := c.drainProgress(node)
 	if drain.GetMoving() == 0 {
 		return nil
 	}
-	f := aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s is being drained: links that have yet to move: %d", node.ID, drain.GetMoving())
+	f := nodeFinding(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s is being drained: links that have yet to move: %d", node.ID, drain.GetMoving())
 	if drain.GetBypassed() {
 		f.Cause = fmt.Sprintf("node %s is being drained: %s", node.ID, drain.GetWaitsFor())
 	}
@@ -98,9 +100,10 @@ func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
 	return f
 }
 
-// drained reminds of a node's mark, since a forgotten one costs a group its spare gateway, or a fleet its spare hub.
-func (c *checker) drained(node *fsm.Node) *Finding {
-	drain := c.drain(node)
+// checkDrained reminds the operator of a node whose drain is complete, since a forgotten drain costs a
+// group its spare gateway, or a fleet its spare hub.
+func (c *checker) checkDrained(node *fsm.Node) *Finding {
+	drain := c.drainProgress(node)
 	if drain == nil || drain.GetMoving() > 0 {
 		return nil
 	}
@@ -109,42 +112,44 @@ func (c *checker) drained(node *fsm.Node) *Finding {
 		outlook = "routes lead around it"
 	}
 	outlook = cmp.Or(drain.GetHarm(), outlook)
-	return aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s has been drained since %s; %s", node.ID, c.at(node.DrainedAt), outlook)
+	return nodeFinding(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s has been drained since %s; %s", node.ID, c.formatTime(node.DrainedAt), outlook)
 }
 
-// aside finds a hub that is connected, and that routes lead around. That keeps the fleet from being
-// converged, so that the next hub is not stopped too early. A hub without a session has other findings.
-func (c *checker) aside(node *fsm.Node) *Finding {
+// checkSteppedAside finds a connected hub that routes lead around, because it is stopping, unreachable,
+// returning or held down. That finding keeps the fleet from being converged, so that the next hub is
+// not stopped too early. A disconnected hub has other findings.
+func (c *checker) checkSteppedAside(node *fsm.Node) *Finding {
 	if !node.IsAside() || !node.Connected() {
 		return nil
 	}
 	if node.SharesID() && node.Aside.State == fsm.Returning {
-		f := aboutNode(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can, since two processes use its id", node.ID).
-			withRemedy(stopDuplicate, node.ID)
-		f.Blocking = false // No wait ends it.
+		f := nodeFinding(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can, since two processes use its id", node.ID).
+			withRemedy(duplicateRemedy, node.ID)
+		f.Blocking = false // Waiting does not resolve a duplicate id.
 		return f
 	}
 	if node.IsHeldDown() {
-		return c.heldDown(node)
+		return c.holdDownFinding(node)
 	}
-	f := aboutNode(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can: %s", node.ID, whyAside(node.Aside.State))
+	f := nodeFinding(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can: %s", node.ID, asideStateText(node.Aside.State))
 	if node.Aside.State == fsm.Unreachable {
 		f.withRemedy("check that its machine and its node run, and its network")
 	}
 	return f
 }
 
-// heldDown counts as the outage of a spare hub: it blocks nothing, since that may last for half an hour.
-func (c *checker) heldDown(node *fsm.Node) *Finding {
-	f := aboutNode(slimcppb.Reason_REASON_HUB_HELD_DOWN, node, "node %s has failed again and again, so routes avoid it where they can until %s",
-		node.ID, c.at(node.Aside.HeldUntil)).
+// holdDownFinding returns the finding for a hub that is held down. Like the outage of a spare hub it
+// does not block convergence, since a hold-down may last for half an hour.
+func (c *checker) holdDownFinding(node *fsm.Node) *Finding {
+	f := nodeFinding(slimcppb.Reason_REASON_HUB_HELD_DOWN, node, "node %s has failed again and again, so routes avoid it where they can until %s",
+		node.ID, c.formatTime(node.Aside.HeldUntil)).
 		withRemedy(`mend the cause; "slim-cp node undrain %s" ends the hold`, node.ID)
-	f.ofHub = !c.view.AnyMember(node.Group, func(other *fsm.Node) bool { return other.Connected() && other.IsHeldDown() && other.ID < node.ID })
+	f.isHubOutage = !c.view.AnyMember(node.Group, func(other *fsm.Node) bool { return other.Connected() && other.IsHeldDown() && other.ID < node.ID })
 	return f
 }
 
-// whyAside is the reason in plain words.
-func whyAside(state slimcppb.AsideState) string {
+// asideStateText describes in plain words why routes lead around a hub.
+func asideStateText(state slimcppb.AsideState) string {
 	return map[slimcppb.AsideState]string{
 		fsm.Returning:   "it is back, and waits for its links and routes",
 		fsm.Stopping:    "it is about to stop",

@@ -9,14 +9,14 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// stopDuplicate is the remedy for what may follow from a duplicate.
-const stopDuplicate = "first stop one of the two processes with the id %s"
+// duplicateRemedy is the remedy for findings that a duplicate node id may have caused.
+const duplicateRemedy = "first stop one of the two processes with the id %s"
 
-// duplicate finds a node whose id seems to be that of two processes (protocol S4). The applications of
-// the process without the commands get no routes.
-func (c *checker) duplicate(node *fsm.Node) *Finding {
+// checkDuplicateID finds a node whose id seems to be used by two processes (protocol S4). Only one
+// process gets the commands, so the applications of the other get no routes.
+func (c *checker) checkDuplicateID(node *fsm.Node) *Finding {
 	if node.SharesID() {
-		return sharedID(node)
+		return sharedIDFinding(node)
 	}
 	older, newer, certain := node.Duplicate(c.view.Clock())
 	overlap := certain
@@ -26,13 +26,13 @@ func (c *checker) duplicate(node *fsm.Node) *Finding {
 	if !overlap {
 		return nil
 	}
-	f := aboutNode(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s", node.ID).
+	f := nodeFinding(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s", node.ID).
 		withDetail("it has been connected from %s since %s and from %s since %s; the later one gets the commands",
-			older.PeerAddress, c.at(older.RegisteredAt), newer.PeerAddress, c.at(newer.RegisteredAt))
+			older.PeerAddress, c.formatTime(older.RegisteredAt), newer.PeerAddress, c.formatTime(newer.RegisteredAt))
 	switch {
 	case certain:
 		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
-	case older.Held || newer.Held: // A sidecar has only one stream at a time.
+	case older.Held || newer.Held: // at least one stream is a sidecar's, and a sidecar has only one stream at a time
 		f.Cause = fmt.Sprintf("node %s has two sidecars connected, so probably two processes have its id", node.ID)
 		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
 	default:
@@ -42,8 +42,9 @@ func (c *checker) duplicate(node *fsm.Node) *Finding {
 	return f
 }
 
-// sharedID is the finding of a node on whose sessions two processes have answered the leader (protocol S7).
-func sharedID(node *fsm.Node) *Finding {
+// sharedIDFinding returns the finding for a node id that two processes are known to use: the leader has
+// got answers on two streams with that id (protocol S7).
+func sharedIDFinding(node *fsm.Node) *Finding {
 	var addresses []string
 	for _, session := range node.Sessions {
 		if session.Duplicate {
@@ -51,14 +52,15 @@ func sharedID(node *fsm.Node) *Finding {
 		}
 	}
 	command, _ := node.CommandSession()
-	return aboutNode(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s, from %s", node.ID, strings.Join(addresses, " and ")).
+	return nodeFinding(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s, from %s", node.ID, strings.Join(addresses, " and ")).
 		withDetail("the one from %s gets the commands", command.PeerAddress)
 }
 
-// blameDuplicates corrects the findings that advise to wait, if their group or a neighbour has a duplicate.
-// That wait may not end.
-func (c *checker) blameDuplicates(all Findings) {
-	duplicates := map[string]string{} // the node's id, by the groups that it concerns
+// adviseOnDuplicateIDs changes the findings whose remedy is to wait, if two processes share a node id
+// in their group or a neighbour. That wait may never end, so the new remedy is to stop one of the
+// processes.
+func (c *checker) adviseOnDuplicateIDs(all Findings) {
+	duplicates := map[string]string{} // maps each affected group to the duplicated node id
 	for _, f := range all {
 		if f.Reason == slimcppb.Reason_REASON_DUPLICATE_NODE_ID && f.Impact == Loss {
 			duplicates[f.Groups[0]] = f.Subject.Name
@@ -70,19 +72,19 @@ func (c *checker) blameDuplicates(all Findings) {
 	for _, f := range all {
 		for _, group := range f.Groups {
 			if id, ok := duplicates[group]; ok && f.Remedy == "" && strings.HasPrefix(reasons[f.Reason].remedy, "wait") {
-				f.withRemedy(stopDuplicate, id)
+				f.withRemedy(duplicateRemedy, id)
 			}
 		}
 	}
 }
 
-// Duplicates returns the findings about ids that two processes use. It costs a pass over the nodes.
-func Duplicates(in Input) Findings { return newChecker(in).duplicates() }
+// DuplicateIDFindings returns the findings about ids that two processes use. It costs a pass over the nodes.
+func DuplicateIDFindings(in Input) Findings { return newChecker(in).duplicateIDFindings() }
 
-func (c *checker) duplicates() Findings {
+func (c *checker) duplicateIDFindings() Findings {
 	var all Findings
 	for node := range c.view.Nodes() {
-		all.add(c.duplicate(node))
+		all.add(c.checkDuplicateID(node))
 	}
 	return all.Where(func(f *Finding) bool { return f.Impact > None })
 }

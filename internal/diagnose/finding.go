@@ -10,10 +10,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Impact is what a finding means for the messages of applications. A higher one is worse.
+// Impact is what a finding means for the messages of applications. A higher value is worse.
 type Impact = slimcppb.Impact
 
-// The impacts. Messages are at risk if any finding's is above None.
+// The impacts. Messages are at risk if any finding has an impact above None.
 const (
 	None    = slimcppb.Impact_IMPACT_NONE
 	Unknown = slimcppb.Impact_IMPACT_UNKNOWN
@@ -23,27 +23,27 @@ const (
 // Subject is what a finding is about. Its zero value is the whole fleet.
 type Subject struct {
 	Kind slimcppb.SubjectKind
-	// Name and Peer are the two groups of a link, since a link's id changes. Others have only a name.
+	// For a link, Name and Peer are its two groups, since a link's id changes. Other subjects have only a Name.
 	Name, Peer string
 }
 
-func ofGroup(name string) Subject {
+func groupSubject(name string) Subject {
 	return Subject{Kind: slimcppb.SubjectKind_SUBJECT_KIND_GROUP, Name: name}
 }
 
-func ofNode(id string) Subject {
+func nodeSubject(id string) Subject {
 	return Subject{Kind: slimcppb.SubjectKind_SUBJECT_KIND_NODE, Name: id}
 }
 
-func ofLink(a, b string) Subject {
+func linkSubject(a, b string) Subject {
 	return Subject{Kind: slimcppb.SubjectKind_SUBJECT_KIND_LINK, Name: min(a, b), Peer: max(a, b)}
 }
 
-func ofService(service string) Subject {
+func serviceSubject(service string) Subject {
 	return Subject{Kind: slimcppb.SubjectKind_SUBJECT_KIND_SERVICE, Name: service}
 }
 
-func ofName(name fsm.Name) Subject {
+func nameSubject(name fsm.Name) Subject {
 	return Subject{Kind: slimcppb.SubjectKind_SUBJECT_KIND_NAME, Name: name.String()}
 }
 
@@ -51,60 +51,64 @@ func (s Subject) proto() *slimcppb.Subject {
 	return &slimcppb.Subject{Kind: s.Kind, Name: s.Name, Peer: s.Peer}
 }
 
-// Finding is one thing that is wrong.
+// Finding is one problem that a check has found.
 type Finding struct {
 	Reason  slimcppb.Reason
 	Subject Subject
 	Impact  Impact
-	// Cause says what is wrong. Remedy says what to do, unless the general remedy of the reason does.
+	// Cause describes what is wrong, and Remedy what to do. If Remedy is empty, the reason's general
+	// remedy applies.
 	Cause, Remedy string
-	// Details are its history, and other possible causes.
+	// Details has the problem's history, and other possible causes.
 	Details []string
-	// Groups are those that it concerns. Without any it concerns everybody.
+	// Groups are the groups that the finding concerns. If empty, it concerns all groups.
 	Groups []string
-	// Related are the nodes or links whose trouble has led to it.
+	// Related are the nodes, links or groups whose problems have caused the finding.
 	Related []Subject
-	// Blocking says that it keeps the fleet from being converged.
+	// Blocking is true if the finding keeps the fleet from being converged.
 	Blocking bool
-	// Routine says that it is about work which is under way, as in any fleet whose names come and go.
+	// Routine is true if the finding is about normal work in progress, as in any fleet whose names come and go.
 	Routine bool
 
-	// secondary says that the finding of a node or a link explains this one.
-	secondary bool
-	// incident is the cause of an outage in a summary, where it also stands for its consequences.
-	incident string
-	// ofHub marks the outage of a hub. ofSpare marks that of a spare hub, and all that follows from it.
-	ofHub, ofSpare bool
-	// section replaces that of its reason in the help page.
-	section string
-	faults  *fsm.SiblingFaults
-	// stalled are the hops on which its messages wait.
-	stalled []hop
+	// explainedByOther is true if another finding, about a node or a link, explains this finding.
+	explainedByOther bool
+	// outageSummary is set for a group without a connected node. In Report.Summary it replaces Cause,
+	// and stands for the outage's consequences too.
+	outageSummary string
+	// isHubOutage is true if the finding is about a hub that is down or held down. aboutSpareHub is
+	// true for the outage of a hub that no other group needs, and for all findings that follow from
+	// that outage.
+	isHubOutage, aboutSpareHub bool
+	// helpSection, if set, replaces the section of docs/troubleshooting.md that the finding's reason refers to.
+	helpSection   string
+	siblingFaults *fsm.SiblingFaults
+	// stalledHops are the link directions on which the messages of a stall wait.
+	stalledHops []hop
 }
 
-// found returns a finding with the impact that its reason has in the table.
-func found(reason slimcppb.Reason, subject Subject, cause string, args ...any) *Finding {
+// newFinding returns a finding with the default impact and blocking flag of its reason.
+func newFinding(reason slimcppb.Reason, subject Subject, cause string, args ...any) *Finding {
 	row := reasons[reason]
-	return &Finding{Reason: reason, Subject: subject, Impact: row.impact, Blocking: row.blocks, Cause: fmt.Sprintf(cause, args...)}
+	return &Finding{Reason: reason, Subject: subject, Impact: row.impact, Blocking: row.blocksConvergence, Cause: fmt.Sprintf(cause, args...)}
 }
 
-func aboutNode(reason slimcppb.Reason, node *fsm.Node, cause string, args ...any) *Finding {
-	return found(reason, ofNode(node.ID), cause, args...).in(node.Group)
+func nodeFinding(reason slimcppb.Reason, node *fsm.Node, cause string, args ...any) *Finding {
+	return newFinding(reason, nodeSubject(node.ID), cause, args...).withGroups(node.Group)
 }
 
-func aboutGroup(reason slimcppb.Reason, group, cause string, args ...any) *Finding {
-	return found(reason, ofGroup(group), cause, args...).in(group)
+func groupFinding(reason slimcppb.Reason, group, cause string, args ...any) *Finding {
+	return newFinding(reason, groupSubject(group), cause, args...).withGroups(group)
 }
 
-func aboutPair(reason slimcppb.Reason, a, b, cause string, args ...any) *Finding {
-	return found(reason, ofLink(a, b), cause, args...).in(a, b)
+func pairFinding(reason slimcppb.Reason, a, b, cause string, args ...any) *Finding {
+	return newFinding(reason, linkSubject(a, b), cause, args...).withGroups(a, b)
 }
 
-func aboutLink(reason slimcppb.Reason, link *fsm.Link, cause string, args ...any) *Finding {
-	return aboutPair(reason, link.SourceGroup, link.DestGroup, cause, args...)
+func linkFinding(reason slimcppb.Reason, link *fsm.Link, cause string, args ...any) *Finding {
+	return pairFinding(reason, link.SourceGroup, link.DestGroup, cause, args...)
 }
 
-func (f *Finding) in(groups ...string) *Finding {
+func (f *Finding) withGroups(groups ...string) *Finding {
 	f.Groups = groups
 	return f
 }
@@ -124,12 +128,13 @@ func (f *Finding) withDetail(detail string, args ...any) *Finding {
 	return f
 }
 
-func (f *Finding) dueTo(subjects ...Subject) *Finding {
+func (f *Finding) withRelated(subjects ...Subject) *Finding {
 	f.Related = append(f.Related, subjects...)
 	return f
 }
 
-// Text returns the finding as one sentence, for readers that have no room for its parts. It is empty for nil.
+// Text returns the finding as one sentence, for output that does not show its parts separately. It
+// returns "" for nil.
 func (f *Finding) Text() string {
 	if f == nil {
 		return ""
@@ -146,13 +151,13 @@ func (f *Finding) Concerns(group string) bool {
 	return group == "" || len(f.Groups) == 0 || slices.Contains(f.Groups, group)
 }
 
-// Proto returns the finding as the API has it.
+// Proto converts the finding to its API message.
 func (f *Finding) Proto() *slimcppb.Finding {
 	row := reasons[f.Reason]
 	message := &slimcppb.Finding{
 		Reason: f.Reason, Subject: f.Subject.proto(), Impact: f.Impact, Groups: f.Groups, Routine: f.Routine,
-		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + cmp.Or(f.section, row.section),
-		SiblingFaults: f.faults.Proto(),
+		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + cmp.Or(f.helpSection, row.helpSection),
+		SiblingFaults: f.siblingFaults.Proto(),
 	}
 	for _, subject := range f.Related {
 		message.Related = append(message.Related, subject.proto())
@@ -160,10 +165,10 @@ func (f *Finding) Proto() *slimcppb.Finding {
 	return message
 }
 
-// Findings is a list without nil.
+// Findings is a list of findings, none of which is nil.
 type Findings []*Finding
 
-// add takes the results of checks, of which most are nil.
+// add appends the results of checks, and skips those that are nil.
 func (all *Findings) add(results ...*Finding) {
 	for _, f := range results {
 		if f != nil {
@@ -195,7 +200,7 @@ func (all Findings) Texts() []string {
 	return texts
 }
 
-// WorstFirst returns the findings by their impact.
+// WorstFirst returns the findings sorted by descending impact.
 func (all Findings) WorstFirst() Findings {
 	return slices.SortedStableFunc(slices.Values(all), func(a, b *Finding) int { return cmp.Compare(b.Impact, a.Impact) })
 }

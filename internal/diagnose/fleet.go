@@ -15,126 +15,134 @@ import (
 type Input struct {
 	View *fsm.View
 	Now  time.Time
-	// Notes are what the replica has to say of itself, and Keys decrypt the groups' secrets.
-	Notes []string
-	Keys  keyring.Keyring
-	// Sidecar returns what a node's sidecar says of itself, or nil. It may be nil.
-	Sidecar func(*fsm.Node) *slimcppb.SidecarReport
-	// Traffic returns what a node's sidecar has counted on the links that it accepts, or nil. It may be nil.
-	Traffic func(*fsm.Node) *slimcppb.TrafficReport
-	// WaitIndex is that of the last report, for a caller who waits.
+	// ReplicaWarnings are the replica's warnings about itself. Keys decrypt the groups' secrets.
+	ReplicaWarnings []string
+	Keys            keyring.Keyring
+	// SidecarReportOf returns the last report of a node's sidecar about itself, or nil. The function
+	// itself may be nil.
+	SidecarReportOf func(*fsm.Node) *slimcppb.SidecarReport
+	// TrafficReportOf returns the traffic that a node's sidecar has counted on the links that it
+	// accepts, or nil. The function itself may be nil.
+	TrafficReportOf func(*fsm.Node) *slimcppb.TrafficReport
+	// WaitIndex is set by a caller that polls until the fleet has converged, to the WaitIndex of its
+	// previous Report. It lets the wait end although names keep changing.
 	WaitIndex uint64
 }
 
-// checker has the checks. It belongs to one goroutine.
+// checker runs the checks on one view, and caches what they share. It is not safe for concurrent use.
 type checker struct {
-	view    *fsm.View
-	now     time.Time
-	keys    keyring.Keyring
-	pairs   *Pairs
-	nodes   map[string]*fsm.Node
-	sidecar func(*fsm.Node) *slimcppb.SidecarReport
-	// recentFrom is the result of firstRecentIndex, once that has been needed.
-	recentFrom uint64
-	layout     layout
-	// hubs, roles and named remember the results of isHub, roleOf and namedTopology.
-	hubs  map[string]bool
-	roles map[string]role
-	named *topology.Graph
-	// stalled is the result of stalls, once that has been needed. It follows from the traffic of input.
-	input   Input
-	stalled Findings
+	view            *fsm.View
+	now             time.Time
+	keys            keyring.Keyring
+	obstacles       *LinkObstacles
+	nodeCache       map[string]*fsm.Node
+	sidecarReportOf func(*fsm.Node) *slimcppb.SidecarReport
+	// cachedRecentIndex caches the result of firstRecentIndex; 0 until it is needed.
+	cachedRecentIndex uint64
+	topoPaths         topologyPaths
+	// These cache the results of isHub, roleOfDownGroup and topologyOfAllGroups.
+	isHubCache             map[string]bool
+	roleCache              map[string]downGroupRole
+	allGroupsTopologyCache *topology.Graph
+	// input supplies the traffic from which checkStalls computes its findings. stallCache caches them.
+	input      Input
+	stallCache Findings
 }
 
 func newChecker(in Input) *checker {
 	c := &checker{
-		view: in.View, now: in.Now, keys: in.Keys, sidecar: in.Sidecar, pairs: NewPairs(in.View),
-		nodes: map[string]*fsm.Node{}, hubs: map[string]bool{}, roles: map[string]role{}, input: in,
+		view: in.View, now: in.Now, keys: in.Keys, sidecarReportOf: in.SidecarReportOf, obstacles: NewLinkObstacles(in.View),
+		nodeCache: map[string]*fsm.Node{}, isHubCache: map[string]bool{}, roleCache: map[string]downGroupRole{}, input: in,
 	}
-	c.layout = c.newLayout()
+	c.topoPaths = c.newTopologyPaths()
 	return c
 }
 
-// node remembers what it has looked up, since a gateway is needed for each of its links and classes of names.
-func (c *checker) node(id string) (*fsm.Node, bool) {
-	node, known := c.nodes[id]
+// cachedNode looks a node up and caches the result, since the checks look up a gateway again for each
+// of its links and each class of names.
+func (c *checker) cachedNode(id string) (*fsm.Node, bool) {
+	node, known := c.nodeCache[id]
 	if !known {
 		node, _ = c.view.Node(id)
-		c.nodes[id] = node
+		c.nodeCache[id] = node
 	}
 	return node, node != nil
 }
 
-// Counts say how much of a fleet is as it should be.
+// Counts has the numbers of a fleet's nodes, links and routes, by state.
 type Counts struct {
-	Nodes, ConnectedNodes, HeldNodes, DepartedNodes uint64
-	Links, AppliedLinks                             uint64
-	// UnlinkedPairs should have a link. WaitingPairs will, once both groups have a node.
-	UnlinkedPairs, WaitingPairs                        uint64
+	Nodes, ConnectedNodes, NodesWithSidecar, DepartedNodes uint64
+	Links, AppliedLinks                                    uint64
+	// UnlinkedPairs counts the pairs of groups that should have a link and have none. PairsAwaitingNode
+	// counts the pairs that get a link once both groups have a node.
+	UnlinkedPairs, PairsAwaitingNode                   uint64
 	Routes, AppliedRoutes, PendingRoutes, FailedRoutes uint64
-	// OverdueNodes are those with routes or removals that are overdue or have failed.
-	OverdueNodes uint64
+	// NodesWithOverdueRoutes counts the nodes with routes or removals that are overdue or have failed.
+	NodesWithOverdueRoutes uint64
 }
 
 // Report is the diagnosis of a fleet.
 type Report struct {
 	Counts
 	Findings Findings
-	// SinglePoints are about the nodes whose loss would separate other groups. Nothing is wrong yet, so
-	// they are apart from the findings.
-	SinglePoints Findings
-	// WaitIndex is for the next Input of a caller who waits.
+	// SinglePointsOfFailure has a finding for each node whose loss would separate other groups. Nothing
+	// is wrong yet, so these are not in Findings.
+	SinglePointsOfFailure Findings
+	// WaitIndex is the log index at which a wait for convergence began. A caller that polls passes it
+	// in its next Input, so that the routes of later names do not prolong the wait.
 	WaitIndex uint64
 }
 
-// Converged reports whether every node holds what it should.
+// Converged reports whether every node has the links and routes that it should, that is, no finding is blocking.
 func (r *Report) Converged() bool {
 	return !slices.ContainsFunc(r.Findings, func(f *Finding) bool { return f.Blocking })
 }
 
-// Busy reports whether only routine work keeps the fleet from being converged.
-func (r *Report) Busy() bool {
+// OnlyRoutineWorkPending reports whether the fleet has not converged, but only because of normal work
+// in progress, such as the routes of new names.
+func (r *Report) OnlyRoutineWorkPending() bool {
 	return !r.Converged() && !slices.ContainsFunc(r.Findings, func(f *Finding) bool { return f.Blocking && !f.Routine })
 }
 
-// Fleet runs every check. It costs the names and links of the fleet, not its routes.
+// Fleet runs every check. Its cost grows with the fleet's names and links, not with its routes.
 func Fleet(in Input) *Report {
 	c := newChecker(in)
-	report := c.faults(in.WaitIndex)
-	report.Findings.add(c.advice(in.Notes)...)
-	report.SinglePoints = c.singlePoints()
+	report := c.checkFaults(in.WaitIndex)
+	report.Findings.add(c.checkWarnings(in.ReplicaWarnings)...)
+	report.SinglePointsOfFailure = c.checkSinglePointsOfFailure()
 	return report
 }
 
-// Faults is Fleet without the advice and the single points of failure, which have no impact and block nothing.
-// It is for readers that ask often.
-func Faults(in Input) *Report { return newChecker(in).faults(in.WaitIndex) }
+// Faults runs the checks of Fleet, except checkWarnings and the search for single points of failure,
+// whose findings put no message at risk and do not block convergence. It is cheaper, for callers that
+// poll often.
+func Faults(in Input) *Report { return newChecker(in).checkFaults(in.WaitIndex) }
 
-func (c *checker) faults(waitIndex uint64) *Report {
+func (c *checker) checkFaults(waitIndex uint64) *Report {
 	r := &Report{}
 	classes := c.view.NameClasses()
-	c.surveyNodes(r)
+	c.checkAndCountNodes(r)
 	for group := range c.view.Groups() {
-		r.Findings.add(c.withRole(c.outage(group)))
+		r.Findings.add(c.addHubLossText(c.checkOutage(group)))
 	}
-	c.surveyPairs(r)
-	c.surveyLinks(r)
-	confirmed := c.surveyBacklogs(r, classes)
+	c.checkAndCountUnlinkedPairs(r)
+	c.checkAndCountLinks(r)
+	confirmed := c.checkAllBacklogs(r, classes)
 	for _, class := range classes {
-		r.Findings.add(c.longPath(class))
+		r.Findings.add(c.checkNameClassPathLength(class))
 	}
-	r.Findings.add(c.spreadServiceFaults()...)
-	r.Findings.add(c.limits(Limits()...)...)
-	r.Findings.add(c.failedTemplate())
-	r.Findings.add(c.stalls()...)
-	r.Findings.add(c.unguardedLinks()...)
-	c.excuseSpares(r.Findings)
-	c.blameDuplicates(r.Findings)
-	c.endWait(r, waitIndex, confirmed)
+	r.Findings.add(c.checkMultiGroupServices()...)
+	r.Findings.add(c.checkLimits(Limits()...)...)
+	r.Findings.add(c.checkTopologyTemplate())
+	r.Findings.add(c.checkStalls()...)
+	r.Findings.add(c.checkUnguardedLinks()...)
+	c.downgradeSpareOutages(r.Findings)
+	c.adviseOnDuplicateIDs(r.Findings)
+	c.setWaitIndex(r, waitIndex, confirmed)
 	return r
 }
 
-func (c *checker) surveyNodes(r *Report) {
+func (c *checker) checkAndCountNodes(r *Report) {
 	for node := range c.view.Nodes() {
 		r.Findings.add(c.nodeFaults(node)...)
 		if node.State == fsm.NodeDeparted {
@@ -146,26 +154,26 @@ func (c *checker) surveyNodes(r *Report) {
 			r.ConnectedNodes++
 		}
 		if node.HasSidecar() {
-			r.HeldNodes++
+			r.NodesWithSidecar++
 		}
 	}
 }
 
-func (c *checker) surveyPairs(r *Report) {
+func (c *checker) checkAndCountUnlinkedPairs(r *Report) {
 	for a, b := range c.view.WantedPairs() {
 		if _, linked := c.view.LinkBetween(a, b); linked {
 			continue
 		}
-		r.Findings.add(c.unlinked(a, b))
+		r.Findings.add(c.unlinkedFinding(a, b))
 		if c.view.Allowed(a, b) {
 			r.UnlinkedPairs++
 		} else {
-			r.WaitingPairs++
+			r.PairsAwaitingNode++
 		}
 	}
 }
 
-func (c *checker) surveyLinks(r *Report) {
+func (c *checker) checkAndCountLinks(r *Report) {
 	for link := range c.view.Links() {
 		r.Findings.add(c.linkFaults(link)...)
 		if link.Live() {
@@ -177,41 +185,41 @@ func (c *checker) surveyLinks(r *Report) {
 	}
 }
 
-// advice returns what looks wrong, or will go wrong, and costs no message now.
-func (c *checker) advice(notes []string) (advice Findings) {
+// checkWarnings returns the findings about what looks wrong or will go wrong, but loses no message now.
+func (c *checker) checkWarnings(notes []string) (advice Findings) {
 	for _, note := range notes {
-		advice.add(found(slimcppb.Reason_REASON_REPLICA_NOTE, Subject{}, "%s", note))
+		advice.add(newFinding(slimcppb.Reason_REASON_REPLICA_NOTE, Subject{}, "%s", note))
 	}
 	for _, lockout := range c.view.Lockouts(c.now) {
-		advice.add(c.lockedOut(lockout))
+		advice.add(c.refusedRegistrationFinding(lockout))
 	}
-	advice.add(c.admission(c.view.Fleet()).findings("")...)
-	advice.add(c.ruleAdvice()...)
-	advice.add(c.refusedTenants()...)
-	advice.add(c.memoryRunsOut())
-	advice.add(c.suspectEndpoints()...)
+	advice.add(c.newAdmissionChecker(c.view.Fleet()).checkGroupCredentials("")...)
+	advice.add(c.checkNameRules()...)
+	advice.add(c.checkRefusedTenants()...)
+	advice.add(c.checkNameMemory())
+	advice.add(c.checkMisleadingEndpoints()...)
 	for node := range c.view.Nodes() {
-		advice.add(undialable(node), c.drained(node), c.cannotWrite(node), c.unreachedReplicas(node))
+		advice.add(checkMalformedEndpoint(node), c.checkDrained(node), c.checkSidecarWrites(node), c.checkUnreachedReplicas(node))
 	}
 	advice.add(CaseMismatches(c.view, c.view.Fleet())...)
-	advice.add(c.outsideSegments()...)
+	advice.add(c.checkGroupsInNoSegment()...)
 	return advice
 }
 
-// Summary returns the findings as people want them while messages are at risk. A group without a
-// connected node comes first, and stands for all that follows from it. Routine work is left out.
+// Summary returns the findings in short form, for people to read while messages are at risk. The outage
+// of a group comes first, and replaces all findings that follow from it. Routine work is left out.
 func (r *Report) Summary() Findings {
 	var first, rest Findings
 	outages := map[string]*Finding{}
 	for _, f := range r.Findings {
 		if isOutage(f) {
 			outage := *f
-			outage.Cause, outage.Blocking = f.incident, !f.ofSpare
+			outage.Cause, outage.Blocking = f.outageSummary, !f.aboutSpareHub
 			first, outages[f.Subject.Name] = append(first, &outage), &outage
 		}
 	}
 	for _, f := range r.Findings {
-		explained := f.Routine || f.secondary
+		explained := f.Routine || f.explainedByOther
 		for _, group := range f.Groups {
 			if outage := outages[group]; outage != nil && reasons[f.Reason].followsOutage {
 				explained, outage.Impact = true, max(outage.Impact, f.Impact)
@@ -224,20 +232,20 @@ func (r *Report) Summary() Findings {
 	return append(first.WorstFirst(), rest.WorstFirst()...)
 }
 
-// Node returns what Fleet says of a node, its links and its group's outage, the worst first. The node
-// need not have a record.
-func Node(in Input, id string) Findings {
+// NodeFindings returns the findings about a node, its links and its group's outage, the worst first. It
+// also works for a node that is not in the state, such as one whose registration was refused.
+func NodeFindings(in Input, id string) Findings {
 	c := newChecker(in)
 	var all Findings
-	if lockout := c.view.Lockouts(c.now).Of(id, ""); lockout != nil { // It may be that of a stranger who has claimed the id.
-		all.add(c.lockedOut(lockout))
+	if lockout := c.view.Lockouts(c.now).Of(id, ""); lockout != nil { // an unauthenticated client may have used this id, so go on to check the node itself
+		all.add(c.refusedRegistrationFinding(lockout))
 	}
 	node, ok := c.view.Node(id)
 	if !ok {
 		return all
 	}
 	if group, ok := c.view.Group(node.Group); ok {
-		all.add(c.withRole(c.outage(group)))
+		all.add(c.addHubLossText(c.checkOutage(group)))
 	}
 	all.add(c.nodeFaults(node)...)
 	for link := range c.view.Links() {
@@ -245,14 +253,14 @@ func Node(in Input, id string) Findings {
 			all.add(c.linkFaults(link)...)
 		}
 	}
-	all.add(c.nodeBacklog(node).Where(func(f *Finding) bool { return !f.Routine && !f.secondary })...)
+	all.add(c.checkNodeBacklog(node).Where(func(f *Finding) bool { return !f.Routine && !f.explainedByOther })...)
 	isOwn := func(f *Finding) bool {
-		return f.Subject == ofNode(id) || f.Subject == ofGroup(node.Group) || slices.Contains(f.Related, ofNode(id))
+		return f.Subject == nodeSubject(id) || f.Subject == groupSubject(node.Group) || slices.Contains(f.Related, nodeSubject(id))
 	}
-	all.add(append(c.limits(Limits()...), c.suspectEndpoints()...).Where(isOwn)...)
-	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node), c.cannotWrite(node), c.unreachedReplicas(node))
-	all.add(slices.Concat(c.stalls(), c.unguardedLinks(), c.refusedTenants(), c.outsideSegments()).Where(func(f *Finding) bool { return f.Concerns(node.Group) })...)
-	c.excuseSpares(all)
-	c.blameDuplicates(all)
+	all.add(append(c.checkLimits(Limits()...), c.checkMisleadingEndpoints()...).Where(isOwn)...)
+	all.add(checkMalformedEndpoint(node), c.newAdmissionChecker(c.view.Fleet()).checkCredentials(node), c.checkDrained(node), c.checkSidecarWrites(node), c.checkUnreachedReplicas(node))
+	all.add(slices.Concat(c.checkStalls(), c.checkUnguardedLinks(), c.checkRefusedTenants(), c.checkGroupsInNoSegment()).Where(func(f *Finding) bool { return f.Concerns(node.Group) })...)
+	c.downgradeSpareOutages(all)
+	c.adviseOnDuplicateIDs(all)
 	return all.WorstFirst()
 }

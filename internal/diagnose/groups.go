@@ -16,15 +16,15 @@ func isOutage(f *Finding) bool {
 	return f.Reason == slimcppb.Reason_REASON_GROUP_DISCONNECTED && f.Subject.Kind == slimcppb.SubjectKind_SUBJECT_KIND_GROUP
 }
 
-// outage finds a group without a connected node, unless all its nodes are leaving. It says since when,
-// and what that takes away.
-func (c *checker) outage(group *fsm.Group) *Finding {
+// checkOutage finds a group without a connected node, unless all its nodes are leaving. The finding has
+// the time when the outage began, and the number of nodes, links and names affected.
+func (c *checker) checkOutage(group *fsm.Group) *Finding {
 	stays := func(node *fsm.Node) bool { return node.State != fsm.NodeLeaving }
 	if group.Name == "" || group.Connected > 0 || !c.view.AnyMember(group.Name, stays) {
 		return nil
 	}
 	var since time.Time
-	var held *fsm.Node
+	var withSidecar *fsm.Node
 	names := 0
 	for id := range c.view.Members(group.Name) {
 		node, _ := c.view.Node(id)
@@ -32,60 +32,63 @@ func (c *checker) outage(group *fsm.Group) *Finding {
 			since = node.LastSession.At
 		}
 		if node.HasSidecar() {
-			held = node
+			withSidecar = node
 		}
 		names += int(node.LastNames.Count)
 		for range c.view.NamesOf(id) {
 			names++
 		}
 	}
-	counts := fmt.Sprintf("%s, %s, %s", plural(group.Nodes, "node"), plural(c.pairs.wantedOf(group.Name), "link"), plural(names, "name"))
-	f := aboutGroup(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group.Name, "group %s has no connected node", group.Name)
-	f.incident = fmt.Sprintf("group %s is down: %s; no node has been connected since %s", group.Name, counts, c.at(since))
-	if c.view.AnyMember(group.Name, c.mayStillWork) {
+	counts := fmt.Sprintf("%s, %s, %s", plural(group.Nodes, "node"), plural(c.obstacles.wantedLinkCount(group.Name), "link"), plural(names, "name"))
+	f := groupFinding(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group.Name, "group %s has no connected node", group.Name)
+	f.outageSummary = fmt.Sprintf("group %s is down: %s; no node has been connected since %s", group.Name, counts, c.formatTime(since))
+	if c.view.AnyMember(group.Name, c.mayHaveKeptLinks) {
 		f.Impact = Unknown
 	}
-	if held != nil {
-		f.incident = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.at(since), c.outlookOfHeld(held))
-		f.withRemedy(mendSidecar, held.ID).withDetail("it has %s", counts)
+	if withSidecar != nil {
+		f.outageSummary = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.formatTime(since), c.describeCutOff(withSidecar))
+		f.withRemedy(cutOffRemedy, withSidecar.ID).withDetail("it has %s", counts)
 	}
 	return f
 }
 
-// mayStillWork reports whether a node without a stream may have kept its links.
-func (c *checker) mayStillWork(node *fsm.Node) bool {
+// mayHaveKeptLinks reports whether a node without a stream may have kept its links.
+func (c *checker) mayHaveKeptLinks(node *fsm.Node) bool {
 	ended := !node.HasSidecar() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED
 	return node.State == fsm.NodePresent && !ended && !c.hasLinkDown(node)
 }
 
-// unlinked says why two groups that the topology links have no link. While one of them has no
-// present node that blocks nothing, since there is nobody to link.
-func (c *checker) unlinked(a, b string) *Finding {
-	reason, text := c.pairs.Obstacle(a, b)
-	f := aboutPair(reason, a, b, "groups %s and %s are not linked", a, b)
+// unlinkedFinding returns the finding for two groups that the topology links but that have no link. It
+// does not block convergence while one group has no node, or only nodes that have departed or are
+// leaving, since there is nothing to link.
+func (c *checker) unlinkedFinding(a, b string) *Finding {
+	reason, text := c.obstacles.Obstacle(a, b)
+	f := pairFinding(reason, a, b, "groups %s and %s are not linked", a, b)
 	f.Blocking = c.view.Allowed(a, b)
 	if text != "" {
 		f.Cause += ": " + text
 	}
-	// An outage has a finding of its own, and a link without an obstacle is about to be made.
+	// The missing link has no impact of its own if a group is down (that has its own finding), if
+	// nothing prevents the link (it is about to be made), or if messages go around it.
 	if reason == slimcppb.Reason_REASON_GROUP_DISCONNECTED || text == "" || c.hasDetour(a, b) {
 		f.Impact = None
 	}
 	return f
 }
 
-// failedTemplate finds a template that is not rendered for the present groups, so that new ones get no links.
-func (c *checker) failedTemplate() *Finding {
+// checkTopologyTemplate finds a topology template that fails to render for the present groups, so that new
+// groups get no links.
+func (c *checker) checkTopologyTemplate() *Finding {
 	problem := c.view.Rendered().GetError()
 	if problem == "" {
 		return nil
 	}
-	return found(slimcppb.Reason_REASON_TEMPLATE_FAILED, Subject{},
+	return newFinding(slimcppb.Reason_REASON_TEMPLATE_FAILED, Subject{},
 		"the topology is the last good one, since its template fails for the groups that there are: %s", problem)
 }
 
-// namesIn returns the groups of some segments as they are written, with wildcards and repetitions.
-func namesIn(segments []*slimcppb.Segment) (names []string) {
+// groupsInSegments returns the group names in segments as they are written, with wildcards and repetitions.
+func groupsInSegments(segments []*slimcppb.Segment) (names []string) {
 	for _, segment := range segments {
 		for _, adjacency := range segment.GetLinks() {
 			names = append(append(names, adjacency.GetGroup()), adjacency.GetNeighbors()...)
@@ -94,20 +97,20 @@ func namesIn(segments []*slimcppb.Segment) (names []string) {
 	return names
 }
 
-// outsideSegments warns of each connected group that the topology leaves out. A group that it names, and whose
-// neighbours have yet to join, gets no warning. Neither does any group of a cluster that has no topology yet.
-// A name that differs only by case has a finding of its own.
-func (c *checker) outsideSegments() (all Findings) {
+// checkGroupsInNoSegment warns of each connected group that the topology leaves out. There is no warning
+// for a group that the topology names and whose neighbours have yet to join, nor in a cluster that has
+// no topology yet. A name that differs only by case has a finding of its own.
+func (c *checker) checkGroupsInNoSegment() (all Findings) {
 	named := sync.OnceValue(c.namedInTopology)
 	for group := range c.view.Groups() {
-		if group.Name == "" || group.Connected == 0 || c.pairs.wantedOf(group.Name) > 0 {
+		if group.Name == "" || group.Connected == 0 || c.obstacles.wantedLinkCount(group.Name) > 0 {
 			continue
 		}
 		covers := func(name string) bool {
 			return strings.EqualFold(name, group.Name) || name == topology.Wildcard || name == topology.GroupPlaceholder
 		}
 		if len(named()) > 0 && !slices.ContainsFunc(named(), covers) {
-			f := aboutGroup(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, group.Name, "group %s is in no segment, so it has no link and reaches no other group", group.Name)
+			f := groupFinding(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, group.Name, "group %s is in no segment, so it has no link and reaches no other group", group.Name)
 			all.add(f.withRemedy("add the group to a segment of the topology"))
 		}
 	}
@@ -116,7 +119,7 @@ func (c *checker) outsideSegments() (all Findings) {
 
 func (c *checker) namedInTopology() (names []string) {
 	if c.view.ConfigManaged() {
-		return namesIn(slices.Concat(c.view.Fleet().GetTopology().GetSegments(), c.view.Rendered().GetSegments()))
+		return groupsInSegments(slices.Concat(c.view.Fleet().GetTopology().GetSegments(), c.view.Rendered().GetSegments()))
 	}
 	for _, segment := range c.view.Segments() {
 		for _, edge := range segment.Edges {
@@ -126,10 +129,10 @@ func (c *checker) namedInTopology() (names []string) {
 	return names
 }
 
-// CaseMismatches finds the groups of a fleet configuration that have no node, while a group has one whose
-// name differs only by case.
+// CaseMismatches finds each group that a fleet configuration names and that has no node, while a group
+// whose name differs only by case has a node.
 func CaseMismatches(view *fsm.View, config *slimcppb.FleetConfig) (mismatches Findings) {
-	names := namesIn(config.GetTopology().GetSegments())
+	names := groupsInSegments(config.GetTopology().GetSegments())
 	for _, secret := range config.GetSecrets() {
 		names = append(names, secret.GetGroup())
 	}
@@ -137,10 +140,10 @@ func CaseMismatches(view *fsm.View, config *slimcppb.FleetConfig) (mismatches Fi
 		names = append(names, own.GetGroup())
 	}
 	slices.Sort(names)
-	pairs := NewPairs(view)
+	pairs := NewLinkObstacles(view)
 	for _, name := range slices.Compact(names) {
-		if other, ok := pairs.OtherCase(name); ok {
-			mismatches.add(found(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, ofGroup(other),
+		if other, ok := pairs.GroupDifferingByCase(name); ok {
+			mismatches.add(newFinding(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, groupSubject(other),
 				"the configuration names group %s, which has no node; group %s has: the names differ only by case", name, other))
 		}
 	}

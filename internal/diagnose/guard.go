@@ -14,20 +14,22 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// This file tells what the guard refuses, and which links it does not read (protocol G5).
+// isGuardEnforced reports whether the guard is configured and refuses messages, instead of only
+// reporting them. The checks of this file find what the guard refuses, and which links it does not
+// inspect (protocol G5).
 
 func (c *checker) isGuardEnforced() bool { return c.view.Guard() != nil && !c.view.Guard().GetReport() }
 
-// Refusals returns what the sidecars of the trusted groups have counted, each with its node.
-func (in Input) Refusals() iter.Seq2[*fsm.Node, *slimcppb.GuardRefusals] {
+// GuardRefusals yields the guard's refusal counters from the sidecars of the trusted groups, each with its node.
+func (in Input) GuardRefusals() iter.Seq2[*fsm.Node, *slimcppb.GuardRefusals] {
 	return func(yield func(*fsm.Node, *slimcppb.GuardRefusals) bool) {
-		if in.Traffic == nil {
+		if in.TrafficReportOf == nil {
 			return
 		}
 		for _, group := range slices.Compact(slices.Sorted(slices.Values(in.View.Guard().GetTrusted()))) {
 			for id := range in.View.ConnectedMembers(group) {
 				node, _ := in.View.Node(id)
-				for _, refusals := range in.Traffic(node).GetRefusals() {
+				for _, refusals := range in.TrafficReportOf(node).GetRefusals() {
 					if !yield(node, refusals) {
 						return
 					}
@@ -37,7 +39,7 @@ func (in Input) Refusals() iter.Seq2[*fsm.Node, *slimcppb.GuardRefusals] {
 	}
 }
 
-// refusalWords say what was refused, and why.
+// refusalWords maps each reason of the guard to the words for what was refused, and why.
 var refusalWords = map[slimcppb.GuardReason]struct{ noun, why string }{
 	slimcppb.GuardReason_GUARD_REASON_SEGMENT:      {"message", "no group of its segments may announce the destination"},
 	slimcppb.GuardReason_GUARD_REASON_EXPORT:       {"message", "the destination is not exported to it"},
@@ -51,11 +53,12 @@ var refusalWords = map[slimcppb.GuardReason]struct{ noun, why string }{
 	slimcppb.GuardReason_GUARD_REASON_UNREADABLE:   {"connection", "the sidecar cannot parse the bytes"},
 }
 
-// refusedTenants has one finding for each tenant and reason, over all hubs. None has an impact, or a tenant
-// could page the operators.
-func (c *checker) refusedTenants() (all Findings) {
+// checkRefusedTenants returns one finding for each tenant and each reason for which the guard has
+// refused its traffic, summed over all hubs. These findings have no impact, or a tenant could set off
+// the operators' pagers.
+func (c *checker) checkRefusedTenants() (all Findings) {
 	var counters []*slimcppb.GuardRefusals
-	for _, refusals := range c.input.Refusals() {
+	for _, refusals := range c.input.GuardRefusals() {
 		counters = append(counters, refusals)
 	}
 	slices.SortStableFunc(counters, note.CompareRefusals)
@@ -65,13 +68,13 @@ func (c *checker) refusedTenants() (all Findings) {
 			sum.Count += counters[0].GetCount()
 			sum.Example = cmp.Or(sum.GetExample(), counters[0].GetExample())
 		}
-		all.add(refusedTenant(sum))
+		all.add(tenantRefusalFinding(sum))
 	}
 	return all
 }
 
-// refusedTenant returns nil if the refusals have ceased.
-func refusedTenant(r *slimcppb.GuardRefusals) *Finding {
+// tenantRefusalFinding returns the finding for a tenant's summed refusals, or nil if they have ceased.
+func tenantRefusalFinding(r *slimcppb.GuardRefusals) *Finding {
 	if r.GetExample() == "" {
 		return nil
 	}
@@ -79,44 +82,46 @@ func refusedTenant(r *slimcppb.GuardRefusals) *Finding {
 	if r.GetEnforced() {
 		verb = "has refused"
 	}
-	return aboutGroup(slimcppb.Reason_REASON_TENANT_REFUSED, r.GetTenant(), "the guard %s %s of tenant %s, since %s (for example %s)",
+	return groupFinding(slimcppb.Reason_REASON_TENANT_REFUSED, r.GetTenant(), "the guard %s %s of tenant %s, since %s (for example %s)",
 		verb, plural(int(r.GetCount()), cmp.Or(words.noun, "message")), r.GetTenant(), cmp.Or(words.why, "a newer sidecar says so"), r.GetExample())
 }
 
-// unguardedLinks finds the links between a tenant and a trusted group that no sidecar reads.
-func (c *checker) unguardedLinks() (all Findings) {
+// checkUnguardedLinks finds the links between a tenant and a trusted group that no sidecar inspects.
+func (c *checker) checkUnguardedLinks() (all Findings) {
 	trusted := c.view.Guard().GetTrusted()
 	if len(trusted) == 0 {
 		return nil
 	}
-	// A tenant can dial any node of a hub, whichever holds its link now.
+	// gaps maps each trusted group to the reason why one of its dialable nodes has no guard, or to "".
+	// A tenant can dial any node of a hub, not only its current gateway.
 	gaps := map[string]string{}
 	for _, group := range trusted {
 		for id := range c.view.ConnectedMembers(group) {
 			node, _ := c.view.Node(id)
 			if _, dialable := node.ExternalDetail(); dialable {
-				gaps[group] = cmp.Or(gaps[group], c.cannotGuard(id))
+				gaps[group] = cmp.Or(gaps[group], c.whyUnguarded(id))
 			}
 		}
 	}
-	all.add(c.nobodyTrusted(trusted))
-	all.add(c.untrustedHubs(trusted)...)
+	all.add(c.checkNoTrustedNode(trusted))
+	all.add(c.checkUntrustedHubs(trusted)...)
 	for link := range c.view.Links() {
 		fromTrusted := slices.Contains(trusted, link.SourceGroup)
 		if link.Status != fsm.LinkApplied || fromTrusted == slices.Contains(trusted, link.DestGroup) {
 			continue
 		}
 		if fromTrusted {
-			all.add(c.unguarded(link, link.DestGroup, "the hub has dialled the tenant").withRemedy("the link turns by itself under guard.mode: enforce"))
-		} else if why := cmp.Or(c.cannotGuard(link.DestNode), gaps[link.DestGroup]); why != "" {
-			all.add(c.unguarded(link, link.SourceGroup, why))
+			all.add(c.unguardedFinding(link, link.DestGroup, "the hub has dialled the tenant").withRemedy("the link turns by itself under guard.mode: enforce"))
+		} else if why := cmp.Or(c.whyUnguarded(link.DestNode), gaps[link.DestGroup]); why != "" {
+			all.add(c.unguardedFinding(link, link.SourceGroup, why))
 		}
 	}
 	return all
 }
 
-// nobodyTrusted finds tenants that are connected while no trusted group has a node on record.
-func (c *checker) nobodyTrusted(trusted []string) *Finding {
+// checkNoTrustedNode returns a finding if groups are connected while none of the groups in
+// guard.trusted has a node, so that nothing is guarded.
+func (c *checker) checkNoTrustedNode(trusted []string) *Finding {
 	if !c.view.TrustsNobody() {
 		return nil
 	}
@@ -129,8 +134,8 @@ func (c *checker) nobodyTrusted(trusted []string) *Finding {
 	if len(connected) == 0 {
 		return nil
 	}
-	written, meant := c.nearestToTrusted(atMost(trusted, maxNamed), connected)
-	f := aboutGroup(slimcppb.Reason_REASON_LINK_UNGUARDED, meant,
+	written, meant := c.guessMisspeltTrustedGroup(atMost(trusted, maxListed), connected)
+	f := groupFinding(slimcppb.Reason_REASON_LINK_UNGUARDED, meant,
 		"no group in guard.trusted has a node, so nothing is guarded: it names %.100q, and the nearest group is %s", written, meant)
 	if !c.isGuardEnforced() {
 		f.Impact = None
@@ -138,9 +143,10 @@ func (c *checker) nobodyTrusted(trusted []string) *Finding {
 	return f.withRemedy("correct guard.trusted, which needs a comma between its groups, or let the hubs join")
 }
 
-// nearestToTrusted returns a trusted name, and the group that it probably means. A name may be several, if a comma
-// is missing. If no spelling is near, a hub is the best guess.
-func (c *checker) nearestToTrusted(trusted, groups []string) (written, meant string) {
+// guessMisspeltTrustedGroup returns an entry of guard.trusted, and the group that it probably means. An entry
+// may contain several names, if a comma is missing. If no group is spelt similarly, a hub is the best
+// guess.
+func (c *checker) guessMisspeltTrustedGroup(trusted, groups []string) (written, meant string) {
 	for _, name := range trusted {
 		for word := range strings.FieldsFuncSeq(name, func(r rune) bool { return strings.ContainsRune(" ,;", r) }) {
 			if match := nearest.Match(word, slices.Values(groups)); match != "" {
@@ -148,13 +154,14 @@ func (c *checker) nearestToTrusted(trusted, groups []string) (written, meant str
 			}
 		}
 	}
-	return trusted[0], groups[max(slices.IndexFunc(groups, c.hasEndpoint), 0)]
+	return trusted[0], groups[max(slices.IndexFunc(groups, c.hasExternalEndpoint), 0)]
 }
 
-// untrustedHubs warns of each tenant that several others dial, since it may be a hub that the file has left out.
-// One dialler is enough if a trusted name without a node is spelt nearly like it.
-func (c *checker) untrustedHubs(trusted []string) (all Findings) {
-	absent := slices.DeleteFunc(slices.Clone(atMost(trusted, maxNamed)), func(name string) bool { _, known := c.view.Group(name); return known })
+// checkUntrustedHubs warns of each tenant that several other tenants dial, since it may be a hub that
+// is missing from guard.trusted. It warns at the first dialler if guard.trusted seems to misspell that
+// tenant: it has a similar name, of a group without a node.
+func (c *checker) checkUntrustedHubs(trusted []string) (all Findings) {
+	absent := slices.DeleteFunc(slices.Clone(atMost(trusted, maxListed)), func(name string) bool { _, known := c.view.Group(name); return known })
 	dialled := map[string]int{}
 	for link := range c.view.Links() {
 		if link.Status != fsm.LinkApplied || slices.Contains(trusted, link.SourceGroup) || slices.Contains(trusted, link.DestGroup) {
@@ -163,7 +170,7 @@ func (c *checker) untrustedHubs(trusted []string) (all Findings) {
 		dialled[link.DestGroup]++
 	}
 	for _, group := range slices.Sorted(maps.Keys(dialled)) {
-		f := aboutGroup(slimcppb.Reason_REASON_LINK_UNGUARDED, group, "several tenants dial group %s, which is not trusted and guards nothing", group)
+		f := groupFinding(slimcppb.Reason_REASON_LINK_UNGUARDED, group, "several tenants dial group %s, which is not trusted and guards nothing", group)
 		if misspelt := nearest.Match(group, slices.Values(absent)); misspelt != "" {
 			f.Cause = fmt.Sprintf("group %s is not trusted and guards nothing; guard.trusted names %.100q, which has no node", group, misspelt)
 		} else if dialled[group] < 2 {
@@ -174,38 +181,39 @@ func (c *checker) untrustedHubs(trusted []string) (all Findings) {
 	return all
 }
 
-func (c *checker) unguarded(link *fsm.Link, tenant, why string) *Finding {
-	f := aboutLink(slimcppb.Reason_REASON_LINK_UNGUARDED, link, "nobody guards the link of tenant %s with group %s: %s", tenant, link.PeerGroup(tenant), why)
+func (c *checker) unguardedFinding(link *fsm.Link, tenant, why string) *Finding {
+	f := linkFinding(slimcppb.Reason_REASON_LINK_UNGUARDED, link, "nobody guards the link of tenant %s with group %s: %s", tenant, link.PeerGroup(tenant), why)
 	if !c.isGuardEnforced() {
 		f.Impact = None
 	}
 	return f
 }
 
-// cannotGuard says why the links that a node has accepted are not read. It is empty if they are, or if
-// this replica has not heard from the node's sidecar.
-func (c *checker) cannotGuard(id string) string {
-	node, ok := c.node(id)
+// whyUnguarded returns why no guard inspects the links that a node accepts. It returns "" if a guard
+// does, or if this replica has no report from the node's sidecar.
+func (c *checker) whyUnguarded(id string) string {
+	node, ok := c.cachedNode(id)
 	if !ok {
 		return ""
 	}
 	if detail, _ := node.ExternalDetail(); !detail.MTLS {
 		return "node " + id + " accepts links itself, and not through a sidecar"
 	}
-	if c.sidecar != nil {
-		if report := c.sidecar(node); report != nil && !report.GetGuards() {
+	if c.sidecarReportOf != nil {
+		if report := c.sidecarReportOf(node); report != nil && !report.GetGuards() {
 			return "the sidecar of node " + id + " is older than 0.6.0"
 		}
 	}
 	return ""
 }
 
-// tenantBetween returns a tenant through which alone the topology joins two groups, or "".
-func (c *checker) tenantBetween(from, to string) string {
+// blockingTenantBetween returns a tenant on the path between two groups, if the guard separates them
+// because it lets no tenant relay their messages. Otherwise it returns "".
+func (c *checker) blockingTenantBetween(from, to string) string {
 	if !c.isGuardEnforced() {
 		return ""
 	}
-	graph := c.layout.graph()
+	graph := c.topoPaths.graph()
 	if graph.Reaches(from, to) {
 		return ""
 	}

@@ -9,9 +9,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
-// This file says why something that was asked for is not there, and what may have been meant.
+// This file has hints for errors: why a requested group or name does not exist, and what may have been meant.
 
-// EvictionHint is what to add about a group that has no node because it is evicted.
+// EvictionHint returns the text to append to a message about a group that has no node because it is
+// evicted, or "" if it is not evicted.
 func EvictionHint(view *fsm.View, group string) string {
 	switch eviction, evicted := view.Eviction(group, ""); {
 	case !evicted:
@@ -22,18 +23,20 @@ func EvictionHint(view *fsm.View, group string) string {
 	return `: it is evicted until "slim-cp group allow"`
 }
 
-// GroupHint names a group that is spelt nearly like one that is not found; empty if there is none.
+// GroupHint returns "; did you mean X?" for a group that was not found, if a known group X is spelt
+// similarly, and otherwise "".
 func GroupHint(view *fsm.View, group string) string {
 	return nearest.Hint(group, nearest.Names(view.Groups(), func(group *fsm.Group) string { return group.Name }))
 }
 
-// NameHint is GroupHint for a name, or the beginning of one.
+// NameHint returns "; did you mean X?" for a name, or the leading components of a name, that was not
+// found, if an announced name is spelt similarly, and otherwise "".
 func NameHint(view *fsm.View, text string) string {
-	return nearest.Hint(strings.TrimSuffix(text, "/"), namesLike(view, text))
+	return nearest.Hint(strings.TrimSuffix(text, "/"), namePrefixesLike(view, text))
 }
 
-// namesLike yields the announced names with as many parts as a text has.
-func namesLike(view *fsm.View, text string) iter.Seq[string] {
+// namePrefixesLike yields the announced names, cut to as many components as text has.
+func namePrefixesLike(view *fsm.View, text string) iter.Seq[string] {
 	count := strings.Count(strings.TrimSuffix(text, "/"), "/") + 1
 	return nearest.Names(view.Names(), func(record *fsm.NameRecord) string {
 		if name := record.Name; count <= 3 {
@@ -43,8 +46,8 @@ func namesLike(view *fsm.View, text string) iter.Seq[string] {
 	})
 }
 
-// NamedGroup reports whether the topology or a secret names a group.
-func NamedGroup(view *fsm.View, group string) bool {
+// IsGroupConfigured reports whether the topology or a secret names a group.
+func IsGroupConfigured(view *fsm.View, group string) bool {
 	return InTopology(view, group) || slices.Contains(view.SecretGroups(), group)
 }
 

@@ -11,16 +11,17 @@ import (
 const (
 	// maxPathNodes is how many nodes a message passes before its time to live runs out.
 	maxPathNodes = 6
-	// maxGoals bounds how many groups of one channel are checked for paths that are too long.
-	maxGoals = 4
+	// maxCheckedDestinations bounds how many groups of one channel are checked for paths that are too long.
+	maxCheckedDestinations = 4
 )
 
-// longPath finds one path of a class of names that is too long.
-func (c *checker) longPath(class *fsm.NameClass) *Finding {
+// checkNameClassPathLength returns a finding for the first path with too many nodes, among the paths
+// that a class of names shares.
+func (c *checker) checkNameClassPathLength(class *fsm.NameClass) *Finding {
 	forest := c.view.Paths(class.Class)
-	for _, goal := range atMost(class.Groups, maxGoals) {
+	for _, goal := range atMost(class.Groups, maxCheckedDestinations) {
 		for group := range c.view.Groups() {
-			if f := c.tooLong("messages", forest.Path(group.Name, goal), class.Records); f != nil {
+			if f := c.checkPathLength("messages", forest.Path(group.Name, goal), class.Records); f != nil {
 				return f
 			}
 		}
@@ -28,27 +29,28 @@ func (c *checker) longPath(class *fsm.NameClass) *Finding {
 	return nil
 }
 
-// longSession finds a way on which the first message of a session passes too many nodes. That message
-// goes on from instance to instance, so its way can be longer than the path to any one of them.
-func (c *checker) longSession(w *serviceWalk, way []string) *Finding {
-	f := c.tooLong("first messages of sessions", way, w.hosts[way[len(way)-1]])
-	if len(w.classes) < 2 || w.circles || f == nil {
+// checkFirstMessagePathLength returns a finding if the first message of a session would pass too many
+// nodes on a path. That message has no instance id, and may be forwarded past one instance to the next,
+// so its path can be longer than the path to any one instance.
+func (c *checker) checkFirstMessagePathLength(w *serviceWalk, path []string) *Finding {
+	f := c.checkPathLength("first messages of sessions", path, w.instancesByGroup[path[len(path)-1]])
+	if len(w.oneNamePerClass) < 2 || w.hasLoop || f == nil {
 		return nil
 	}
-	f.Subject = ofService(fsm.ServiceOf(w.classes[0].Name))
+	f.Subject = serviceSubject(fsm.ServiceOf(w.oneNamePerClass[0].Name))
 	f.Remedy += ", or use prefer: nearest"
 	return f
 }
 
-// tooLong finds that messages over a path of groups would pass too many nodes on their way to one of
-// some names. Its subject is the group that they do not reach.
-func (c *checker) tooLong(messages string, path []string, records []*fsm.NameRecord) *Finding {
-	if 2*len(path) <= maxPathNodes { // A group takes two nodes at most.
+// checkPathLength returns a finding if messages over a path of groups would pass too many nodes before
+// they reach one of the names in records. The finding's subject is the group that they do not reach.
+func (c *checker) checkPathLength(messages string, path []string, records []*fsm.NameRecord) *Finding {
+	if 2*len(path) <= maxPathNodes { // A message passes at most two nodes in each group.
 		return nil
 	}
-	count, first, record := c.nodesOn(path, records)
+	count, first, record := c.countPathNodes(path, records)
 	if count == 0 {
-		return nil // The link is the trouble.
+		return nil // A link of the path is missing or lacks an end, which is a different fault.
 	}
 	from := "group " + path[0]
 	if group, ok := c.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
@@ -57,13 +59,14 @@ func (c *checker) tooLong(messages string, path []string, records []*fsm.NameRec
 	if count <= maxPathNodes {
 		return nil
 	}
-	return aboutGroup(slimcppb.Reason_REASON_PATH_TOO_LONG, path[len(path)-1], "%s from %s to %v would pass %d nodes (%s), and a message passes %d at most",
-		messages, from, record.Name, count, strings.Join(path, " → "), maxPathNodes).in(path...).withRemedy("link the groups more directly")
+	return groupFinding(slimcppb.Reason_REASON_PATH_TOO_LONG, path[len(path)-1], "%s from %s to %v would pass %d nodes (%s), and a message passes %d at most",
+		messages, from, record.Name, count, strings.Join(path, " → "), maxPathNodes).withGroups(path...).withRemedy("link the groups more directly")
 }
 
-// nodesOn counts the nodes that a message passes from the first gateway of a path to the farthest
-// of some names, and returns that gateway and that name. The count is 0 if a link lacks an end.
-func (c *checker) nodesOn(path []string, records []*fsm.NameRecord) (count int, first string, farthest *fsm.NameRecord) {
+// countPathNodes counts the nodes that a message passes from the first gateway of a path to the
+// farthest of the names in records, and returns that gateway and that name. The count is 0 if a link is
+// missing, or no node has claimed its accepting end.
+func (c *checker) countPathNodes(path []string, records []*fsm.NameRecord) (count int, first string, farthest *fsm.NameRecord) {
 	var nodes []string
 	for i := range len(path) - 1 {
 		link, ok := c.view.LinkBetween(path[i], path[i+1])

@@ -12,11 +12,13 @@ import (
 )
 
 const (
-	moreMemory = "raise the memory limit of all replicas"
-	// memoryWarning is the share of the names that fit into memory at which status warns.
-	memoryWarning = 0.8
-	// waitingRisk is how long a node that a limit has held back counts as waiting. It may have been stopped since.
-	waitingRisk = 15 * time.Minute
+	memoryRemedy = "raise the memory limit of all replicas"
+	// memoryWarningShare is the threshold at which status warns, as a share of the number of names that
+	// fit into memory.
+	memoryWarningShare = 0.8
+	// waitingRiskPeriod is how long a node counts as waiting after a limit has delayed its
+	// registration. It is bounded because the node may have been stopped since.
+	waitingRiskPeriod = 15 * time.Minute
 )
 
 // Limits returns the limits of a fleet in the order in which they are reported.
@@ -27,11 +29,11 @@ func Limits() []fsm.Limit {
 	}
 }
 
-// LimitsReached says who has reached which limit. It costs a pass over the nodes, and one over the
-// names that have filled a limit.
+// LimitsReached returns, for each limit, the findings about the fleet, groups or nodes that have
+// reached it. It costs a pass over the nodes, and a pass over the names that have filled a limit.
 func LimitsReached(in Input) map[fsm.Limit]Findings { return newChecker(in).limitsReached() }
 
-func (c *checker) limits(wanted ...fsm.Limit) (all Findings) {
+func (c *checker) checkLimits(wanted ...fsm.Limit) (all Findings) {
 	reached := c.limitsReached()
 	for _, limit := range wanted {
 		all.add(reached[limit]...)
@@ -42,82 +44,83 @@ func (c *checker) limits(wanted ...fsm.Limit) (all Findings) {
 func (c *checker) limitsReached() map[fsm.Limit]Findings {
 	reached := map[fsm.Limit]Findings{}
 	add := func(limit fsm.Limit, subject Subject, who, effect string) *Finding {
-		f := found(slimcppb.Reason_REASON_LIMIT_REACHED, subject, "%s has reached limits.%s (%d): %s", who, limit, c.view.Max(limit), effect)
+		f := newFinding(slimcppb.Reason_REASON_LIMIT_REACHED, subject, "%s has reached limits.%s (%d): %s", who, limit, c.view.Max(limit), effect)
 		reached[limit] = append(reached[limit], f)
 		return f
 	}
 	if c.view.GroupsFull() {
-		c.rateAdmissionLimit(fsm.LimitGroups, add(fsm.LimitGroups, Subject{}, "the fleet", "nodes of further groups wait"))
+		c.setNodeLimitImpact(fsm.LimitGroups, add(fsm.LimitGroups, Subject{}, "the fleet", "nodes of further groups wait"))
 	}
 	if c.view.LinksFull() { // Each pair that lacks its link has a finding of its own.
 		add(fsm.LimitLinks, Subject{}, "the fleet", "further pairs of groups get no link").withImpact(None)
 	}
 	for group := range c.view.Groups() {
 		if group.Present >= c.view.Max(fsm.LimitSessionsPerGroup) {
-			f := add(fsm.LimitSessionsPerGroup, ofGroup(group.Name), "group "+group.Name, "further nodes wait")
-			c.rateAdmissionLimit(fsm.LimitSessionsPerGroup, f.in(group.Name))
+			f := add(fsm.LimitSessionsPerGroup, groupSubject(group.Name), "group "+group.Name, "further nodes wait")
+			c.setNodeLimitImpact(fsm.LimitSessionsPerGroup, f.withGroups(group.Name))
 		}
 	}
 	const noRoutes = "its further names get no routes"
 	fullGroups := map[string]bool{}
 	for node := range c.view.Nodes() {
 		if len(node.Sessions) >= c.view.Max(fsm.LimitSessionsPerNode) {
-			add(fsm.LimitSessionsPerNode, ofNode(node.ID), "node "+node.ID, "further streams with its id wait").in(node.Group).withImpact(None)
+			add(fsm.LimitSessionsPerNode, nodeSubject(node.ID), "node "+node.ID, "further streams with its id wait").withGroups(node.Group).withImpact(None)
 		}
 		switch _, limit := c.view.NameRoom(node, 1); {
 		case limit == fsm.LimitNamesPerNode:
-			c.rateNameLimit(add(limit, ofNode(node.ID), "node "+node.ID, noRoutes), slices.Values([]string{node.ID}))
+			c.addLargestAnnouncer(add(limit, nodeSubject(node.ID), "node "+node.ID, noRoutes), slices.Values([]string{node.ID}))
 		case limit == fsm.LimitNamesPerGroup && !fullGroups[node.Group]:
 			fullGroups[node.Group] = true
-			c.rateNameLimit(add(limit, ofGroup(node.Group), "group "+node.Group, noRoutes), c.view.Members(node.Group))
+			c.addLargestAnnouncer(add(limit, groupSubject(node.Group), "group "+node.Group, noRoutes), c.view.Members(node.Group))
 		}
 	}
 	if limit, names := c.view.NameLimit(); limit != nil && uint64(names) >= max(limit.GetCapacity(), limit.GetAllowed()) {
-		f := found(slimcppb.Reason_REASON_LIMIT_REACHED, Subject{},
+		f := newFinding(slimcppb.Reason_REASON_LIMIT_REACHED, Subject{},
 			"the replicas' memory is enough for %d names, and the fleet has %d: further names get no routes", limit.GetCapacity(), names)
-		c.rateNameLimit(f, nearest.Names(c.view.Nodes(), func(node *fsm.Node) string { return node.ID }))
-		reached[fsm.LimitMemory] = Findings{f.in().withRemedy(moreMemory)}
+		c.addLargestAnnouncer(f, nearest.Names(c.view.Nodes(), func(node *fsm.Node) string { return node.ID }))
+		reached[fsm.LimitMemory] = Findings{f.withGroups().withRemedy(memoryRemedy)}
 	}
 	return reached
 }
 
-// rateAdmissionLimit gives a limit on nodes an impact only while a node waits. A fleet may well be
-// sized to fill it exactly.
-func (c *checker) rateAdmissionLimit(limit fsm.Limit, f *Finding) {
+// setNodeLimitImpact gives the finding that a limit on groups or nodes is reached an impact only while
+// some node waits to register. The limit alone is no problem: a fleet may be sized to fill it exactly.
+func (c *checker) setNodeLimitImpact(limit fsm.Limit, f *Finding) {
 	f.Impact = None
 	for _, lockout := range c.view.Lockouts(c.now) {
-		waits := lockout.GetCode() == string(limit) && c.now.Sub(time.Unix(0, lockout.GetUnixNanos())) < waitingRisk
-		if waits && (f.Groups == nil || f.Subject == ofGroup(lockout.GetGroup())) {
+		waits := lockout.GetCode() == string(limit) && c.now.Sub(time.Unix(0, lockout.GetUnixNanos())) < waitingRiskPeriod
+		if waits && (f.Groups == nil || f.Subject == groupSubject(lockout.GetGroup())) {
 			f.Impact = Unknown
 		}
 	}
 }
 
-// rateNameLimit adds which of some nodes has most names, and of which service. The state does not know
-// whether a name was kept out, so the impact is unknown.
-func (c *checker) rateNameLimit(f *Finding, nodeIDs iter.Seq[string]) {
-	var largest nameUse
+// addLargestAnnouncer adds to the finding about a name limit which of nodeIDs announces the most names,
+// and its largest service. It sets the impact to Unknown, since the state does not record whether a
+// name was rejected.
+func (c *checker) addLargestAnnouncer(f *Finding, nodeIDs iter.Seq[string]) {
+	var largest nameUsage
 	for id := range nodeIDs {
-		if use := c.nameUseOf(id); use.names > largest.names {
+		if use := c.nameUsageOf(id); use.nameCount > largest.nameCount {
 			largest = use
 		}
 	}
 	f.Impact = Unknown
 	if node, ok := c.view.Node(largest.nodeID); ok {
-		f.in(node.Group).dueTo(ofNode(node.ID))
-		f.Cause += fmt.Sprintf("; node %s has %d, of which %s has %d", node.ID, largest.names, fsm.ServiceOf(largest.service), largest.instances)
+		f.withGroups(node.Group).withRelated(nodeSubject(node.ID))
+		f.Cause += fmt.Sprintf("; node %s has %d, of which %s has %d", node.ID, largest.nameCount, fsm.ServiceOf(largest.largestService), largest.largestServiceInstances)
 	}
 }
 
-// nameUse is how many names a node announces, and the service with most of them.
-type nameUse struct {
-	nodeID           string
-	service          fsm.Name
-	names, instances int
+// nameUsage is how many names a node announces, and the service with most of them.
+type nameUsage struct {
+	nodeID                             string
+	largestService                     fsm.Name
+	nameCount, largestServiceInstances int
 }
 
-func (c *checker) nameUseOf(nodeID string) nameUse {
-	use := nameUse{nodeID: nodeID}
+func (c *checker) nameUsageOf(nodeID string) nameUsage {
+	use := nameUsage{nodeID: nodeID}
 	var service fsm.Name
 	instances := 0
 	for name := range c.view.NamesOf(nodeID) { // The instances of a service follow each other.
@@ -125,17 +128,18 @@ func (c *checker) nameUseOf(nodeID string) nameUse {
 		if name != service {
 			service, instances = name, 0
 		}
-		use.names++
+		use.nameCount++
 		instances++
-		if instances > use.instances {
-			use.service, use.instances = service, instances
+		if instances > use.largestServiceInstances {
+			use.largestService, use.largestServiceInstances = service, instances
 		}
 	}
 	return use
 }
 
-// MemoryUsed returns the names as a share of those that fit into memory; 0 if no limit is known.
-func MemoryUsed(view *fsm.View) float64 {
+// NameMemoryShare returns the number of names as a share of the number that fits into memory, or 0 if no
+// limit is known.
+func NameMemoryShare(view *fsm.View) float64 {
 	limit, names := view.NameLimit()
 	if limit.GetCapacity() == 0 {
 		return 0
@@ -143,12 +147,12 @@ func MemoryUsed(view *fsm.View) float64 {
 	return float64(names) / float64(limit.GetCapacity())
 }
 
-// memoryRunsOut warns that the names are about to fill the memory.
-func (c *checker) memoryRunsOut() *Finding {
+// checkNameMemory warns that the names are about to fill the memory.
+func (c *checker) checkNameMemory() *Finding {
 	limit, names := c.view.NameLimit()
-	used := MemoryUsed(c.view)
-	if used < memoryWarning || used >= 1 && uint64(names) >= limit.GetAllowed() {
+	used := NameMemoryShare(c.view)
+	if used < memoryWarningShare || used >= 1 && uint64(names) >= limit.GetAllowed() {
 		return nil
 	}
-	return found(slimcppb.Reason_REASON_REPLICA_NOTE, Subject{}, "the names take %d%% of the replicas' memory for them", int(100*used)).withRemedy(moreMemory)
+	return newFinding(slimcppb.Reason_REASON_REPLICA_NOTE, Subject{}, "the names take %d%% of the replicas' memory for them", int(100*used)).withRemedy(memoryRemedy)
 }

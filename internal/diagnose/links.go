@@ -11,48 +11,49 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// unstableRisk is how long after its last loss an unstable link puts messages at risk.
-const unstableRisk = time.Minute
+// unstableRiskPeriod is how long after its last loss an unstable link puts messages at risk.
+const unstableRiskPeriod = time.Minute
 
-// linkFaults runs the checks of a link, which may be deleted.
+// linkFaults runs all checks of a link, which may be a deleted link.
 func (c *checker) linkFaults(link *fsm.Link) (faults Findings) {
-	faults.add(c.linkDown(link), c.endGone(link), c.hungDial(link), c.unstable(link), undropped(link))
+	faults.add(c.checkLinkDown(link), c.checkLinkEndGone(link), c.checkHungDial(link), c.checkUnstableLink(link), checkDeletedLink(link))
 	return faults
 }
 
-// hasDetour reports whether the names of two groups go around their link.
+// hasDetour reports whether routes avoid the link of two groups because it does not work, and another
+// path joins the groups.
 func (c *checker) hasDetour(a, b string) bool { return c.view.Blocked(a, b) && c.view.WayAround(a, b) }
 
-// linkDown finds a live link that is not up, or whose end is disputed.
-func (c *checker) linkDown(link *fsm.Link) *Finding {
+// checkLinkDown finds a wanted link that is not up, or whose accepting end two nodes claim.
+func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 	if !link.Live() || link.Status == fsm.LinkApplied && link.DisputedBy == "" {
 		return nil
 	}
 	var f *Finding
-	state := c.linkState(link)
-	lasting := !c.isRecent(link.UpdatedAt) || hasFailed(link) || link.Unclaimed
-	switch reason, keyFault := c.linkReason(link), c.keyFault(link); {
+	state := c.describeLinkState(link)
+	lasting := !c.isRecent(link.UpdatedAt) || hasFailedDial(link) || link.Unclaimed
+	switch reason, keyFault := c.linkReason(link), c.checkLinkKeys(link); {
 	case keyFault != nil:
 		f = keyFault
 		f.Details = state
 	case reason == slimcppb.Reason_REASON_LINK_FAILED:
-		f = failedDial(link, state)
-		c.adviseOnMTLS(f, link)
+		f = failedDialFinding(link, state)
+		c.adviseOnSidecarDial(f, link)
 	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
-		f = aboutLink(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
-			link.SourceNode, shown(link.Endpoint), link.DestGroup).
+		f = linkFinding(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
+			link.SourceNode, shortenValue(link.Endpoint), link.DestGroup).
 			withRemedy("check that the external_endpoint of node %s leads to its own group", link.EndpointNode)
 		f.Details = state
 	default:
-		f = aboutLink(reason, link, "link %s of groups %s and %s is %v: %s", link.ID, link.SourceGroup, link.DestGroup, link.Status, state[0])
+		f = linkFinding(reason, link, "link %s of groups %s and %s is %v: %s", link.ID, link.SourceGroup, link.DestGroup, link.Status, state[0])
 		f.Details = state[1:]
 		if !lasting {
 			f.Impact = None
 		}
 	}
 	for _, id := range []string{link.SourceNode, link.EndpointNode} {
-		if node, ok := c.node(id); ok && c.absence(node) != nil {
-			f.dueTo(ofNode(id))
+		if node, ok := c.cachedNode(id); ok && c.checkNodeUnavailable(node) != nil {
+			f.withRelated(nodeSubject(id))
 		}
 	}
 	if c.hasDetour(link.SourceGroup, link.DestGroup) {
@@ -61,20 +62,21 @@ func (c *checker) linkDown(link *fsm.Link) *Finding {
 	return f
 }
 
-// hasFailed reports whether a dial has failed since the link was last up.
-func hasFailed(link *fsm.Link) bool {
+// hasFailedDial reports whether a dial has failed since the link was last up.
+func hasFailedDial(link *fsm.Link) bool {
 	return link.Failures > 0 || len(link.Tried) > 0 || link.Exhausted
 }
 
-// linkReason is the reason of a live link that does not work. A failed or unclaimed link is pending
-// whenever it is tried again. It keeps its reason meanwhile, or an alert would begin to wait anew each time.
+// linkReason returns the reason code for a wanted link that does not work. A link that has failed, or
+// that no node has claimed, has the status pending during each retry, but keeps its reason code
+// meanwhile. Otherwise each retry would restart the timer of an alert.
 func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 	switch {
 	case link.DisputedBy != "":
 		return slimcppb.Reason_REASON_LINK_DISPUTED
 	case link.Status == fsm.LinkConnecting:
 		return slimcppb.Reason_REASON_LINK_UNCLAIMED
-	case link.Status == fsm.LinkFailed, hasFailed(link) && c.notDialledReason(link) == "":
+	case link.Status == fsm.LinkFailed, hasFailedDial(link) && c.notDialledReason(link) == "":
 		return slimcppb.Reason_REASON_LINK_FAILED
 	case link.Unclaimed && c.notDialledReason(link) == "":
 		return slimcppb.Reason_REASON_LINK_UNCLAIMED
@@ -82,13 +84,13 @@ func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 	return slimcppb.Reason_REASON_LINK_PENDING
 }
 
-func failedDial(link *fsm.Link, history []string) *Finding {
+func failedDialFinding(link *fsm.Link, history []string) *Finding {
 	kind, why := dialfailure.In(link.StatusMessage), link.StatusMessage
 	if link.Status != fsm.LinkFailed {
 		why = "earlier dials have failed, and it is trying again"
 	}
-	f := aboutLink(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
-		link.SourceNode, link.DestGroup, shown(link.Endpoint), cmp.Or(string(kind), why))
+	f := linkFinding(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
+		link.SourceNode, link.DestGroup, shortenValue(link.Endpoint), cmp.Or(string(kind), why))
 	f.withDetail("link %s is %v", link.ID, link.Status)
 	f.Details = append(f.Details, history...)
 	switch {
@@ -109,13 +111,14 @@ func failedDial(link *fsm.Link, history []string) *Finding {
 	case kind == dialfailure.Refused:
 		f.withRemedy("check that the port leads to node %s, and which credentials that asks for", link.EndpointNode)
 	default:
-		adviseOnStep(f, link, kind)
+		adviseOnFailedDialStep(f, link, kind)
 	}
 	return f
 }
 
-// adviseOnStep gives the remedy for the step at which the sidecar of the dialling node has failed (protocol C17).
-func adviseOnStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
+// adviseOnFailedDialStep sets the remedy for the step of the dial at which the dialling node's sidecar has failed
+// (protocol C17).
+func adviseOnFailedDialStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
 	const tunnel = `set "tunnel: true" in the sidecar of node %s, and make that sidecar the proxy in the node's outbound_clients`
 	switch source, dialled := link.SourceNode, link.EndpointNode; step {
 	case dialfailure.Lookup:
@@ -146,120 +149,121 @@ func adviseOnStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
 	}
 }
 
-// endGone finds a link that the state has as up, and that has lost an end. An accepting node that has
-// only lost its replica keeps its links, and so does a held node.
-func (c *checker) endGone(link *fsm.Link) *Finding {
+// checkLinkEndGone finds a link that is up in the state, but has lost the node at one end. An accepting
+// node that has only lost its replica keeps its links, and so does a node with a sidecar.
+func (c *checker) checkLinkEndGone(link *fsm.Link) *Finding {
 	if link.Status != fsm.LinkApplied {
 		return nil
 	}
 	for _, id := range []string{link.SourceNode, link.DestNode} {
-		node, ok := c.node(id)
+		node, ok := c.cachedNode(id)
 		if !ok || node.Connected() || node.HasSidecar() {
 			continue
 		}
 		if id == link.SourceNode || node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED {
-			return aboutLink(slimcppb.Reason_REASON_LINK_END_GONE, link, "link %s of groups %s and %s is probably down: node %s at its end is not connected",
-				link.ID, link.SourceGroup, link.DestGroup, id).dueTo(ofNode(id))
+			return linkFinding(slimcppb.Reason_REASON_LINK_END_GONE, link, "link %s of groups %s and %s is probably down: node %s at its end is not connected",
+				link.ID, link.SourceGroup, link.DestGroup, id).withRelated(nodeSubject(id))
 		}
 	}
 	return nil
 }
 
-// hungDial finds a node that hangs, or hung, in the dial of a link.
-func (c *checker) hungDial(link *fsm.Link) *Finding {
-	if link.Gone || link.HungAt == 0 { // A dial goes on after its link was removed.
+// checkHungDial finds a node that hangs, or hung, in the dial of a link.
+func (c *checker) checkHungDial(link *fsm.Link) *Finding {
+	if link.Gone || link.HungAt == 0 { // a deleted link is still checked, since the node's dial goes on after the deletion
 		return nil
 	}
 	const mend = "give that endpoint a certificate that the node trusts, and the node's tls_version"
 	var f *Finding
-	switch source, ok := c.node(link.SourceNode); {
+	switch source, ok := c.cachedNode(link.SourceNode); {
 	case ok && source.Silent:
-		f = aboutNode(slimcppb.Reason_REASON_NODE_HUNG, source, "node %s hangs in a dial to %s and takes no routes", source.ID, shown(push.EndpointURL(link))).
+		f = nodeFinding(slimcppb.Reason_REASON_NODE_HUNG, source, "node %s hangs in a dial to %s and takes no routes", source.ID, shortenValue(push.EndpointURL(link))).
 			withRemedy(mend).withDetail("or restart all nodes of its group with a bounded backoff in their outbound_clients")
 	case link.Live() && c.view.Withheld(link):
-		f = aboutLink(slimcppb.Reason_REASON_NODE_HUNG, link, "node %s does not dial %s, since a peer hung in that dial", link.SourceNode, shown(push.EndpointURL(link))).
+		f = linkFinding(slimcppb.Reason_REASON_NODE_HUNG, link, "node %s does not dial %s, since a peer hung in that dial", link.SourceNode, shortenValue(push.EndpointURL(link))).
 			withRemedy(mend+", then restart this node or node %s", link.EndpointNode)
 	default:
 		return nil
 	}
-	return f.in(link.SourceGroup, link.DestGroup)
+	return f.withGroups(link.SourceGroup, link.DestGroup)
 }
 
-// unstable finds a link that is lost again and again while its nodes are well (protocol L6). A node that
-// is not well has a finding of its own.
-func (c *checker) unstable(link *fsm.Link) *Finding {
+// checkUnstableLink finds a link that is lost repeatedly while its nodes are healthy (protocol L6). An
+// unhealthy node has a finding of its own.
+func (c *checker) checkUnstableLink(link *fsm.Link) *Finding {
 	if !link.Live() || !link.Losses.Unstable(c.now) {
 		return nil
 	}
 	for _, id := range []string{cmp.Or(link.Losses.Source, link.SourceNode), link.Losses.Node} {
-		if node, ok := c.node(id); !ok || c.absence(node) != nil || node.IsAside() {
+		if node, ok := c.cachedNode(id); !ok || c.checkNodeUnavailable(node) != nil || node.IsAside() {
 			return nil
 		}
 	}
-	f := aboutLink(slimcppb.Reason_REASON_LINK_UNSTABLE, link, "the link of groups %s and %s was lost %d times while its nodes kept running, last at %s",
-		link.SourceGroup, link.DestGroup, link.Losses.Count, c.at(link.Losses.Last)).
+	f := linkFinding(slimcppb.Reason_REASON_LINK_UNSTABLE, link, "the link of groups %s and %s was lost %d times while its nodes kept running, last at %s",
+		link.SourceGroup, link.DestGroup, link.Losses.Count, c.formatTime(link.Losses.Last)).
 		withDetail("on a slow line pings wait behind the data, so lengthen enforce_node_connection.groups.GROUP.keepalive for one of the two, "+
 			"and the keepalive of the server of node %s", link.Losses.Node)
-	if c.now.Sub(link.Losses.Last) > unstableRisk {
+	if c.now.Sub(link.Losses.Last) > unstableRiskPeriod {
 		f.Impact = None
 	}
 	return f
 }
 
-// undropped finds a deleted link that its source still has. If its routes do harm, they are stale.
-func undropped(link *fsm.Link) *Finding {
+// checkDeletedLink finds a deleted link that its source node still has. The finding has no impact:
+// harmful routes over the link are reported as stale routes.
+func checkDeletedLink(link *fsm.Link) *Finding {
 	if link.Live() || link.Gone {
 		return nil
 	}
-	return aboutLink(slimcppb.Reason_REASON_REMOVAL_PENDING, link,
+	return linkFinding(slimcppb.Reason_REASON_REMOVAL_PENDING, link,
 		"node %s still holds the deleted link %s: %s", link.SourceNode, link.ID, link.StatusMessage).withImpact(None)
 }
 
-// linkState says where a live link stands, one fact a line.
-func (c *checker) linkState(link *fsm.Link) (lines []string) {
-	say := func(text string, args ...any) { lines = append(lines, fmt.Sprintf(text, args...)) }
+// describeLinkState describes the state of a link that is not deleted, one fact per line.
+func (c *checker) describeLinkState(link *fsm.Link) (lines []string) {
+	addLine := func(text string, args ...any) { lines = append(lines, fmt.Sprintf(text, args...)) }
 	switch link.Status {
 	case fsm.LinkPending:
 		if reason := c.notDialledReason(link); reason != "" {
-			say("it has waited to be dialled by node %s since %s: %s", link.SourceNode, c.at(link.UpdatedAt), reason)
+			addLine("it has waited to be dialled by node %s since %s: %s", link.SourceNode, c.formatTime(link.UpdatedAt), reason)
 		} else {
-			say("node %s has been dialling since %s", link.SourceNode, c.at(link.UpdatedAt))
+			addLine("node %s has been dialling since %s", link.SourceNode, c.formatTime(link.UpdatedAt))
 		}
 		if link.StatusMessage != "" {
-			say("reason for dialling: %s", link.StatusMessage)
+			addLine("reason for dialling: %s", link.StatusMessage)
 		}
 	case fsm.LinkConnecting:
-		say("node %s acknowledged the dial; since %s no node of group %s has claimed the connection",
-			link.SourceNode, c.at(link.UpdatedAt), link.DestGroup)
+		addLine("node %s acknowledged the dial; since %s no node of group %s has claimed the connection",
+			link.SourceNode, c.formatTime(link.UpdatedAt), link.DestGroup)
 	case fsm.LinkFailed:
-		say("it was dialled at %s and failed, %d in a row: %s", c.at(link.UpdatedAt), link.Failures, link.StatusMessage)
+		addLine("it was dialled at %s and failed, %d in a row: %s", c.formatTime(link.UpdatedAt), link.Failures, link.StatusMessage)
 		if wait := dialfailure.RedialWait(link.Failures, push.Isolated(c.view, link.SourceNode)); wait < dialfailure.BackOff(link.Failures) {
-			say("node %s has no working link, so it tries again %v after each failure, and not all are counted", link.SourceNode, wait)
+			addLine("node %s has no working link, so it tries again %v after each failure, and not all are counted", link.SourceNode, wait)
 		} else {
-			say("the next try is due at %s", link.UpdatedAt.Add(wait).UTC().Format(time.RFC3339))
+			addLine("the next try is due at %s", link.UpdatedAt.Add(wait).UTC().Format(time.RFC3339))
 		}
 	case fsm.LinkApplied:
-		say("it has been up since %s, from node %s to node %s", c.at(link.UpdatedAt), link.SourceNode, link.DestNode)
+		addLine("it has been up since %s, from node %s to node %s", c.formatTime(link.UpdatedAt), link.SourceNode, link.DestNode)
 	}
 	if len(link.Tried) > 0 {
-		say("other ways to dial it that failed before: %d", len(link.Tried))
+		addLine("other ways to dial it that failed before: %d", len(link.Tried))
 	}
 	if link.Exhausted {
-		say("every way to dial it has failed, and it has been down since")
+		addLine("every way to dial it has failed, and it has been down since")
 	}
 	if link.FullState {
-		say("as a last resort, the node dials it with the settings in its own file")
+		addLine("as a last resort, the node dials it with the settings in its own file")
 	}
 	if link.DisputedBy != "" {
-		say("its end at node %s is disputed by node %s; the connection list of node %s will tell",
+		addLine("its end at node %s is disputed by node %s; the connection list of node %s will tell",
 			link.DestNode, link.DisputedBy, link.SourceNode)
 	}
 	return lines
 }
 
-// notDialledReason says why a pending link is not dialled now, empty if it is.
+// notDialledReason returns why a pending link is not being dialled, or "" if it is.
 func (c *checker) notDialledReason(link *fsm.Link) string {
-	source, ok := c.node(link.SourceNode)
+	source, ok := c.cachedNode(link.SourceNode)
 	switch group, _ := c.view.Group(link.DestGroup); {
 	case !ok || !source.Connected():
 		return "the node is not connected"

@@ -17,10 +17,11 @@ func hasLinkKey(node *fsm.Node) bool {
 	return session.LinkKey
 }
 
-// mtlsEnds returns the two nodes of a link that a sidecar accepts (protocol H6).
+// mtlsEnds returns the dialling and the accepting node of a link. ok is true if a sidecar accepts the
+// link with mTLS (protocol H6).
 func (c *checker) mtlsEnds(link *fsm.Link) (source, acceptor *fsm.Node, ok bool) {
-	source, hasSource := c.node(link.SourceNode)
-	acceptor, hasAcceptor := c.node(link.EndpointNode)
+	source, hasSource := c.cachedNode(link.SourceNode)
+	acceptor, hasAcceptor := c.cachedNode(link.EndpointNode)
 	if !hasSource || !hasAcceptor {
 		return nil, nil, false
 	}
@@ -28,16 +29,16 @@ func (c *checker) mtlsEnds(link *fsm.Link) (source, acceptor *fsm.Node, ok bool)
 	return source, acceptor, detail.MTLS
 }
 
-// keyFault finds a link that cannot come up, since one end has no key that the other trusts. The state
-// shows that before a dial fails, and a node may never report the failure.
-func (c *checker) keyFault(link *fsm.Link) *Finding {
+// checkLinkKeys finds a link that cannot come up because one end has no key that the other trusts. The
+// state shows that before a dial fails, and a node may never report the failure.
+func (c *checker) checkLinkKeys(link *fsm.Link) *Finding {
 	source, acceptor, ok := c.mtlsEnds(link)
 	if !ok || link.Status != fsm.LinkPending && link.Status != fsm.LinkFailed {
 		return nil
 	}
 	cannotLink := func(why string, args ...any) *Finding {
-		return aboutLink(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
-			source.ID, link.DestGroup, shown(link.Endpoint), fmt.Sprintf(why, args...))
+		return linkFinding(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
+			source.ID, link.DestGroup, shortenValue(link.Endpoint), fmt.Sprintf(why, args...))
 	}
 	if source.Connected() && !hasLinkKey(source) {
 		return cannotLink("that port asks for mTLS, and the node has no link key").
@@ -59,15 +60,16 @@ func (c *checker) keyFault(link *fsm.Link) *Finding {
 }
 
 func (c *checker) hasOutdatedSecret(node *fsm.Node, secret fsm.Secret) bool {
-	f := admission{
+	f := admissionChecker{
 		view: c.view, keys: c.keys, now: c.now,
-		kind: fsm.SharedSecret, secrets: map[string]*slimcppb.GroupSecret{node.Group: secret.Proto()},
-	}.check(node)
+		authKind: fsm.SharedSecret, secretByGroup: map[string]*slimcppb.GroupSecret{node.Group: secret.Proto()},
+	}.checkCredentials(node)
 	return f != nil && f.Reason == slimcppb.Reason_REASON_CREDENTIALS_OUTDATED
 }
 
-// adviseOnMTLS replaces the remedy of a failed dial to a sidecar, where there is no certificate to check.
-func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
+// adviseOnSidecarDial replaces the remedy of a failed dial if a sidecar accepts the link. The general
+// remedy would advise checking certificates, which the operator does not manage for such a link.
+func (c *checker) adviseOnSidecarDial(f *Finding, link *fsm.Link) {
 	source, acceptor, ok := c.mtlsEnds(link)
 	switch kind := dialfailure.In(link.StatusMessage); {
 	case ok && kind == dialfailure.Refused:
@@ -80,29 +82,32 @@ func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
 	case ok && kind == dialfailure.Handshake:
 		f.withRemedy("check that this address leads to links.listen of the sidecar of node %s, and that a load balancer there "+
 			"passes TCP through and has a backend; a sidecar of 0.4.0 takes no PROXY header", acceptor.ID)
-	case acceptor != nil && looksShut(kind) && c.mayAwaitUpgrade(acceptor):
+	case acceptor != nil && suggestsClosedPort(kind) && c.mayAwaitUpgrade(acceptor):
 		f.withRemedy("if the sidecar of node %s has links.listen, upgrade all replicas and run \"slim-cp cluster finalize-upgrade\"; "+
 			"otherwise check the firewall, DNS, the certificates and the external_endpoint", acceptor.ID)
 	}
 }
 
-// looksShut reports whether a shut port can make a dial fail in this way, also behind a proxy or a load balancer.
-func looksShut(kind dialfailure.Kind) bool {
+// suggestsClosedPort reports whether a closed port can cause this kind of dial failure, also behind a
+// proxy or a load balancer.
+func suggestsClosedPort(kind dialfailure.Kind) bool {
 	return slices.Contains([]dialfailure.Kind{
 		dialfailure.Unknown, dialfailure.NoAnswer, dialfailure.Closed, dialfailure.Handshake, dialfailure.ProxyFails,
 	}, kind)
 }
 
-// mayAwaitUpgrade reports whether a node's sidecar may keep its port shut for want of a list of neighbours.
-// An older schema does not record which sidecars accept links.
+// mayAwaitUpgrade reports whether a node's sidecar may keep its port for links closed until the upgrade
+// is finalized, because the older schema gives it no list of neighbours. That is a guess: such a schema
+// does not record which sidecars accept links.
 func (c *checker) mayAwaitUpgrade(node *fsm.Node) bool {
 	detail, _ := node.ExternalDetail()
 	return c.view.ActiveSchema() < fsm.LinkKeySchema && node.HasSidecar() && detail.TLSRequired
 }
 
-// overlappingHosts finds the nodes as which another group could pose. A link key is trusted for its
-// group's hosts and all names below them: that of example.org also passes for hub.example.org.
-func (c *checker) overlappingHosts() (all Findings) {
+// checkOverlappingHosts finds the nodes that another group could impersonate. A group's mTLS key for
+// links is trusted for the group's hosts and all DNS names below them: the key for example.org is also
+// accepted for hub.example.org.
+func (c *checker) checkOverlappingHosts() (all Findings) {
 	type groupHost struct{ group, host string }
 	type endpoint struct {
 		node *fsm.Node
@@ -127,13 +132,14 @@ func (c *checker) overlappingHosts() (all Findings) {
 		}
 	}
 	for _, e := range endpoints {
-		all.add(c.overlap(e.node, e.host, trustedFor))
+		all.add(c.checkHostOverlap(e.node, e.host, trustedFor))
 	}
 	return all
 }
 
-// overlap returns the first case of a site that would take another group's key for that of a node.
-func (c *checker) overlap(node *fsm.Node, host string, trustedFor map[string][]*fsm.Node) *Finding {
+// checkHostOverlap returns a finding for the first neighbour of the node's group that would accept
+// another group's key for the node's host, or nil.
+func (c *checker) checkHostOverlap(node *fsm.Node, host string, trustedFor map[string][]*fsm.Node) *Finding {
 	for domain := host; domain != ""; _, domain, _ = strings.Cut(domain, ".") {
 		for _, other := range trustedFor[domain] {
 			if other.Group == node.Group {
@@ -141,9 +147,9 @@ func (c *checker) overlap(node *fsm.Node, host string, trustedFor map[string][]*
 			}
 			for site := range c.view.LinkedGroups(node.Group) {
 				if c.view.Allowed(site, other.Group) && c.view.AnyMember(site, hasLinkKey) {
-					return aboutNode(slimcppb.Reason_REASON_HOSTS_OVERLAP, node,
+					return nodeFinding(slimcppb.Reason_REASON_HOSTS_OVERLAP, node,
 						"group %s also trusts the key of group %s for the host %q of node %s", site, other.Group, host, node.ID).
-						withDetail("node %s has the host %q", other.ID, domain).in(node.Group, other.Group)
+						withDetail("node %s has the host %q", other.ID, domain).withGroups(node.Group, other.Group)
 				}
 			}
 		}

@@ -9,48 +9,51 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// mendSidecar is the remedy for a node that is cut off. To forget it would end links that may work.
-const mendSidecar = "check that the sidecar of node %s runs; its log says why it reaches no replica"
+// cutOffRemedy is the remedy for a node that is cut off. It does not advise forgetting the node, which
+// would end links that may work.
+const cutOffRemedy = "check that the sidecar of node %s runs; its log says why it reaches no replica"
 
-// nodeFaults runs the checks that need only a node's record.
+// nodeFaults runs the checks that concern a node itself, and not its links or pending routes.
 func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
-	faults.add(c.absence(node), c.duplicate(node), c.staleRoutes(node), c.siblingRoutes(node), c.drainUnderWay(node), c.aside(node))
-	return append(faults, c.lostServices(node)...)
+	faults.add(c.checkNodeUnavailable(node), c.checkDuplicateID(node), c.checkStaleRoutes(node), c.checkSiblingRoutes(node), c.checkDraining(node), c.checkSteppedAside(node))
+	return append(faults, c.checkLostServices(node)...)
 }
 
-// absence finds a node that does no work now.
-func (c *checker) absence(node *fsm.Node) *Finding {
+// checkNodeUnavailable finds a node that is leaving, departed, disconnected or silent.
+func (c *checker) checkNodeUnavailable(node *fsm.Node) *Finding {
 	switch {
 	case node.State == fsm.NodeLeaving:
-		return aboutNode(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: it deregistered or was evicted", node.ID)
-	case c.isHandingOver(node):
-		return aboutNode(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: its pod has ended, and other nodes of its group go on", node.ID).
+		return nodeFinding(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: it deregistered or was evicted", node.ID)
+	case c.isLeavingGracefully(node):
+		return nodeFinding(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: its pod has ended, and other nodes of its group go on", node.ID).
 			withImpact(None)
 	case node.State == fsm.NodeDeparted:
-		return aboutNode(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s", node.ID, c.at(node.LastSession.At))
+		return nodeFinding(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s", node.ID, c.formatTime(node.LastSession.At))
 	case !node.Connected():
-		return c.disconnected(node)
+		return c.disconnectedFinding(node)
 	case node.Silent:
-		return aboutNode(slimcppb.Reason_REASON_NODE_SILENT, node, "node %s is connected but does not answer: it gets no new links", node.ID)
+		return nodeFinding(slimcppb.Reason_REASON_NODE_SILENT, node, "node %s is connected but does not answer: it gets no new links", node.ID)
 	}
 	return nil
 }
 
-// isHandingOver reports whether a node has said goodbye, and nothing is missed so far. Its applications get
-// as long to connect to another node as they would after a crash.
-func (c *checker) isHandingOver(node *fsm.Node) bool {
+// isLeavingGracefully reports whether a node has shut down in an orderly way, other nodes of its group
+// take over, and nothing is missing so far. Its applications get as long to connect to another node as
+// they would after a crash.
+func (c *checker) isLeavingGracefully(node *fsm.Node) bool {
 	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
 	return c.view.Replaced(node) || c.view.HasSuccessor(node) && c.now.Sub(node.LastSession.At) < grace
 }
 
-// disconnected has no impact at first. In a rollout some node is always on its way out, and it departs
-// within its grace. What is lost with it then has a finding of its own.
-func (c *checker) disconnected(node *fsm.Node) *Finding {
+// disconnectedFinding returns the finding for a disconnected node. It has no impact at first: in a
+// rollout some node is always shutting down, and departs within its grace period. Whatever is lost with
+// the node then has a finding of its own.
+func (c *checker) disconnectedFinding(node *fsm.Node) *Finding {
 	last := node.LastSession
-	f := aboutNode(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.at(last.At), lossReason(last.Reason))
+	f := nodeFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.formatTime(last.At), lossReasonText(last.Reason))
 	if node.HasSidecar() {
-		f.Cause = fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, c.at(last.At), c.outlookOfHeld(node))
-		f.withRemedy(mendSidecar, node.ID)
+		f.Cause = fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, c.formatTime(last.At), c.describeCutOff(node))
+		f.withRemedy(cutOffRemedy, node.ID)
 	}
 	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
 	if c.isRecent(last.At.Add(grace)) {
@@ -59,9 +62,9 @@ func (c *checker) disconnected(node *fsm.Node) *Finding {
 	return f
 }
 
-// outlookOfHeld says what is known of a node that is cut off. A sidecar that was killed looks the same
-// until a link is reported down.
-func (c *checker) outlookOfHeld(node *fsm.Node) string {
+// describeCutOff describes what is known of a node that is cut off. A node whose sidecar was killed
+// also looks cut off, until one of its links is reported down.
+func (c *checker) describeCutOff(node *fsm.Node) string {
 	if node.Aside.State == fsm.Unreachable {
 		return "neither the replicas nor its neighbours reach it, so its machine may be off"
 	}
@@ -80,7 +83,7 @@ func (c *checker) hasLinkDown(node *fsm.Node) bool {
 	return false
 }
 
-func lossReason(reason slimcppb.LossReason) string {
+func lossReasonText(reason slimcppb.LossReason) string {
 	switch reason {
 	case slimcppb.LossReason_LOSS_REASON_ENDED:
 		return "its stream ended"
@@ -92,20 +95,22 @@ func lossReason(reason slimcppb.LossReason) string {
 	return "for an unknown reason"
 }
 
-// IsCutOff reports whether a node stays without a stream, and so with lists that nobody can read.
+// IsCutOff reports whether a node has a sidecar and no stream, and is neither departed nor leaving. Its
+// connections and routes cannot be queried then.
 func IsCutOff(node *fsm.Node) bool {
 	return node.HasSidecar() && !node.Connected() && node.State == fsm.NodePresent
 }
 
-// isUnheard reports whether a node stays although it reports nothing and takes no commands.
-func isUnheard(node *fsm.Node) bool { return IsCutOff(node) || node.Connected() && node.Silent }
+// isCutOffOrSilent reports whether a node still counts as part of the fleet, although it reports
+// nothing and executes no commands.
+func isCutOffOrSilent(node *fsm.Node) bool { return IsCutOff(node) || node.Connected() && node.Silent }
 
-// staleRoutes finds a node that keeps routes which mislead messages.
-func (c *checker) staleRoutes(node *fsm.Node) *Finding {
+// checkStaleRoutes finds a node that keeps unwanted routes, which misdirect messages.
+func (c *checker) checkStaleRoutes(node *fsm.Node) *Finding {
 	for _, id := range node.StaleLinks {
 		if link, ok := c.view.Link(id); !ok || !link.Live() || link.End(node.Group) != node.ID {
-			return aboutNode(slimcppb.Reason_REASON_ROUTE_STALE, node,
-				"node %s keeps routes over the former link %s, and loses messages until that connection ends", node.ID, shown(id)).
+			return nodeFinding(slimcppb.Reason_REASON_ROUTE_STALE, node,
+				"node %s keeps routes over the former link %s, and loses messages until that connection ends", node.ID, shortenValue(id)).
 				withRemedy("set a keepalive on its server, such as keepalive: {max_connection_age: 100y, time: 3s, timeout: 5s}").
 				withDetail("if the other end runs but is cut off, stop that or block it with a firewall")
 		}
@@ -113,13 +118,13 @@ func (c *checker) staleRoutes(node *fsm.Node) *Finding {
 	if len(node.StaleLinks) == 0 {
 		return nil
 	}
-	return aboutNode(slimcppb.Reason_REASON_ROUTE_STALE, node,
+	return nodeFinding(slimcppb.Reason_REASON_ROUTE_STALE, node,
 		"node %s keeps routes over link %s that are no longer wanted: messages can be lost or arrive twice", node.ID, node.StaleLinks[0]).
 		withImpact(Unknown)
 }
 
-// SiblingFaults returns what is wrong with a node's routes to its siblings, or nil. What a node
-// without a stream holds by now is not known.
+// SiblingFaults returns what is wrong with a node's routes to its siblings, or nil. It returns nil for
+// a disconnected node, whose current routes are not known.
 func SiblingFaults(node *fsm.Node) *fsm.SiblingFaults {
 	if !node.Connected() {
 		return nil
@@ -127,11 +132,12 @@ func SiblingFaults(node *fsm.Node) *fsm.SiblingFaults {
 	return node.SiblingFaults
 }
 
-// checkConnectionAge ends the remedy for siblings. Without that key, a restart helps for only two hours.
-const checkConnectionAge = "; before that, check that each listener's keepalive has max_connection_age: 100y"
+// connectionAgeAdvice is appended to the remedy for faulty routes between siblings. Without
+// max_connection_age, a restart helps for only two hours.
+const connectionAgeAdvice = "; before that, check that each listener's keepalive has max_connection_age: 100y"
 
-// siblingRoutes finds a node that has lost track of its siblings (protocol N12).
-func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
+// checkSiblingRoutes finds a node that lacks routes to its siblings, or keeps stale ones (protocol N12).
+func (c *checker) checkSiblingRoutes(node *fsm.Node) *Finding {
 	faults := SiblingFaults(node)
 	if faults == nil {
 		return nil
@@ -143,24 +149,27 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 	if faults.Stale.Count > 0 {
 		parts = append(parts, "keeps a stale route to "+faultyRoutesText(faults.Stale))
 	}
-	f := aboutNode(slimcppb.Reason_REASON_SIBLING_ROUTES, node, "node %s %s", node.ID, strings.Join(parts, ", and ")).
+	f := nodeFinding(slimcppb.Reason_REASON_SIBLING_ROUTES, node, "node %s %s", node.ID, strings.Join(parts, ", and ")).
 		withRemedy("at a site of pods, delete the pod of %s; elsewhere, gracefully restart the nodes of group %s, lowest id first", node.ID, node.Group)
-	f.faults = faults
-	// A node that stops with links leaves its routes over them at a third one.
+	f.siblingFaults = faults
+	// In a group of three or more, advise a drain: a node that stops with links leaves stale routes for
+	// them at a third node.
 	if group, ok := c.view.Group(node.Group); ok && group.Nodes > 2 {
 		f.Remedy += ", and drain each for its restart"
 	}
-	f.Remedy += checkConnectionAge
-	// A node lists a dead sibling just as one that has only lost its stream, and may offer anything.
+	f.Remedy += connectionAgeAdvice
+	// Collect the disconnected siblings that stale routes lead to. Those routes may be valid after all:
+	// a sibling that has only lost its stream may still serve any name, and the node's list shows it
+	// just like a dead sibling.
 	var away []string
 	for _, id := range faults.Stale.Siblings {
 		if sibling, known := c.view.Node(id); !known || !sibling.Connected() {
 			away = append(away, id)
-			f.dueTo(ofNode(id))
+			f.withRelated(nodeSubject(id))
 		}
 	}
 	if len(away) > 0 {
-		f.Cause += fmt.Sprintf(", as far as can be told while %s is not connected (if it runs, fix that first)", some(away))
+		f.Cause += fmt.Sprintf(", as far as can be told while %s is not connected (if it runs, fix that first)", joinFirstFew(away))
 	}
 	if len(away) < len(faults.Stale.Siblings) {
 		f.Cause += "; a broadcast without a topic can leave such a route, if two of its members share a node"
@@ -174,21 +183,21 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 
 func faultyRoutesText(routes fsm.FaultyRoutes) string {
 	var names []string
-	for _, name := range atMost(routes.Names, maxNamed) {
+	for _, name := range atMost(routes.Names, maxListed) {
 		names = append(names, name.String())
 	}
-	text := some(routes.Siblings) + " for " + strings.Join(names, ", ")
+	text := joinFirstFew(routes.Siblings) + " for " + strings.Join(names, ", ")
 	if more := routes.Count - uint64(len(names)); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text
 }
 
-// unreachedReplicas passes on that a sidecar reaches only one of several replicas.
-func (c *checker) unreachedReplicas(node *fsm.Node) *Finding {
-	if c.sidecar == nil || c.sidecar(node).GetUnreached() == "" {
+// checkUnreachedReplicas finds a sidecar that reports that it reaches only one of several replicas.
+func (c *checker) checkUnreachedReplicas(node *fsm.Node) *Finding {
+	if c.sidecarReportOf == nil || c.sidecarReportOf(node).GetUnreached() == "" {
 		return nil
 	}
-	return aboutNode(slimcppb.Reason_REASON_REPLICAS_UNREACHED, node, "the sidecar of node %s reaches only one replica, and not %s",
-		node.ID, c.sidecar(node).GetUnreached())
+	return nodeFinding(slimcppb.Reason_REASON_REPLICAS_UNREACHED, node, "the sidecar of node %s reaches only one replica, and not %s",
+		node.ID, c.sidecarReportOf(node).GetUnreached())
 }

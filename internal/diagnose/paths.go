@@ -9,28 +9,28 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// layout is the topology of all groups with a record, also of those that are down, and the ways that
-// work in it. Each part is made when it is first needed.
-type layout struct {
-	graph func() *topology.Graph
-	ways  func() *topology.Ways
-	// planned has the ways that there would be if every link that can be dialled were up.
-	planned func() *topology.Ways
-	// gaps has, for a group without a connected node, two others that only it would join.
-	gaps func() map[string][2]string
+// topologyPaths has the topology of all groups in the state, including groups that are down, and the
+// paths that work in it. Each part is computed on first use.
+type topologyPaths struct {
+	graph        func() *topology.Graph
+	workingPaths func() *topology.Ways
+	// plannedPaths returns the paths that there would be if every link that can be dialled were up.
+	plannedPaths func() *topology.Ways
+	// pairSeparatedByDownGroup maps a group without a connected node to two other groups that only it would join.
+	pairSeparatedByDownGroup func() map[string][2]string
 }
 
-func (c *checker) newLayout() (l layout) {
+func (c *checker) newTopologyPaths() (l topologyPaths) {
 	l.graph = sync.OnceValue(func() *topology.Graph { return c.view.GraphOver(c.groupNames()).Configured() })
-	l.ways = sync.OnceValue(func() *topology.Ways { return l.graph().Ways(c.carries) })
-	l.planned = sync.OnceValue(func() *topology.Ways {
-		return l.graph().Ways(func(a, b string) bool { return c.pairs.canDial(a, b) || c.pairs.canDial(b, a) })
+	l.workingPaths = sync.OnceValue(func() *topology.Ways { return l.graph().Ways(c.isLinkWorking) })
+	l.plannedPaths = sync.OnceValue(func() *topology.Ways {
+		return l.graph().Ways(func(a, b string) bool { return c.obstacles.canDial(a, b) || c.obstacles.canDial(b, a) })
 	})
-	l.gaps = sync.OnceValue(func() map[string][2]string { return l.ways().Gaps(c.isDown, c.isHub) })
+	l.pairSeparatedByDownGroup = sync.OnceValue(func() map[string][2]string { return l.workingPaths().Gaps(c.isDown, c.isHub) })
 	return l
 }
 
-// groupNames returns the groups that have a record, in order.
+// groupNames returns the names of all groups in the state, sorted.
 func (c *checker) groupNames() (names []string) {
 	for group := range c.view.Groups() {
 		if group.Name != "" {
@@ -41,48 +41,49 @@ func (c *checker) groupNames() (names []string) {
 }
 
 // isDown reports whether a group has no connected node.
-func (c *checker) isDown(group string) bool { return !c.pairs.dialling(group).connected }
+func (c *checker) isDown(group string) bool { return !c.obstacles.dialAbilityOf(group).connected }
 
-// carries reports whether the link of two groups is known to work. A drained node's link counts, since
-// routes return to it when no other way is left.
-func (c *checker) carries(a, b string) bool {
+// isLinkWorking reports whether the link of two groups is known to work. A drained node's link counts,
+// since routes return to it when no other path is left.
+func (c *checker) isLinkWorking(a, b string) bool {
 	link, linked := c.view.LinkBetween(a, b)
 	usable := linked && link.Status == fsm.LinkApplied && !c.view.Blocked(a, b)
 	return usable && !c.isDown(a) && !c.isDown(b)
 }
 
-// singlePoints finds the nodes whose loss would separate other groups.
-func (c *checker) singlePoints() (all Findings) {
+// checkSinglePointsOfFailure finds the nodes whose loss would separate other groups.
+func (c *checker) checkSinglePointsOfFailure() (all Findings) {
 	for _, group := range c.groupNames() {
-		all.add(c.singlePoint(group))
+		all.add(c.checkSinglePointOfFailure(group))
 	}
 	return all
 }
 
-// singlePoint finds the node without which a group would no longer join two others. That is its only
-// node, or the only one that can be dialled: its peers can then link only with groups that they can dial.
-func (c *checker) singlePoint(group string) *Finding {
-	if !c.layout.graph().Branches(group) {
+// checkSinglePointOfFailure finds the node without which a group would no longer join two other groups.
+// That is the group's only node, or its only node that can be dialled: without it, its peers can link
+// only with groups that they can dial themselves.
+func (c *checker) checkSinglePointOfFailure(group string) *Finding {
+	if !c.topoPaths.graph().Branches(group) {
 		return nil
 	}
 	nodes := c.view.LinkCandidates(group)
 	var peersTake func(neighbour string) bool
 	if len(nodes) > 1 {
-		nodes, peersTake = fsm.Dialable(nodes), func(neighbour string) bool { return c.pairs.canDial(group, neighbour) }
+		nodes, peersTake = fsm.Dialable(nodes), func(neighbour string) bool { return c.obstacles.canDial(group, neighbour) }
 	}
-	if len(nodes) != 1 || nodes[0].Aside.State == fsm.Unreachable { // Such a node is lost already.
+	if len(nodes) != 1 || nodes[0].Aside.State == fsm.Unreachable { // an unreachable node is lost already, so it is no future risk
 		return nil
 	}
-	pair, separates := c.layout.ways().SeparatedBy(group, peersTake)
+	pair, separates := c.topoPaths.workingPaths().SeparatedBy(group, peersTake)
 	if !separates {
 		return nil
 	}
-	f := aboutNode(slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, nodes[0],
+	f := nodeFinding(slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, nodes[0],
 		"the loss of node %s would separate other groups, such as %s and %s", nodes[0].ID, pair[0], pair[1])
-	if slices.ContainsFunc(c.layout.graph().Neighbors(pair[0]), c.isDownHub) {
+	if slices.ContainsFunc(c.topoPaths.graph().Neighbors(pair[0]), c.isDownHub) {
 		return f.withRemedy("bring back the hub that is down before you stop this node")
 	}
-	if _, always := c.layout.planned().SeparatedBy(group, peersTake); !always {
+	if _, always := c.topoPaths.plannedPaths().SeparatedBy(group, peersTake); !always {
 		return f.withRemedy("the topology has a second way, but a link of it is not up: wait for that link, or fix it, before you stop this node")
 	}
 	return f

@@ -7,39 +7,45 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// This file tells a busy fleet from one that is stuck. In both, some route is pending at any moment.
+// This file distinguishes a fleet that is busy with new names from one whose nodes are stuck. Both have
+// some pending route at any moment, so only the age of the pending work tells them apart.
 
 const (
-	// overdueAfter is how long work may take. It outlasts a failover and the turns of a move (protocol C16).
+	// overdueAfter is how long a route or its removal may be pending before it is overdue. It outlasts
+	// a failover, and a move of routes that is done node by node (protocol C16).
 	overdueAfter = 30 * time.Second
-	// startTime is how long after the last registration a fleet counts as starting. Its nodes are still
-	// telling their names then, and those are no churn.
-	startTime = 5 * time.Second
+	// startupPeriod is how long after the last registration a fleet counts as starting. Its nodes are
+	// then still announcing their initial names, which are not churn.
+	startupPeriod = 5 * time.Second
 )
 
 func (c *checker) isRecent(t time.Time) bool { return c.now.Sub(t) < overdueAfter }
 
-// isRecentChange is isRecent by the state's own clock. In a busy fleet that clock is exact, while a replica
-// whose clock is ahead would take all work for overdue. The audit list can keep times from the future.
-func (c *checker) isRecentChange(t time.Time) bool {
+// isRecentByStateClock reports whether t is less than overdueAfter before the state's clock, the latest
+// time that a leader has stamped on a command. In a busy fleet that clock is exact, while a replica
+// whose own clock is ahead would consider all work overdue. A time in the future, which the stored list
+// of operators' changes can contain, is not recent.
+func (c *checker) isRecentByStateClock(t time.Time) bool {
 	age := c.view.Clock().Sub(t)
 	return age >= 0 && age < overdueAfter
 }
 
 // isOverdue reports whether the change at a log index should have reached the nodes by now.
 func (c *checker) isOverdue(index uint64) bool {
-	if c.recentFrom == 0 {
-		c.recentFrom = c.firstRecentIndex()
+	if c.cachedRecentIndex == 0 {
+		c.cachedRecentIndex = c.firstRecentIndex()
 	}
-	return index < c.recentFrom
+	return index < c.cachedRecentIndex
 }
 
-// firstRecentIndex dates the log by the records that have both an index and a time. The new paths
-// of a service have only an index, but they follow from a change that has left such a record.
+// firstRecentIndex returns the lowest log index of a change that is younger than overdueAfter. It
+// infers the age of an index from the names, links, nodes and other objects in the state that have both
+// an index and a time. The new paths of a service have only an index, but they follow from a change to
+// such an object.
 func (c *checker) firstRecentIndex() uint64 {
 	first := uint64(math.MaxUint64)
 	note := func(index uint64, at time.Time) {
-		if index < first && c.isRecentChange(at) {
+		if index < first && c.isRecentByStateClock(at) {
 			first = index
 		}
 	}
@@ -52,7 +58,7 @@ func (c *checker) firstRecentIndex() uint64 {
 		note(tombstone.Revision, tombstone.RemovedAt)
 	}
 	for link := range c.view.Links() {
-		if link.Status == fsm.LinkApplied || link.Status == fsm.LinkPending { // A dial's answer renews only the time.
+		if link.Status == fsm.LinkApplied || link.Status == fsm.LinkPending { // in other states a dial's result updates the link's time but not its index, so the two do not match
 			note(max(link.SourceRevision, link.DestRevision), link.UpdatedAt)
 		}
 	}
@@ -69,15 +75,15 @@ func (c *checker) firstRecentIndex() uint64 {
 	return first
 }
 
-// endWait lets a caller who waits pass in a busy fleet. Confirmed is the least index that a node with
-// pending work has confirmed.
+// setWaitIndex sets r.WaitIndex, so that a wait for convergence can end even in a busy fleet. confirmed
+// is the lowest index that a node with pending work has confirmed.
 //
-// Say that the first report is busy at index 100, so the caller comes back with 100. At index 130 other
-// routes are pending, but each node that lacks one has confirmed 110 or more. All that had happened
-// before the caller asked has reached the nodes, and the routine findings are dropped. Had a link
-// changed at 120, the wait would begin again at 130.
-func (c *checker) endWait(r *Report, waitIndex, confirmed uint64) {
-	if !r.Busy() {
+// Suppose that the first report is busy at index 100, so the caller comes back with 100. At index 130
+// other routes are pending, but each node that lacks one has confirmed 110 or more. All that had
+// happened before the caller asked has reached the nodes, and the routine findings are dropped. Had a
+// link changed at 120, the wait would begin again at 130.
+func (c *checker) setWaitIndex(r *Report, waitIndex, confirmed uint64) {
+	if !r.OnlyRoutineWorkPending() {
 		return
 	}
 	switch changedAt, starting := c.lastChangeBesidesNames(); {
@@ -91,14 +97,14 @@ func (c *checker) endWait(r *Report, waitIndex, confirmed uint64) {
 	}
 }
 
-// lastChangeBesidesNames returns the index of the last change of sessions, links, topology or rules, and
-// whether a node has only just registered.
+// lastChangeBesidesNames returns the log index of the last change of node registrations, links,
+// topology or rules, and whether a node has only just registered.
 func (c *checker) lastChangeBesidesNames() (index uint64, starting bool) {
 	index = max(c.view.TreesRevision(), c.view.FleetRevision())
 	for node := range c.view.Nodes() {
 		session, _ := node.CommandSession()
 		index = max(index, session.Epoch, node.LastSession.Index)
-		starting = starting || c.view.Clock().Sub(session.RegisteredAt) < startTime
+		starting = starting || c.view.Clock().Sub(session.RegisteredAt) < startupPeriod
 	}
 	for link := range c.view.Links() {
 		index = max(index, link.SourceRevision, link.DestRevision)

@@ -14,46 +14,48 @@ import (
 )
 
 const (
-	// maxServices bounds how many services with instances in several groups are followed.
+	// maxServices bounds how many services with instances in several groups are checked.
 	maxServices = 200
-	// lostRisk is how long a lost service puts messages at risk. A client that has died with its node
-	// looks like a service, and never comes back.
-	lostRisk = 15 * time.Minute
+	// lostServiceRiskPeriod is how long a service whose last instance has departed counts as a risk to
+	// messages. It is limited because a client that has died with its node looks like a service, and
+	// never comes back.
+	lostServiceRiskPeriod = 15 * time.Minute
 )
 
-// lostServices finds the services whose last instance has departed with a node (protocol D8).
-func (c *checker) lostServices(node *fsm.Node) (lost Findings) {
-	if node.State != fsm.NodeDeparted || node.Drained() || c.isHandingOver(node) {
+// checkLostServices finds the services whose last instance has departed with a node (protocol D8).
+func (c *checker) checkLostServices(node *fsm.Node) (lost Findings) {
+	if node.State != fsm.NodeDeparted || node.Drained() || c.isLeavingGracefully(node) {
 		return nil
 	}
 	for _, service := range node.Lost.Services {
-		f := found(slimcppb.Reason_REASON_SERVICE_LOST, ofService(service),
-			"%s has had no instance since %s: node %s departed with the last one", service, c.at(node.Lost.At), node.ID)
-		if c.now.Sub(node.Lost.At) > lostRisk {
+		f := newFinding(slimcppb.Reason_REASON_SERVICE_LOST, serviceSubject(service),
+			"%s has had no instance since %s: node %s departed with the last one", service, c.formatTime(node.Lost.At), node.ID)
+		if c.now.Sub(node.Lost.At) > lostServiceRiskPeriod {
 			f.Impact = None
 		}
-		lost.add(f.in(node.Group).dueTo(ofNode(node.ID)))
+		lost.add(f.withGroups(node.Group).withRelated(nodeSubject(node.ID)))
 	}
 	return lost
 }
 
-// spreadServiceFaults follows the first messages of the services with instances in several groups. For
-// each it names one way that is too long, one dead end and one route that an instance has lost.
-func (c *checker) spreadServiceFaults() (faults Findings) {
-	for service := range c.spreadServices() {
+// checkMultiGroupServices follows the first message of a session to each service that has instances in
+// several groups. For each service it reports at most one path that is too long, one instance that has
+// no path back to a caller, and one omitted route to an instance.
+func (c *checker) checkMultiGroupServices() (faults Findings) {
+	for service := range c.multiGroupServices() {
 		w := c.walkService(service)
-		if 2*w.mostGroups() > maxPathNodes { // A group takes two nodes at most.
-			faults.add(c.firstOfCallers(func(group string) *Finding { return c.longSession(w, w.follow("", group)) }))
+		if 2*w.maxGroupsPassed() > maxPathNodes { // A message passes at most two nodes in each group.
+			faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkFirstMessagePathLength(w, w.longestPath("", group)) }))
 		}
 		if !c.view.HasSeveralSegments() && !c.isGuardEnforced() {
-			continue // Only a blocked pair on the path can be in the way, and its link has a finding.
+			continue // in one segment without a guard only a broken link can break a path, and it has its own finding
 		}
-		faults.add(c.firstOfCallers(func(group string) *Finding { return c.deadEnd(w, service, group) }))
-		for _, record := range w.classes {
-			if !c.mayLoseRoutes(c.view.ClassOf(record)) {
+		faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkNoReplyPath(w, service, group) }))
+		for _, record := range w.oneNamePerClass {
+			if !c.mayOmitRoutes(c.view.ClassOf(record)) {
 				continue
 			}
-			if f := c.firstOfCallers(func(group string) *Finding { return c.lostRoute(record, group) }); f != nil {
+			if f := c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkOmittedRoute(record, group) }); f != nil {
 				faults.add(f)
 				break
 			}
@@ -62,8 +64,9 @@ func (c *checker) spreadServiceFaults() (faults Findings) {
 	return faults
 }
 
-// firstOfCallers passes over what is wrong only because a group is stopped or is starting. That has its own finding.
-func (c *checker) firstOfCallers(check func(group string) *Finding) *Finding {
+// firstFindingForCallerGroup runs check for each group, and returns the first finding of a group that may have
+// callers. It skips groups that are stopped or starting, which have findings of their own.
+func (c *checker) firstFindingForCallerGroup(check func(group string) *Finding) *Finding {
 	for group := range c.view.Groups() {
 		if f := check(group.Name); f != nil && c.view.AnyMember(group.Name, mayHaveCallers) {
 			return f
@@ -72,13 +75,15 @@ func (c *checker) firstOfCallers(check func(group string) *Finding) *Finding {
 	return nil
 }
 
-// mayHaveCallers is false for a node that has ended, and for a hub from its step aside until it has its links again.
+// mayHaveCallers reports whether applications on a node may open sessions. It is false for a node that
+// is neither connected nor cut off, and for a hub from when it steps aside until it has its links
+// again.
 func mayHaveCallers(node *fsm.Node) bool {
 	return (node.Connected() || IsCutOff(node)) && (!node.IsAside() || node.IsHeldDown())
 }
 
-// spreadServices yields the services with instances in several groups, maxServices at most.
-func (c *checker) spreadServices() iter.Seq[fsm.Name] {
+// multiGroupServices yields the services with instances in several groups, maxServices at most.
+func (c *checker) multiGroupServices() iter.Seq[fsm.Name] {
 	return func(yield func(fsm.Name) bool) {
 		var last fsm.Name
 		count := 0
@@ -100,29 +105,30 @@ func (c *checker) spreadServices() iter.Seq[fsm.Name] {
 	}
 }
 
-// isChannel reports whether a name is a channel's (protocol N13). Nobody opens a session to such a name, so it
-// has no first messages.
+// isChannel reports whether a name belongs to a channel (protocol N13). Nobody opens a session to such
+// a name, so it has no first messages.
 func (c *checker) isChannel(name fsm.Name) bool {
 	return channelids.CountOf(c.view, name).IsChannel(c.now)
 }
 
-// deadEnd finds that a group's sessions come to an instance that has no way back (protocol N10). An
-// instance on their way counts too: the state does not know whether it runs in its node's process, where
-// it takes every session. The impact is unknown, since a dead end costs a client nothing.
-func (c *checker) deadEnd(w *serviceWalk, service fsm.Name, group string) *Finding {
-	servers := w.servers(group)
-	for _, server := range slices.Concat(servers, w.passed(group)) {
+// checkNoReplyPath returns a finding if a group's sessions reach an instance that has no path back to
+// the group (protocol N10). An instance that the sessions only pass counts too: if it runs in its
+// node's process it takes every session, and the state does not record whether it does. The impact is
+// Unknown, since nobody opens sessions to the name if it is a client's.
+func (c *checker) checkNoReplyPath(w *serviceWalk, service fsm.Name, group string) *Finding {
+	servers := w.servingGroups(group)
+	for _, server := range slices.Concat(servers, w.instanceGroupsOnPath(group)) {
 		if c.view.Reaches(server, group) {
 			continue
 		}
-		f := found(slimcppb.Reason_REASON_NO_PATH, ofService(fsm.ServiceOf(service)),
-			"sessions from group %s to %s come to group %s, which has no way back: ", group, fsm.ServiceOf(service), server).in(group, server)
+		f := newFinding(slimcppb.Reason_REASON_NO_PATH, serviceSubject(fsm.ServiceOf(service)),
+			"sessions from group %s to %s come to group %s, which has no way back: ", group, fsm.ServiceOf(service), server).withGroups(group, server)
 		if !slices.Contains(servers, server) {
 			f.Cause += "an instance in a node's process takes them there, and "
 		}
 		if back := c.view.Forest([]string{group}).Path(server, group); back != nil {
 			f.Cause += "a link between them cannot be used"
-			return f.dueTo(c.blockedOn(back)...).withRemedy("fix that link")
+			return f.withRelated(c.blockedPairs(back)...).withRemedy("fix that link")
 		}
 		f.Cause += "no segment joins them"
 		return f.withRemedy("if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments")
@@ -130,72 +136,76 @@ func (c *checker) deadEnd(w *serviceWalk, service fsm.Name, group string) *Findi
 	return nil
 }
 
-// blockedOn returns the pairs of a path that cannot be used.
-func (c *checker) blockedOn(path []string) (pairs []Subject) {
+// blockedPairs returns the pairs of adjacent groups on a path whose link cannot be used.
+func (c *checker) blockedPairs(path []string) (pairs []Subject) {
 	for i := 1; i < len(path); i++ {
 		if c.view.Blocked(path[i-1], path[i]) {
-			pairs = append(pairs, ofLink(path[i-1], path[i]))
+			pairs = append(pairs, linkSubject(path[i-1], path[i]))
 		}
 	}
 	return pairs
 }
 
-// lostRoute finds that a group lacks the route to an instance for the sake of the service's sessions.
-// The impact is unknown, since that costs only a client something.
-func (c *checker) lostRoute(record *fsm.NameRecord, group string) *Finding {
+// checkOmittedRoute returns a finding if a group gets no route to an instance, because with that route
+// the service's sessions would loop or get no reply. The impact is Unknown, since the omission does
+// harm only if the name is a client's.
+func (c *checker) checkOmittedRoute(record *fsm.NameRecord, group string) *Finding {
 	class := c.view.ClassOf(record)
 	groups := class.Groups()
-	if len(groups) == 0 || !c.mayLoseRoutes(class) || c.hasRoute(class, group) {
+	if len(groups) == 0 || !c.mayOmitRoutes(class) || c.hasRoute(class, group) {
 		return nil
 	}
-	if rule, ruled := c.view.RuleOf(record.Name); ruled && rule.Enforced && (rule.Nearest || !exports(rule.Export, group)) {
+	if rule, ruled := c.view.RuleOf(record.Name); ruled && rule.Enforced && (rule.Nearest || !isExportedTo(rule.Export, group)) {
 		return nil
 	}
-	if c.view.Forest(groups).Path(group, groups[0]) == nil || c.cutOff(group, groups) {
+	if c.view.Forest(groups).Path(group, groups[0]) == nil || c.isPathBlocked(group, groups) {
 		return nil
 	}
 	why := "first messages of sessions would circle"
 	if caller := c.view.SparedCaller(class); caller != "" {
 		why = fmt.Sprintf("sessions from group %s would come there, and get no reply until a link between the two can be used", caller)
 	}
-	return found(slimcppb.Reason_REASON_NO_PATH, ofName(record.Name), "group %s has no route to %v in %s, since %s", group, record.Name, groupsText(groups), why).
-		in(append([]string{group}, groups...)...).withRemedy("if it is a client, give it a name of its own")
+	return newFinding(slimcppb.Reason_REASON_NO_PATH, nameSubject(record.Name), "group %s has no route to %v in %s, since %s", group, record.Name, groupsText(groups), why).
+		withGroups(append([]string{group}, groups...)...).withRemedy("if it is a client, give it a name of its own")
 }
 
-// hasRoute reports whether a group announces the names of a class, or forwards them.
+// hasRoute reports whether a group announces, or has routes for, the names of a class (names with the
+// same paths).
 func (c *checker) hasRoute(class fsm.Class, group string) bool {
 	return slices.Contains(class.Groups(), group) || len(c.view.Paths(class).Hops(group)) > 0
 }
 
-func (c *checker) mayLoseRoutes(class fsm.Class) bool {
+func (c *checker) mayOmitRoutes(class fsm.Class) bool {
 	return c.view.SparedCaller(class) != "" || c.view.SharedRoot(class) != ""
 }
 
-// cutOff reports whether a group's path to the one group of an instance leads over a blocked pair.
-func (c *checker) cutOff(group string, groups []string) bool {
+// isPathBlocked reports whether groups, the groups that announce a name, has exactly one element, and
+// the path from group to it leads over a link that cannot be used.
+func (c *checker) isPathBlocked(group string, groups []string) bool {
 	return c.view.ActiveSchema() >= fsm.WitnessSchema && len(groups) == 1 && !c.view.Reaches(group, groups[0])
 }
 
-func exports(list []string, group string) bool {
+func isExportedTo(list []string, group string) bool {
 	return slices.Contains(list, "*") || slices.Contains(list, group)
 }
 
-// ruleAdvice names the announcements that the rules refuse, and says if a node can evade the rules.
-func (c *checker) ruleAdvice() (advice Findings) {
+// checkNameRules returns findings for the announcements that the rules refuse, and for settings that
+// let a node evade the rules.
+func (c *checker) checkNameRules() (advice Findings) {
 	for refusal := range c.view.Refusals() {
-		advice.add(refused(refusal))
+		advice.add(refusedNameFinding(refusal))
 	}
 	fleet := c.view.Fleet()
 	if len(fleet.GetNames().GetRules()) > 0 && cmp.Or(fleet.GetRegistrationAuth(), fsm.NoAuth) == fsm.NoAuth {
-		advice.add(found(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{},
+		advice.add(newFinding(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{},
 			"there are rules for names but no topology.registration_auth: a node names its own group, so it can pass for the owner"))
 	}
 	for _, missed := range fleetdoc.MissedRules(c.view, fleet.GetNames()) {
-		advice.add(found(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{}, "%s", missed))
+		advice.add(newFinding(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{}, "%s", missed))
 	}
 	return advice
 }
 
-func refused(refusal fsm.Refusal) *Finding {
-	return found(slimcppb.Reason_REASON_NAME_REFUSED, ofName(refusal.Name), "%v", refusal).in(refusal.Announcer.Group)
+func refusedNameFinding(refusal fsm.Refusal) *Finding {
+	return newFinding(slimcppb.Reason_REASON_NAME_REFUSED, nameSubject(refusal.Name), "%v", refusal).withGroups(refusal.Announcer.Group)
 }

@@ -13,25 +13,27 @@ import (
 // maxTraceFindings bounds the findings of a trace.
 const maxTraceFindings = 100
 
-// Trace says how messages go, or what is in their way.
+// Trace describes the path that messages take, or what blocks them.
 type Trace struct {
-	// Findings are in the order of the way. Their impact is that on these messages: a route that is pending
-	// is routine for the fleet, and a loss for the message that needs it now.
+	// Findings are in path order. Each has its impact on the traced messages: a pending route is
+	// routine for the fleet, but a loss for a message that needs it now.
 	Findings Findings
-	// Lines have one fact each. Outline has those that are neither findings nor history.
+	// Lines is the explanation, one fact per line. Outline is the short form: it leaves out the lines
+	// of findings and details such as a link's history.
 	Lines, Outline []string
-	// Way is the first path that fails, or else the first.
-	Way *slimcppb.Way
-	// Through are the groups by which two groups without a link of their own reach each other.
-	Through []string
-	// Handovers are the steps between siblings. The state does not know whether they are peers.
-	Handovers []Handover
+	// Path is the first traced path that fails, or else the first path.
+	Path *slimcppb.Way
+	// TransitGroups are the groups through which two groups without a link of their own reach each other.
+	TransitGroups []string
+	// SiblingHops are the message's steps between nodes of one group. The state does not record whether
+	// those nodes are connected as peers.
+	SiblingHops []SiblingHop
 }
 
 // Works reports whether the messages are known to arrive.
 func (t *Trace) Works() bool { return t.Findings.Impact() == None }
 
-// Reason returns that of the first thing in the way.
+// Reason returns the reason of the first finding that has an impact.
 func (t *Trace) Reason() slimcppb.Reason {
 	for _, f := range t.Findings {
 		if f.Impact > None {
@@ -41,73 +43,76 @@ func (t *Trace) Reason() slimcppb.Reason {
 	return slimcppb.Reason_REASON_UNSPECIFIED
 }
 
-// tracer writes a trace.
+// tracer builds a Trace.
 type tracer struct {
 	*checker
 	Trace
-	// told has the causes of the findings that Lines has, since a way may pass a fault several times.
-	told map[string]bool
-	// failures counts each time that a fault was passed.
-	failures int
-	paths    map[pathsKey]paths
-	segments []fsm.SegmentInfo
+	// reportedCauses has the causes of the findings that are already in Lines, since a path may pass a
+	// fault several times.
+	reportedCauses map[string]bool
+	// failureCount counts the findings with an impact that were recorded, including repeats.
+	failureCount int
+	pathCache    map[pathsKey]namePaths
+	segments     []fsm.SegmentInfo
 }
 
 func newTracer(in Input) *tracer {
-	return &tracer{checker: newChecker(in), told: map[string]bool{}, paths: map[pathsKey]paths{}, segments: in.View.Segments()}
+	return &tracer{checker: newChecker(in), reportedCauses: map[string]bool{}, pathCache: map[pathsKey]namePaths{}, segments: in.View.Segments()}
 }
 
-// scratch returns a tracer whose trace is thrown away.
-func (t *tracer) scratch() *tracer {
-	return &tracer{checker: t.checker, told: map[string]bool{}, paths: t.paths, segments: t.segments}
+// scratchTracer returns an empty tracer that shares t's caches, to try out a trace without adding to t.
+func (t *tracer) scratchTracer() *tracer {
+	return &tracer{checker: t.checker, reportedCauses: map[string]bool{}, pathCache: t.pathCache, segments: t.segments}
 }
 
-// say adds a fact about the way.
-func (t *tracer) say(text string, args ...any) {
+// addLine adds a fact about the path to both Lines and Outline.
+func (t *tracer) addLine(text string, args ...any) {
 	line := fmt.Sprintf(text, args...)
 	t.Lines, t.Outline = append(t.Lines, line), append(t.Outline, line)
 }
 
-// detail adds a fact that is not needed to understand a finding.
-func (t *tracer) detail(text string, args ...any) {
+// addDetail adds a fact to Lines only, since it is not needed to understand a finding.
+func (t *tracer) addDetail(text string, args ...any) {
 	t.Lines = append(t.Lines, fmt.Sprintf(text, args...))
 }
 
-// mention tells a finding that need not concern these messages. Like fail and risk, it ignores nil.
-func (t *tracer) mention(f *Finding) {
+// addInfoFinding adds a finding to the trace without impact, since it may not affect the traced
+// messages. Like addLossFinding and addRiskFinding, it ignores nil.
+func (t *tracer) addInfoFinding(f *Finding) {
 	if f != nil {
-		t.tell(f)
-		t.record(f, None)
+		t.addFindingLine(f)
+		t.recordFinding(f, None)
 	}
 }
 
-// fail tells a finding that loses these messages.
-func (t *tracer) fail(f *Finding) {
+// addLossFinding adds to the trace a finding that loses the traced messages.
+func (t *tracer) addLossFinding(f *Finding) {
 	if f != nil {
-		t.tell(f)
-		t.record(f, Loss)
+		t.addFindingLine(f)
+		t.recordFinding(f, Loss)
 	}
 }
 
-// risk tells a finding with the impact that it has in status.
-func (t *tracer) risk(f *Finding) {
+// addRiskFinding adds a finding to the trace with the impact that it has in status.
+func (t *tracer) addRiskFinding(f *Finding) {
 	if f != nil {
-		t.tell(f)
-		t.record(f, f.Impact)
+		t.addFindingLine(f)
+		t.recordFinding(f, f.Impact)
 	}
 }
 
-func (t *tracer) tell(f *Finding) {
-	if !t.told[f.Cause] {
-		t.told[f.Cause] = true
-		t.detail("%s", f.Text())
+func (t *tracer) addFindingLine(f *Finding) {
+	if !t.reportedCauses[f.Cause] {
+		t.reportedCauses[f.Cause] = true
+		t.addDetail("%s", f.Text())
 	}
 }
 
-// record adds a finding without a line. One that was only mentioned so far moves to the end.
-func (t *tracer) record(f *Finding, impact Impact) {
+// recordFinding adds a finding with the given impact to Findings, but no text to Lines. If Findings has
+// the same cause with a lower impact, that entry is removed first.
+func (t *tracer) recordFinding(f *Finding, impact Impact) {
 	if impact > None {
-		t.failures++
+		t.failureCount++
 	}
 	if at := slices.IndexFunc(t.Findings, func(known *Finding) bool { return known.Cause == f.Cause }); at >= 0 {
 		if t.Findings[at].Impact >= impact {
@@ -119,73 +124,76 @@ func (t *tracer) record(f *Finding, impact Impact) {
 		if impact <= t.Findings.Impact() {
 			return
 		}
-		t.Findings = t.Findings[:maxTraceFindings-1] // The bound must not change the verdict.
+		t.Findings = t.Findings[:maxTraceFindings-1] // make room for a worse finding, so that the bound does not change the verdict
 	}
 	t.Findings.add(f.withImpact(impact))
 }
 
-// passGroup says what keeps a group from having links, and reports whether it has a connected node.
-func (t *tracer) passGroup(group string) bool {
+// traceGroup adds to the trace what keeps a group from having links, and reports whether the group has
+// a connected node.
+func (t *tracer) traceGroup(group string) bool {
 	record, known := t.view.Group(group)
 	if !known {
-		hint := cmp.Or(EvictionHint(t.view, group), t.pairs.hint(group), t.misspelt(group))
-		t.fail(aboutGroup(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no node%s", group, hint))
-		t.mentionSome(t.limits(fsm.LimitGroups), "more limits that are reached")
+		hint := cmp.Or(EvictionHint(t.view, group), t.obstacles.caseHint(group), t.spellingHint(group))
+		t.addLossFinding(groupFinding(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no node%s", group, hint))
+		t.addFirstFewFindings(t.checkLimits(fsm.LimitGroups), "more limits that are reached")
 		return false
 	}
 	if record.Connected == 0 {
-		t.risk(cmp.Or(t.outage(record), aboutGroup(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no connected node", group)))
+		t.addRiskFinding(cmp.Or(t.checkOutage(record), groupFinding(slimcppb.Reason_REASON_GROUP_DISCONNECTED, group, "group %s has no connected node", group)))
 	}
-	t.mentionAbsent(t.view.Members(group))
-	t.mentionSome(t.ofNodes(t.view.Members(group), undialable), "more nodes with an external endpoint that nobody can dial")
+	t.reportAbsentNodes(t.view.Members(group))
+	t.addFirstFewFindings(t.checkNodes(t.view.Members(group), checkMalformedEndpoint), "more nodes with an external endpoint that nobody can dial")
 	return record.Connected > 0
 }
 
-// misspelt is what to add about a group that nothing names.
-func (t *tracer) misspelt(group string) string {
-	if hint := GroupHint(t.view, group); hint != "" && !NamedGroup(t.view, group) {
+// spellingHint returns a "did you mean" suggestion for a group that neither the topology nor a secret
+// names, or "".
+func (t *tracer) spellingHint(group string) string {
+	if hint := GroupHint(t.view, group); hint != "" && !IsGroupConfigured(t.view, group) {
 		return ": not found" + hint
 	}
 	return ""
 }
 
-func (t *tracer) mentionAbsent(ids iter.Seq[string]) {
-	t.mentionSome(t.ofNodes(ids, t.absence), "more nodes that are not connected or do not answer")
+func (t *tracer) reportAbsentNodes(ids iter.Seq[string]) {
+	t.addFirstFewFindings(t.checkNodes(ids, t.checkNodeUnavailable), "more nodes that are not connected or do not answer")
 }
 
-// mentionSome tells the first few findings that are new, and counts the others.
-func (t *tracer) mentionSome(all Findings, more string) {
-	all = all.Where(func(f *Finding) bool { return !t.told[f.Cause] })
-	for _, f := range atMost(all, maxNamed) {
-		t.mention(f)
+// addFirstFewFindings adds to the trace, without impact, the first maxListed findings that it does not
+// have yet. It then adds a line with the text in more and the number of the rest.
+func (t *tracer) addFirstFewFindings(all Findings, more string) {
+	all = all.Where(func(f *Finding) bool { return !t.reportedCauses[f.Cause] })
+	for _, f := range atMost(all, maxListed) {
+		t.addInfoFinding(f)
 	}
-	if len(all) > maxNamed {
-		t.say("%s: %d", more, len(all)-maxNamed)
+	if len(all) > maxListed {
+		t.addLine("%s: %d", more, len(all)-maxListed)
 	}
 	for _, f := range all {
-		t.told[f.Cause] = true
+		t.reportedCauses[f.Cause] = true
 	}
 }
 
-// passNodes runs the checks of the nodes that a message may pass.
-func (t *tracer) passNodes(ids iter.Seq[string]) {
-	for _, f := range t.ofNodes(ids, t.staleRoutes) {
-		t.risk(f)
+// checkNodesMaybePassed checks the nodes that a message may pass for stale routes and duplicate ids.
+func (t *tracer) checkNodesMaybePassed(ids iter.Seq[string]) {
+	for _, f := range t.checkNodes(ids, t.checkStaleRoutes) {
+		t.addRiskFinding(f)
 	}
-	for _, f := range t.ofNodes(ids, t.duplicate) {
-		t.mention(f)
-	}
-}
-
-// needNodes checks the nodes that a message must pass. If two processes have such an id, nothing shows
-// which of them it gets to.
-func (t *tracer) needNodes(ids ...string) {
-	for _, f := range t.ofNodes(slices.Values(ids), t.duplicate) {
-		t.risk(f.withImpact(min(f.Impact, Unknown)))
+	for _, f := range t.checkNodes(ids, t.checkDuplicateID) {
+		t.addInfoFinding(f)
 	}
 }
 
-func (c *checker) ofNodes(ids iter.Seq[string], check func(*fsm.Node) *Finding) (all Findings) {
+// checkNodesSurelyPassed checks the nodes that a message must pass for duplicate ids. If two processes
+// share such an id, it is unknown which of them gets the message.
+func (t *tracer) checkNodesSurelyPassed(ids ...string) {
+	for _, f := range t.checkNodes(slices.Values(ids), t.checkDuplicateID) {
+		t.addRiskFinding(f.withImpact(min(f.Impact, Unknown)))
+	}
+}
+
+func (c *checker) checkNodes(ids iter.Seq[string], check func(*fsm.Node) *Finding) (all Findings) {
 	for id := range ids {
 		if node, ok := c.view.Node(id); ok {
 			all.add(check(node))
@@ -194,15 +202,16 @@ func (c *checker) ofNodes(ids iter.Seq[string], check func(*fsm.Node) *Finding) 
 	return all
 }
 
-// unheard returns a finding about a node that cannot be asked, and what is not known because of that.
-func unheard(node *fsm.Node, unknown string, args ...any) *Finding {
+// unknownStateFinding returns a finding about a node that cannot be queried. The parameter unknown is a
+// format string that describes what is not known as a result.
+func unknownStateFinding(node *fsm.Node, unknown string, args ...any) *Finding {
 	reason, state := slimcppb.Reason_REASON_NODE_DISCONNECTED, "is not connected"
 	if IsCutOff(node) {
 		state = "is cut off"
 	} else if node.Connected() {
 		reason, state = slimcppb.Reason_REASON_NODE_SILENT, "does not answer"
 	}
-	return aboutNode(reason, node, "node %s %s, so %s", node.ID, state, fmt.Sprintf(unknown, args...))
+	return nodeFinding(reason, node, "node %s %s, so %s", node.ID, state, fmt.Sprintf(unknown, args...))
 }
 
 // segmentsWith returns the names of the segments that pass a test.

@@ -8,43 +8,46 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// This file names a hub that is down as the cause of what a trace finds. The hub comes before the links
-// and routes that fail with it, since the first finding gives the reason.
+// This file adds a hub that is down to a trace, as the cause of its other findings. The hub is added
+// before the links and routes that fail with it, since the first finding gives the trace its reason.
 
-// failHub records the outage of a group if it is a hub that is down.
-func (t *tracer) failHub(group string) {
+// reportDownHub adds the outage of a group to the trace, if the group is a hub that is down.
+func (t *tracer) reportDownHub(group string) {
 	if record, ok := t.view.Group(group); ok && group != "" && t.isDownHub(group) {
-		t.fail(t.withRole(t.outage(record)))
+		t.addLossFinding(t.addHubLossText(t.checkOutage(record)))
 	}
 }
 
-// failHubsOf is failHub for the groups and links whose trouble has led to a finding.
-func (t *tracer) failHubsOf(f *Finding) {
+// reportRelatedHubs adds to the trace the outage of each down hub that f names as a cause, directly or
+// as the end of a link.
+func (t *tracer) reportRelatedHubs(f *Finding) {
 	for _, subject := range f.Related {
-		t.failHub(subject.Name)
-		t.failHub(subject.Peer)
+		t.reportDownHub(subject.Name)
+		t.reportDownHub(subject.Peer)
 	}
 }
 
-// passHubs checks the groups between the ends of a path. One that is cut off may still pass messages on.
-func (t *tracer) passHubs(path []string) {
+// traceHubs adds to the trace the hubs inside a path that are down and have a broken link. A hub that
+// is only cut off may still forward messages.
+func (t *tracer) traceHubs(path []string) {
 	for i := 1; i < len(path)-1; i++ {
-		if t.isDown(path[i]) && (t.isBroken(path[i-1], path[i]) || t.isBroken(path[i], path[i+1])) {
-			t.failHub(path[i])
+		if t.isDown(path[i]) && (t.isLinkBroken(path[i-1], path[i]) || t.isLinkBroken(path[i], path[i+1])) {
+			t.reportDownHub(path[i])
 		}
 	}
 }
 
-// isBroken reports whether the link of two groups is known not to work.
-func (t *tracer) isBroken(a, b string) bool {
+// isLinkBroken reports whether the link of two groups is known not to work.
+func (t *tracer) isLinkBroken(a, b string) bool {
 	link, linked := t.view.LinkBetween(a, b)
-	return !linked || link.Status != fsm.LinkApplied || t.endGone(link) != nil
+	return !linked || link.Status != fsm.LinkApplied || t.checkLinkEndGone(link) != nil
 }
 
-// missingBetween returns the groups without a present node that lie on the shortest paths between two
-// others. The view has no such paths, since it leaves those groups out.
-func (t *tracer) missingBetween(from, to string) (missing []string) {
-	for _, segment := range t.namedTopology().Segments() {
+// emptyGroupsBetween returns the groups that the topology puts on the shortest paths between two other
+// groups, but that have no node, or only nodes that have departed or are leaving. The state's own paths
+// leave such groups out, so it computes these paths itself.
+func (t *tracer) emptyGroupsBetween(from, to string) (missing []string) {
+	for _, segment := range t.topologyOfAllGroups().Segments() {
 		if !segment.Graph.HasEdges(from) || !segment.Graph.HasEdges(to) {
 			continue
 		}
@@ -69,34 +72,36 @@ func (t *tracer) missingBetween(from, to string) (missing []string) {
 	return slices.Compact(missing)
 }
 
-// namedTopology returns the topology of all groups that have a record, or whose names it gives.
-func (c *checker) namedTopology() *topology.Graph {
-	if c.named != nil {
-		return c.named
+// topologyOfAllGroups returns the topology over all groups in the state, and also those that only the
+// configured topology names.
+func (c *checker) topologyOfAllGroups() *topology.Graph {
+	if c.allGroupsTopologyCache != nil {
+		return c.allGroupsTopologyCache
 	}
 	groups := c.groupNames()
 	for a, b := range c.view.WantedPairs() {
 		groups = append(groups, a, b)
 	}
-	for _, name := range namesIn(slices.Concat(c.view.Fleet().GetTopology().GetSegments(), c.view.Rendered().GetSegments())) {
+	for _, name := range groupsInSegments(slices.Concat(c.view.Fleet().GetTopology().GetSegments(), c.view.Rendered().GetSegments())) {
 		if name != "" && name != topology.Wildcard && !strings.Contains(name, topology.GroupPlaceholder) {
 			groups = append(groups, name)
 		}
 	}
 	slices.Sort(groups)
-	c.named = c.view.GraphOver(slices.Compact(groups))
-	return c.named
+	c.allGroupsTopologyCache = c.view.GraphOver(slices.Compact(groups))
+	return c.allGroupsTopologyCache
 }
 
-// blameMissing gives the finding that no path joins two groups another remedy, if groups between them are missing.
-func (t *tracer) blameMissing(f *Finding, from, to string) {
-	missing := t.missingBetween(from, to)
+// adviseOnEmptyGroups changes the remedy of a finding that no path joins two groups. If groups between
+// them lack a node, the remedy is to start one.
+func (t *tracer) adviseOnEmptyGroups(f *Finding, from, to string) {
+	missing := t.emptyGroupsBetween(from, to)
 	if len(missing) == 0 {
 		return
 	}
 	f.withRemedy("start a node of %s, and check that it reaches a replica", groupsText(missing))
-	f.section = helpHub
-	for _, group := range atMost(missing, maxNamed) {
-		f.dueTo(ofGroup(group))
+	f.helpSection = helpHub
+	for _, group := range atMost(missing, maxListed) {
+		f.withRelated(groupSubject(group))
 	}
 }

@@ -12,120 +12,122 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// Link says why two groups are linked, or what is in the way. The losses are those that the replica
-// remembers, or nil.
-func Link(in Input, a, b string, losses *slimcppb.LinkLosses) *Trace {
+// TraceLink explains why two groups are linked, or what prevents their link. losses lists the times
+// that the link went down, as far as this replica remembers, or is nil.
+func TraceLink(in Input, a, b string, losses *slimcppb.LinkLosses) *Trace {
 	t := newTracer(in)
-	way := t.view.Forest([]string{b}).Path(a, b)
-	indirect := len(way) > 2 && !t.view.Allowed(a, b)
+	path := t.view.Forest([]string{b}).Path(a, b)
+	indirect := len(path) > 2 && !t.view.Allowed(a, b)
 	if indirect {
-		t.passHubs(way)
-	} else if way == nil {
-		for _, group := range atMost(t.missingBetween(a, b), maxNamed) {
-			t.failHub(group)
+		t.traceHubs(path)
+	} else if path == nil {
+		for _, group := range atMost(t.emptyGroupsBetween(a, b), maxListed) {
+			t.reportDownHub(group)
 		}
 	}
 	t.explainPair(a, b)
-	// The verdict is about the link itself, for scripts that wait for one.
+	// Also explain the indirect path. The verdict is still about the direct link, for scripts that wait
+	// for that link.
 	if indirect {
-		before := t.failures
-		t.explainWay(way)
-		if t.failures == before {
-			t.Through = way[1 : len(way)-1]
+		before := t.failureCount
+		t.explainIndirectPath(path)
+		if t.failureCount == before {
+			t.TransitGroups = path[1 : len(path)-1]
 		}
 	}
 	if _, linked := t.view.LinkBetween(a, b); losses != nil && linked || losses.GetCount() > 0 {
-		t.sayLosses(losses)
+		t.explainLinkLosses(losses)
 	}
 	return &t.Trace
 }
 
 func (t *tracer) explainPair(a, b string) {
-	t.mention(t.failedTemplate())
+	t.addInfoFinding(t.checkTopologyTemplate())
 	topology := t.topologyText(a, b)
-	t.detail("%s", topology)
+	t.addDetail("%s", topology)
 	if t.hasDetour(a, b) {
-		t.say("routes avoid the link between groups %s and %s: %s", a, b, t.blockedBy(a, b))
+		t.addLine("routes avoid the link between groups %s and %s: %s", a, b, t.whyLinkAvoided(a, b))
 	}
-	firstConnected, secondConnected := t.passGroup(a), t.passGroup(b)
+	firstConnected, secondConnected := t.traceGroup(a), t.traceGroup(b)
 	if link, linked := t.view.LinkBetween(a, b); linked {
-		t.detail("link %s: node %s dials %s, which node %s offers", link.ID, link.SourceNode, push.EndpointURL(link), link.EndpointNode)
-		t.Lines = append(t.Lines, t.linkState(link)...)
-		t.passLink(link)
+		t.addDetail("link %s: node %s dials %s, which node %s offers", link.ID, link.SourceNode, push.EndpointURL(link), link.EndpointNode)
+		t.Lines = append(t.Lines, t.describeLinkState(link)...)
+		t.traceLink(link)
 		return
 	}
 	switch {
 	case !firstConnected || !secondConnected:
 	case t.view.Allowed(a, b):
-		_, text := t.pairs.Obstacle(a, b)
-		t.detail("%s", cmp.Or(text, "there is no link yet, and nothing that is known stands in its way"))
-		t.record(t.unlinked(a, b), Loss)
+		_, text := t.obstacles.Obstacle(a, b)
+		t.addDetail("%s", cmp.Or(text, "there is no link yet, and nothing that is known stands in its way"))
+		t.recordFinding(t.unlinkedFinding(a, b), Loss)
 	default:
-		t.record(aboutPair(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, a, b, "%s", topology), Loss)
+		t.recordFinding(pairFinding(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, a, b, "%s", topology), Loss)
 	}
-	if former := t.formerLink(a, b); former != nil {
-		t.detail("link %s from node %s was deleted: %s", former.ID, former.SourceNode, former.StatusMessage)
+	if former := t.lastDeletedLink(a, b); former != nil {
+		t.addDetail("link %s from node %s was deleted: %s", former.ID, former.SourceNode, former.StatusMessage)
 		if !former.Gone {
-			t.say("node %s still holds the deleted link", former.SourceNode)
+			t.addLine("node %s still holds the deleted link", former.SourceNode)
 		}
 	}
 }
 
-// explainWay follows messages between two groups that the topology joins only through others, such as
+// explainIndirectPath follows messages between two groups that the topology joins only through others, such as
 // the spokes of a hub.
-func (t *tracer) explainWay(way []string) {
-	t.say("they need no link of their own: messages go %s", strings.Join(way, " → "))
-	for i, to := range way[1:] {
-		if link, linked := t.view.LinkBetween(way[i], to); linked {
-			t.detail("%s → %s: link %s: %s", way[i], to, link.ID, strings.Join(t.linkState(link), "; "))
-			t.passLink(link)
+func (t *tracer) explainIndirectPath(path []string) {
+	t.addLine("they need no link of their own: messages go %s", strings.Join(path, " → "))
+	for i, to := range path[1:] {
+		if link, linked := t.view.LinkBetween(path[i], to); linked {
+			t.addDetail("%s → %s: link %s: %s", path[i], to, link.ID, strings.Join(t.describeLinkState(link), "; "))
+			t.traceLink(link)
 		} else {
-			t.detail("%s → %s: %s", way[i], to, t.passUnlinked(way[i], to))
+			t.addDetail("%s → %s: %s", path[i], to, t.traceMissingLink(path[i], to))
 		}
 	}
 	for _, class := range t.view.NameClasses() {
-		if slices.Equal(class.Groups, way[len(way)-1:]) {
-			t.fail(t.tooLong("messages", way, class.Records))
+		if slices.Equal(class.Groups, path[len(path)-1:]) {
+			t.addLossFinding(t.checkPathLength("messages", path, class.Records))
 		}
 	}
 }
 
-// passUnlinked records that a message needs a link which does not exist, and returns that in words.
-func (t *tracer) passUnlinked(a, b string) string {
-	t.record(t.unlinked(min(a, b), max(a, b)), Loss)
-	_, text := t.pairs.Obstacle(a, b)
+// traceMissingLink records that a message needs a link which does not exist, and returns a description of that.
+func (t *tracer) traceMissingLink(a, b string) string {
+	t.recordFinding(t.unlinkedFinding(min(a, b), max(a, b)), Loss)
+	_, text := t.obstacles.Obstacle(a, b)
 	return "there is no link yet: " + cmp.Or(text, "it will be made")
 }
 
-// passLink runs the checks of a live link.
-func (t *tracer) passLink(link *fsm.Link) {
-	if down := t.linkDown(link); down != nil && link.Status == fsm.LinkApplied {
-		t.record(down, Unknown) // Only its end is disputed.
+// traceLink adds to the trace the findings about a link that is not deleted.
+func (t *tracer) traceLink(link *fsm.Link) {
+	if down := t.checkLinkDown(link); down != nil && link.Status == fsm.LinkApplied {
+		t.recordFinding(down, Unknown) // the link is up, but two nodes claim its accepting end
 	} else if down != nil {
-		t.record(down, Loss)
+		t.recordFinding(down, Loss)
 	}
-	t.passEnds(link)
-	t.passStalls(link.SourceGroup, link.DestGroup)
-	t.passStalls(link.DestGroup, link.SourceGroup)
+	t.traceLinkEnds(link)
+	t.traceStalls(link.SourceGroup, link.DestGroup)
+	t.traceStalls(link.DestGroup, link.SourceGroup)
 }
 
-// passEnds runs the checks for what loses messages at the ends of a link.
-func (t *tracer) passEnds(link *fsm.Link) {
-	t.mention(t.unstable(link))
-	t.risk(t.endGone(link))
-	t.risk(t.hungDial(link))
-	t.risk(t.unwatched(link))
-	t.passNodes(slices.Values([]string{link.SourceNode, link.DestNode}))
-	t.needNodes(link.SourceNode, link.DestNode)
+// traceLinkEnds runs the checks for faults at the ends of a link that lose messages.
+func (t *tracer) traceLinkEnds(link *fsm.Link) {
+	t.addInfoFinding(t.checkUnstableLink(link))
+	t.addRiskFinding(t.checkLinkEndGone(link))
+	t.addRiskFinding(t.checkHungDial(link))
+	t.addRiskFinding(t.checkUnobservedLink(link))
+	t.checkNodesMaybePassed(slices.Values([]string{link.SourceNode, link.DestNode}))
+	t.checkNodesSurelyPassed(link.SourceNode, link.DestNode)
 }
 
-// unwatched finds a link of which neither end could report the loss.
-func (t *tracer) unwatched(link *fsm.Link) *Finding {
+// checkUnobservedLink finds a link that may be down unnoticed, because the nodes at both its ends are
+// disconnected or silent.
+func (t *tracer) checkUnobservedLink(link *fsm.Link) *Finding {
 	if dest, ok := t.view.Node(link.DestNode); !ok || dest.Connected() && !dest.Silent {
 		return nil
 	}
-	if source, ok := t.view.Node(link.SourceNode); ok && isUnheard(source) {
-		return unheard(source, "nothing shows whether link %s works: node %s at its other end cannot be asked either", link.ID, link.DestNode)
+	if source, ok := t.view.Node(link.SourceNode); ok && isCutOffOrSilent(source) {
+		return unknownStateFinding(source, "nothing shows whether link %s works: node %s at its other end cannot be asked either", link.ID, link.DestNode)
 	}
 	return nil
 }
@@ -133,7 +135,7 @@ func (t *tracer) unwatched(link *fsm.Link) *Finding {
 func (t *tracer) topologyText(a, b string) string {
 	edge := [2]string{min(a, b), max(a, b)}
 	if segments := t.segmentsWith(func(s fsm.SegmentInfo) bool { return slices.Contains(s.Edges, edge) }); len(segments) > 0 {
-		return fmt.Sprintf("the topology links groups %s and %s in %s", a, b, inSegments(segments))
+		return fmt.Sprintf("the topology links groups %s and %s in %s", a, b, segmentsText(segments))
 	}
 	for _, group := range edge {
 		if _, known := t.view.Group(group); !known && t.view.ConfigManaged() {
@@ -143,8 +145,8 @@ func (t *tracer) topologyText(a, b string) string {
 	return fmt.Sprintf("no segment of the topology links groups %s and %s", a, b)
 }
 
-// blockedBy says why names are led around two groups that the topology links.
-func (t *tracer) blockedBy(a, b string) string {
+// whyLinkAvoided returns why routes avoid the link of two groups that the topology links.
+func (t *tracer) whyLinkAvoided(a, b string) string {
 	switch link, linked := t.view.LinkBetween(a, b); {
 	case linked && link.Exhausted:
 		return fmt.Sprintf("every way to make link %s was tried in vain, and it goes on being tried", link.ID)
@@ -158,12 +160,12 @@ func (t *tracer) blockedBy(a, b string) string {
 	return "neither of them has a node with an external endpoint, so there is no link"
 }
 
-// formerLink returns the link of two groups that was deleted last, nil if none is
+// lastDeletedLink returns the link of two groups that was deleted last, nil if none is
 // remembered.
-func (t *tracer) formerLink(a, b string) *fsm.Link {
+func (t *tracer) lastDeletedLink(a, b string) *fsm.Link {
 	var last *fsm.Link
 	for link := range t.view.Links() {
-		between := ofLink(link.SourceGroup, link.DestGroup) == ofLink(a, b)
+		between := linkSubject(link.SourceGroup, link.DestGroup) == linkSubject(a, b)
 		if between && !link.Live() && (last == nil || link.SourceRevision > last.SourceRevision) {
 			last = link
 		}
@@ -171,17 +173,17 @@ func (t *tracer) formerLink(a, b string) *fsm.Link {
 	return last
 }
 
-// sayLosses says how often a link went down, and why, the latest reason first.
-func (t *tracer) sayLosses(losses *slimcppb.LinkLosses) {
+// explainLinkLosses adds lines about how often a link went down, and why, the latest reason first.
+func (t *tracer) explainLinkLosses(losses *slimcppb.LinkLosses) {
 	period := "in the last hour"
 	if since := time.Unix(0, losses.GetSinceUnixNanos()); t.now.Sub(since) < time.Hour {
-		period += ", as far as this replica knows: it has counted since " + t.at(since)
+		period += ", as far as this replica knows: it has counted since " + t.formatTime(since)
 	}
 	if losses.GetCount() == 0 {
-		t.detail("the link was not lost %s", period)
+		t.addDetail("the link was not lost %s", period)
 		return
 	}
-	t.detail("the link was lost %s %s", times(losses.GetCount()), period)
+	t.addDetail("the link was lost %s %s", timesText(losses.GetCount()), period)
 	var latest []*slimcppb.LinkLoss
 	counts := map[string]uint64{}
 	for _, loss := range slices.Backward(losses.GetLatest()) {
@@ -189,12 +191,12 @@ func (t *tracer) sayLosses(losses *slimcppb.LinkLosses) {
 			latest = append(latest, loss)
 		}
 	}
-	told := uint64(0)
-	for _, loss := range atMost(latest, maxNamed) {
-		told += counts[loss.GetReason()]
-		t.detail("lost %s, last at %s: %s", times(counts[loss.GetReason()]), t.at(time.Unix(0, loss.GetTimeUnixNanos())), loss.GetReason())
+	described := uint64(0)
+	for _, loss := range atMost(latest, maxListed) {
+		described += counts[loss.GetReason()]
+		t.addDetail("lost %s, last at %s: %s", timesText(counts[loss.GetReason()]), t.formatTime(time.Unix(0, loss.GetTimeUnixNanos())), loss.GetReason())
 	}
-	if told < losses.GetCount() {
-		t.detail("lost %s more, earlier or for other reasons", times(losses.GetCount()-told))
+	if described < losses.GetCount() {
+		t.addDetail("lost %s more, earlier or for other reasons", timesText(losses.GetCount()-described))
 	}
 }

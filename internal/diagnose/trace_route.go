@@ -10,46 +10,46 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxInstances bounds of how many instances a trace tells. It checks them all.
+// maxInstances bounds how many instances a trace describes. It still checks all of them.
 const maxInstances = 20
 
-// Pattern is a name, or all instances of one.
-type Pattern struct {
-	Name fsm.Name
-	Any  bool
+// NamePattern matches one name, or all instances of a service.
+type NamePattern struct {
+	Name        fsm.Name
+	AnyInstance bool
 }
 
-func (p Pattern) matches(name fsm.Name) bool {
-	if p.Any {
+func (p NamePattern) matches(name fsm.Name) bool {
+	if p.AnyInstance {
 		name.ID = p.Name.ID
 	}
 	return name == p.Name
 }
 
-func (p Pattern) String() string {
-	if p.Any {
+func (p NamePattern) String() string {
+	if p.AnyInstance {
 		return fsm.ServiceOf(p.Name)
 	}
 	return p.Name.String()
 }
 
-func (p Pattern) subject() Subject {
-	if p.Any {
-		return ofService(p.String())
+func (p NamePattern) subject() Subject {
+	if p.AnyInstance {
+		return serviceSubject(p.String())
 	}
-	return ofName(p.Name)
+	return nameSubject(p.Name)
 }
 
-// Query asks how messages for a name go from a group or a node.
-type Query struct {
-	Name Pattern
+// RouteQuery requests a trace of the messages for a name, sent from a group or a node.
+type RouteQuery struct {
+	Name NamePattern
 	From string
 	// Caller, if it is set, is the application whose replies are followed too.
-	Caller *Pattern
+	Caller *NamePattern
 }
 
-// Route answers a query.
-func Route(in Input, q Query) *Trace {
+// TraceRoute traces the messages that q describes.
+func TraceRoute(in Input, q RouteQuery) *Trace {
 	t := newTracer(in)
 	t.explainRoute(q.Name, q.From)
 	if q.Caller != nil {
@@ -58,93 +58,93 @@ func Route(in Input, q Query) *Trace {
 	return &t.Trace
 }
 
-func (t *tracer) explainRoute(wanted Pattern, from string) {
-	group, callers := t.callers(from)
-	t.passGroup(group)
+func (t *tracer) explainRoute(wanted NamePattern, from string) {
+	group, callers := t.resolveCallers(from)
+	t.traceGroup(group)
 	if node, ok := t.view.Node(from); ok && node.Group != "" && !node.Connected() {
-		t.risk(aboutNode(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s is not connected, so its routes are not known", node.ID))
+		t.addRiskFinding(nodeFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s is not connected, so its routes are not known", node.ID))
 	}
 	t.explainNames(wanted, group)
-	t.explainSiblings(wanted, group, callers)
-	t.needNodes(callers...)
+	t.explainSiblingFaults(wanted, group, callers)
+	t.checkNodesSurelyPassed(callers...)
 }
 
-// callers returns the group that an operator means, and the nodes from which messages start: those
-// of the group that are connected, or the one whose id was given.
-func (t *tracer) callers(groupOrNode string) (group string, nodes []string) {
+// resolveCallers returns the group and the sending nodes for a group name or a node id: the group's
+// connected nodes, or that one node.
+func (t *tracer) resolveCallers(groupOrNode string) (group string, nodes []string) {
 	if node, ok := t.view.Node(groupOrNode); ok && node.Group != "" {
 		return node.Group, []string{node.ID}
 	}
 	return groupOrNode, slices.Collect(t.view.ConnectedMembers(groupOrNode))
 }
 
-// explainNames follows messages from a group to every name that fits. An instance to which the group has no
-// route is no fault as long as another one serves it.
-func (t *tracer) explainNames(wanted Pattern, group string) {
-	t.sayRule(wanted)
+// explainNames follows messages from a group to every name that matches. An instance to which the group
+// has no route is no fault as long as another instance serves the group.
+func (t *tracer) explainNames(wanted NamePattern, group string) {
+	t.explainRule(wanted)
 	var withheld Findings
-	routed, untold, failuresBefore := 0, 0, t.failures
+	routed, omitted, failuresBefore := 0, 0, t.failureCount
 	for record := range t.view.Instances(wanted.Name) {
 		if !wanted.matches(record.Name) {
 			continue
 		}
 		if !t.hasRoute(t.view.ClassOf(record), group) {
-			teller := t
+			reporter := t
 			if len(withheld) >= maxInstances {
-				teller = t.scratch()
+				reporter = t.scratchTracer()
 			}
-			withheld.add(teller.withheld(record, group))
+			withheld.add(reporter.explainMissingRoute(record, group))
 			continue
 		}
 		routed++
-		if routed <= maxInstances || t.failures == failuresBefore && !t.arrives(record, group) {
+		if routed <= maxInstances || t.failureCount == failuresBefore && !t.wouldArrive(record, group) {
 			t.explainName(record, group)
 		} else {
-			untold++
+			omitted++
 		}
 	}
 	if routed == 0 && len(withheld) > 0 {
-		t.failWithheld(withheld)
+		t.reportMissingRoutes(withheld)
 	}
-	if wanted.Any {
+	if wanted.AnyInstance {
 		t.explainService(wanted, group)
 	}
-	if untold > 0 {
-		t.say("more instances that are announced: %d; name one to have it explained", untold)
+	if omitted > 0 {
+		t.addLine("more instances that are announced: %d; name one to have it explained", omitted)
 	}
 	if routed+len(withheld) == 0 {
 		t.explainUnannounced(wanted)
 	}
 }
 
-// arrives checks an instance without a word.
-func (t *tracer) arrives(record *fsm.NameRecord, group string) bool {
-	scratch := t.scratch()
+// wouldArrive reports whether messages from a group reach an instance, without adding to the trace.
+func (t *tracer) wouldArrive(record *fsm.NameRecord, group string) bool {
+	scratch := t.scratchTracer()
 	scratch.explainName(record, group)
 	return scratch.Works()
 }
 
 // explainName follows messages for a name from a group to all that announce it, as far as the segments let them.
 func (t *tracer) explainName(record *fsm.NameRecord, group string) {
-	t.sayAnnouncers(record)
+	t.explainAnnouncers(record)
 	for _, goal := range t.view.ClassOf(record).Groups() {
-		switch path := t.pathsFrom(group, record, false).to(goal); {
+		switch path := t.pathsFrom(group, record, false).pathTo(goal); {
 		case goal == group:
-			t.say("group %s announces %v itself: its nodes pass the messages on among themselves", group, record.Name)
-			t.passNodes(t.view.Members(group))
+			t.addLine("group %s announces %v itself: its nodes pass the messages on among themselves", group, record.Name)
+			t.checkNodesMaybePassed(t.view.Members(group))
 		case path != nil:
-			t.sayDetour(path, t.pathsFrom(group, record, true).to(goal))
+			t.explainDetour(path, t.pathsFrom(group, record, true).pathTo(goal))
 			t.explainPath(path, record)
 		case t.view.Forest([]string{goal}).Path(group, goal) != nil:
-			t.explainNoRoute(record, group, goal)
+			t.explainNoRouteToGroup(record, group, goal)
 		default:
-			t.detail("%s", t.isolation(group, goal))
+			t.addDetail("%s", t.describeIsolation(group, goal))
 		}
 	}
 }
 
-func (t *tracer) sayAnnouncers(record *fsm.NameRecord) {
-	nodes := map[string][]string{} // looked up only
+func (t *tracer) explainAnnouncers(record *fsm.NameRecord) {
+	nodes := map[string][]string{} // node ids by group; never iterated, so its order does not matter
 	for _, announcer := range record.Announcers {
 		nodes[announcer.Group] = append(nodes[announcer.Group], announcer.NodeID)
 	}
@@ -152,23 +152,23 @@ func (t *tracer) sayAnnouncers(record *fsm.NameRecord) {
 		segments := t.segmentsWith(func(s fsm.SegmentInfo) bool { return slices.Contains(s.Groups, group) })
 		where := "which is in no segment"
 		if len(segments) > 0 {
-			where = "which is in " + inSegments(segments)
+			where = "which is in " + segmentsText(segments)
 		}
-		t.say("%v is announced in group %s, %s, by %s", record.Name, group, where, some(nodes[group]))
-		t.mentionAbsent(slices.Values(nodes[group]))
+		t.addLine("%v is announced in group %s, %s, by %s", record.Name, group, where, joinFirstFew(nodes[group]))
+		t.reportAbsentNodes(slices.Values(nodes[group]))
 	}
 	if alone := nodes[""]; len(alone) > 0 {
-		t.say("%v is announced by %s, which belongs to no group: nobody has a route to it", record.Name, some(alone))
+		t.addLine("%v is announced by %s, which belongs to no group: nobody has a route to it", record.Name, joinFirstFew(alone))
 	}
 }
 
-// isolation says why messages do not get from one group to another.
-func (t *tracer) isolation(from, to string) string {
-	if tenant := t.tenantBetween(from, to); tenant != "" {
+// describeIsolation describes why messages do not get from one group to another.
+func (t *tracer) describeIsolation(from, to string) string {
+	if tenant := t.blockingTenantBetween(from, to); tenant != "" {
 		return fmt.Sprintf("there is no way from group %s to group %s: it would pass tenant %s, which the guard lets relay only names that it announces",
 			from, to, tenant)
 	}
-	if missing := t.missingBetween(from, to); len(missing) > 0 {
+	if missing := t.emptyGroupsBetween(from, to); len(missing) > 0 {
 		return fmt.Sprintf("there is no way from group %s to group %s: the topology joins them through %s, where no node is connected",
 			from, to, groupsText(missing))
 	}
@@ -179,142 +179,143 @@ func (t *tracer) isolation(from, to string) string {
 		return fmt.Sprintf("group %s is isolated from group %s: no segment holds both", from, to)
 	}
 	return fmt.Sprintf("there is no way from group %s to group %s within %s: groups between them have no node, or nothing links them",
-		from, to, inSegments(both))
+		from, to, segmentsText(both))
 }
 
-// sayDetour says which pairs of groups a path avoids that it would lead over if
-// they could have a link.
-func (t *tracer) sayDetour(path, configured []string) {
+// explainDetour adds a line for each unusable link that the configured path has and the actual path avoids.
+func (t *tracer) explainDetour(path, configured []string) {
 	if slices.Equal(path, configured) {
 		return
 	}
 	for i := range max(len(configured)-1, 0) {
 		if a, b := configured[i], configured[i+1]; t.view.Blocked(a, b) {
-			t.say("the path avoids the link between groups %s and %s: %s", a, b, t.blockedBy(a, b))
+			t.addLine("the path avoids the link between groups %s and %s: %s", a, b, t.whyLinkAvoided(a, b))
 		}
 	}
 }
 
 // explainPath checks every hop of a path.
 func (t *tracer) explainPath(path []string, record *fsm.NameRecord) {
-	t.say("messages for %v go %s", record.Name, strings.Join(path, " → "))
-	t.passHubs(path)
-	way := &slimcppb.Way{Groups: path}
+	t.addLine("messages for %v go %s", record.Name, strings.Join(path, " → "))
+	t.traceHubs(path)
+	tracedPath := &slimcppb.Way{Groups: path}
 	for i, to := range path[1:] {
-		works := t.passHop(path[i], to, record)
-		way.HopsWork = append(way.HopsWork, works)
-		if t.Way == nil || !works && !slices.Contains(t.Way.GetHopsWork(), false) {
-			t.Way = way
+		works := t.traceHop(path[i], to, record)
+		tracedPath.HopsWork = append(tracedPath.HopsWork, works)
+		if t.Path == nil || !works && !slices.Contains(t.Path.GetHopsWork(), false) {
+			t.Path = tracedPath
 		}
 		if link, linked := t.view.LinkBetween(path[i], to); linked {
-			t.passEnds(link)
-			t.passStalls(path[i], to)
+			t.traceLinkEnds(link)
+			t.traceStalls(path[i], to)
 		}
 	}
-	if last := len(path) - 1; t.isBroken(path[last-1], path[last]) {
-		t.failHub(path[last])
+	if last := len(path) - 1; t.isLinkBroken(path[last-1], path[last]) {
+		t.reportDownHub(path[last])
 	}
-	for _, group := range path { // A node that is no gateway of this path offers its routes to its siblings too.
-		t.passNodes(t.view.Members(group))
+	for _, group := range path { // any node of the group counts: one that is no gateway of this path also advertises its routes to its siblings
+		t.checkNodesMaybePassed(t.view.Members(group))
 	}
-	t.fail(t.tooLong("messages", path, []*fsm.NameRecord{record}))
+	t.addLossFinding(t.checkPathLength("messages", path, []*fsm.NameRecord{record}))
 }
 
-// passHop says how a name goes from one group to the next, and reports whether its route is applied.
-func (t *tracer) passHop(from, to string, record *fsm.NameRecord) bool {
+// traceHop describes a name's hop from one group to the next, and reports whether its route is applied.
+func (t *tracer) traceHop(from, to string, record *fsm.NameRecord) bool {
 	hop := from + " → " + to
 	link, linked := t.view.LinkBetween(from, to)
 	if !linked {
-		t.detail("%s: PENDING: %s", hop, t.passUnlinked(from, to))
+		t.addDetail("%s: PENDING: %s", hop, t.traceMissingLink(from, to))
 		return false
 	}
 	node, known := t.view.Node(link.End(from))
 	if !known {
-		t.detail("%s: PENDING: no node of group %s holds link %s: %s", hop, from, link.ID, strings.Join(t.linkState(link), "; "))
-		t.record(cmp.Or(t.linkDown(link), aboutLink(slimcppb.Reason_REASON_LINK_PENDING, link, "no node of group %s holds link %s", from, link.ID)), Loss)
+		t.addDetail("%s: PENDING: no node of group %s holds link %s: %s", hop, from, link.ID, strings.Join(t.describeLinkState(link), "; "))
+		t.recordFinding(cmp.Or(t.checkLinkDown(link), linkFinding(slimcppb.Reason_REASON_LINK_PENDING, link, "no node of group %s holds link %s", from, link.ID)), Loss)
 		return false
 	}
 	hop += fmt.Sprintf(": node %s over link %s is", node.ID, link.ID)
 	switch status, why := t.routeStatus(link, node, record); {
 	case status == fsm.RouteApplied:
-		t.detail("%s APPLIED", hop)
+		t.addDetail("%s APPLIED", hop)
 		return true
 	case link.Status != fsm.LinkApplied:
-		t.detail("%s PENDING: %s", hop, strings.Join(t.linkState(link), "; "))
-		t.record(t.linkDown(link), Loss)
+		t.addDetail("%s PENDING: %s", hop, strings.Join(t.describeLinkState(link), "; "))
+		t.recordFinding(t.checkLinkDown(link), Loss)
 	case status == fsm.RouteFailed:
-		t.detail("%s FAILED: %s", hop, why)
-		t.record(aboutNode(slimcppb.Reason_REASON_ROUTE_FAILED, node, "node %s has refused its route to %v: %s", node.ID, record.Name, why), Loss)
+		t.addDetail("%s FAILED: %s", hop, why)
+		t.recordFinding(nodeFinding(slimcppb.Reason_REASON_ROUTE_FAILED, node, "node %s has refused its route to %v: %s", node.ID, record.Name, why), Loss)
 	default:
-		t.passPendingRoute(node, record, why)
-		t.detail("%s PENDING: %s", hop, why)
+		t.tracePendingRoute(node, record, why)
+		t.addDetail("%s PENDING: %s", hop, why)
 	}
 	return false
 }
 
-func (t *tracer) passPendingRoute(node *fsm.Node, record *fsm.NameRecord, why string) {
-	if node.Silent { // The dial in which it hangs may be that of another link.
+func (t *tracer) tracePendingRoute(node *fsm.Node, record *fsm.NameRecord, why string) {
+	if node.Silent { // The node may hang in the dial of any of its links.
 		for link := range t.view.LinksOf(node.ID) {
-			t.risk(t.hungDial(link))
+			t.addRiskFinding(t.checkHungDial(link))
 		}
 	}
-	f := aboutNode(slimcppb.Reason_REASON_ROUTE_PENDING, node, "node %s has not confirmed its route to %v: %s", node.ID, record.Name, why)
-	if absence := t.absence(node); absence != nil {
-		f.dueTo(absence.Subject).withRemedy("%s", reasons[absence.Reason].remedy)
+	f := nodeFinding(slimcppb.Reason_REASON_ROUTE_PENDING, node, "node %s has not confirmed its route to %v: %s", node.ID, record.Name, why)
+	if absence := t.checkNodeUnavailable(node); absence != nil {
+		f.withRelated(absence.Subject).withRemedy("%s", reasons[absence.Reason].remedy)
 	}
-	// The node may well have the route of a name that it has confirmed before.
+	// The messages are surely lost only if the name is newer than the log index that the node has
+	// acknowledged. The node may still have the route of an older name.
 	if record.Revision > node.Acked {
 		f.Impact = Loss
 	}
-	t.record(f, f.Impact)
+	t.recordFinding(f, f.Impact)
 }
 
-// paths are the ways of a name from one group.
-type paths struct {
-	from     string
-	previous map[string]string // by group that is reached; looked up only
+// namePaths has the paths that the messages for a name take from one group.
+type namePaths struct {
+	from          string
+	previousGroup map[string]string // maps each reached group to the group before it; never iterated
 }
 
 type pathsKey struct {
-	from     string
-	class    fsm.Class
-	ifUsable bool
+	from            string
+	class           fsm.Class
+	assumeLinksWork bool
 }
 
-// pathsFrom follows a name from a group, as it goes or as it would if all pairs were usable. Its hops form
-// a forest (protocol N3), so that there is at most one way to each group.
-func (t *tracer) pathsFrom(group string, record *fsm.NameRecord, ifUsable bool) paths {
-	key := pathsKey{group, t.view.ClassOf(record), ifUsable}
-	if known, ok := t.paths[key]; ok {
+// pathsFrom returns the paths that a name's messages take from a group or, with assumeLinksWork, would
+// take if every link worked. A name's hops form a forest (protocol N3), so there is at most one path to
+// each group.
+func (t *tracer) pathsFrom(group string, record *fsm.NameRecord, assumeLinksWork bool) namePaths {
+	key := pathsKey{group, t.view.ClassOf(record), assumeLinksWork}
+	if known, ok := t.pathCache[key]; ok {
 		return known
 	}
 	forwards := t.view.Forwards
-	if ifUsable {
+	if assumeLinksWork {
 		forwards = t.view.ForwardsIfUsable
 	}
-	p := paths{from: group, previous: map[string]string{group: ""}}
+	p := namePaths{from: group, previousGroup: map[string]string{group: ""}}
 	for queue := []string{group}; len(queue) > 0; queue = queue[1:] {
 		here := queue[0]
 		for peer := range t.view.Groups() {
-			_, reached := p.previous[peer.Name]
+			_, reached := p.previousGroup[peer.Name]
 			if !reached && t.view.Allowed(here, peer.Name) && forwards(&fsm.Link{SourceGroup: here, DestGroup: peer.Name}, here, record) {
-				p.previous[peer.Name] = here
+				p.previousGroup[peer.Name] = here
 				queue = append(queue, peer.Name)
 			}
 		}
 	}
-	t.paths[key] = p
+	t.pathCache[key] = p
 	return p
 }
 
-// to returns the groups on the way, both ends included, nil if there is none.
-func (p paths) to(goal string) []string {
-	if _, reached := p.previous[goal]; !reached {
+// pathTo returns the groups on the path to goal, both ends included, or nil if there is no path.
+func (p namePaths) pathTo(goal string) []string {
+	if _, reached := p.previousGroup[goal]; !reached {
 		return nil
 	}
 	path := []string{goal}
 	for at := goal; at != p.from; {
-		at = p.previous[at]
+		at = p.previousGroup[at]
 		path = append(path, at)
 	}
 	slices.Reverse(path)

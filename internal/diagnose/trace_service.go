@@ -10,40 +10,40 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// sayRule names the rule that counts for a name, and the announcers that it refuses.
-func (t *tracer) sayRule(wanted Pattern) {
+// explainRule adds lines about the rule that applies to a name, and the announcers that it refuses.
+func (t *tracer) explainRule(wanted NamePattern) {
 	rule, ok := t.view.RuleOf(wanted.Name)
 	if !ok {
 		if len(t.view.Fleet().GetNames().GetRules()) > 0 {
-			t.say("no rule matches %v: every group may announce it", wanted)
+			t.addLine("no rule matches %v: every group may announce it", wanted)
 		}
 		return
 	}
-	text := fmt.Sprintf("rule %s: %s may announce it, and it is exported to %s", rule.Match, ruleGroups(rule.Announce), ruleGroups(rule.Export))
+	text := fmt.Sprintf("rule %s: %s may announce it, and it is exported to %s", rule.Match, ruleGroupsText(rule.Announce), ruleGroupsText(rule.Export))
 	if rule.Nearest {
 		text += "; a group uses the nearest instances"
 	}
 	if !rule.Enforced {
 		text += "; the rules are only reported, and change no route"
 	}
-	t.say("%s", text)
+	t.addLine("%s", text)
 	var refusals Findings
 	for record := range t.view.Instances(wanted.Name) {
 		for _, announcer := range record.Announcers {
 			if refusal, ok := t.view.RefusalOf(record.Name, announcer); ok && wanted.matches(record.Name) {
-				refusals.add(refused(refusal))
+				refusals.add(refusedNameFinding(refusal))
 			}
 		}
 	}
 	for _, f := range atMost(refusals, maxTraceFindings) {
-		t.mention(f)
+		t.addInfoFinding(f)
 	}
 	if more := len(refusals) - maxTraceFindings; more > 0 {
-		t.detail("and %d more", more)
+		t.addDetail("and %d more", more)
 	}
 }
 
-func ruleGroups(list []string) string {
+func ruleGroupsText(list []string) string {
 	switch {
 	case len(list) == 0:
 		return "no group"
@@ -53,23 +53,24 @@ func ruleGroups(list []string) string {
 	return groupsText(list)
 }
 
-// withheld says why a group has no route to a name that it does not announce, and returns that as a finding.
-func (t *tracer) withheld(record *fsm.NameRecord, group string) *Finding {
+// explainMissingRoute explains why a group has no route to a name that it does not announce, and
+// returns that as a finding.
+func (t *tracer) explainMissingRoute(record *fsm.NameRecord, group string) *Finding {
 	groups := t.view.ClassOf(record).Groups()
 	if refusal, ok := t.view.FirstRefusal(record); ok && len(groups) == 0 {
-		return refused(refusal)
+		return refusedNameFinding(refusal)
 	}
 	rule, _ := t.view.RuleOf(record.Name)
 	forest := t.view.Forest(groups)
 	connected := len(forest.Hops(group)) > 0
-	f := found(slimcppb.Reason_REASON_NO_PATH, ofName(record.Name), "group %s has no route to %v", group, record.Name).in(append([]string{group}, groups...)...)
-	switch lost := t.lostRoute(record, group); {
-	case rule.Enforced && !exports(rule.Export, group):
+	f := newFinding(slimcppb.Reason_REASON_NO_PATH, nameSubject(record.Name), "group %s has no route to %v", group, record.Name).withGroups(append([]string{group}, groups...)...)
+	switch lost := t.checkOmittedRoute(record, group); {
+	case rule.Enforced && !isExportedTo(rule.Export, group):
 		f.Reason = slimcppb.Reason_REASON_NAME_NOT_EXPORTED
 		f.Cause += fmt.Sprintf(": rule %s does not export it there", rule.Match)
-	case connected && t.cutOff(group, groups):
+	case connected && t.isPathBlocked(group, groups):
 		f.Cause += fmt.Sprintf(" in %s: the way leads over a link that cannot be used", groupsText(groups))
-		f.dueTo(t.blockedOn(forest.Path(group, groups[0]))...).withRemedy("fix that link")
+		f.withRelated(t.blockedPairs(forest.Path(group, groups[0]))...).withRemedy("fix that link")
 	case lost != nil:
 		f = lost
 	case connected && rule.Enforced && rule.Nearest:
@@ -77,140 +78,144 @@ func (t *tracer) withheld(record *fsm.NameRecord, group string) *Finding {
 		f.Cause += fmt.Sprintf(" in %s: another instance is nearer", groupsText(groups))
 	default:
 		t.explainName(record, group)
-		if len(groups) > 0 && !connected { // No way leads to that group, whatever the name.
-			f.Subject, f.Cause = ofGroup(groups[0]), t.isolation(group, groups[0])
-			t.blameMissing(f, group, groups[0])
+		if len(groups) > 0 && !connected { // No path leads to that group, whatever the name.
+			f.Subject, f.Cause = groupSubject(groups[0]), t.describeIsolation(group, groups[0])
+			t.adviseOnEmptyGroups(f, group, groups[0])
 		}
 		return f
 	}
-	t.tell(f)
+	t.addFindingLine(f)
 	return f
 }
 
-// failWithheld records why a group has a route to no instance. A refusal is the cause only if all are refused.
-func (t *tracer) failWithheld(withheld Findings) {
+// reportMissingRoutes adds to the trace why a group has no route to any instance of a name. It blames a
+// rule that refuses an announcement only if all instances are refused.
+func (t *tracer) reportMissingRoutes(withheld Findings) {
 	for _, reason := range []slimcppb.Reason{slimcppb.Reason_REASON_NAME_NOT_EXPORTED, slimcppb.Reason_REASON_NO_PATH, slimcppb.Reason_REASON_NAME_REFUSED} {
 		if same := withheld.Where(func(f *Finding) bool { return f.Reason == reason }); len(same) > 0 {
 			for _, f := range atMost(same, maxInstances) {
-				t.failHubsOf(f)
-				t.record(f, Loss)
-				t.passBlocked(f.Related)
+				t.reportRelatedHubs(f)
+				t.recordFinding(f, Loss)
+				t.traceBlockedLinks(f.Related)
 			}
 			return
 		}
 	}
 }
 
-// passBlocked adds why the links among some subjects cannot be used.
-func (t *tracer) passBlocked(subjects []Subject) {
+// traceBlockedLinks adds to the trace why the links among subjects cannot be used.
+func (t *tracer) traceBlockedLinks(subjects []Subject) {
 	for _, pair := range subjects {
 		if pair.Kind != slimcppb.SubjectKind_SUBJECT_KIND_LINK {
 			continue
 		}
 		if link, linked := t.view.LinkBetween(pair.Name, pair.Peer); linked {
-			t.passLink(link)
+			t.traceLink(link)
 		} else {
-			t.passUnlinked(pair.Name, pair.Peer)
+			t.traceMissingLink(pair.Name, pair.Peer)
 		}
 	}
 }
 
-// explainNoRoute says why a group has no route to a name in a goal that its segments reach. That is
-// harmless, unless a channel's messages then go only one way.
-func (t *tracer) explainNoRoute(record *fsm.NameRecord, group, goal string) {
+// explainNoRouteToGroup explains why a group has no route to a name in group goal, although its segments reach
+// goal. That is harmless, unless a channel's messages then flow in only one direction.
+func (t *tracer) explainNoRouteToGroup(record *fsm.NameRecord, group, goal string) {
 	rule, ok := t.view.RuleOf(record.Name)
-	if !ok || !rule.Enforced || exports(rule.Export, group) {
-		t.say("group %s has no route to %v in group %s: a rule keeps it away, or messages would circle", group, record.Name, goal)
+	if !ok || !rule.Enforced || isExportedTo(rule.Export, group) {
+		t.addLine("group %s has no route to %v in group %s: a rule keeps it away, or messages would circle", group, record.Name, goal)
 		return
 	}
-	t.say("group %s has no route to %v in group %s: rule %s does not export it there", group, record.Name, goal, rule.Match)
-	if exports(rule.Export, goal) && slices.Contains(t.view.ClassOf(record).Groups(), group) {
-		t.fail(found(slimcppb.Reason_REASON_NAME_NOT_EXPORTED, ofName(record.Name),
-			"group %s still gets the messages of group %s, because the rule lets it announce the name", group, goal).in(group, goal))
+	t.addLine("group %s has no route to %v in group %s: rule %s does not export it there", group, record.Name, goal, rule.Match)
+	if isExportedTo(rule.Export, goal) && slices.Contains(t.view.ClassOf(record).Groups(), group) {
+		t.addLossFinding(newFinding(slimcppb.Reason_REASON_NAME_NOT_EXPORTED, nameSubject(record.Name),
+			"group %s still gets the messages of group %s, because the rule lets it announce the name", group, goal).withGroups(group, goal))
 	}
 }
 
-// explainUnannounced says who had a name last, and what may keep it out.
-func (t *tracer) explainUnannounced(wanted Pattern) {
-	t.fail(found(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, wanted.subject(), "nobody announces %v", wanted))
-	if hint := NameHint(t.view, wanted.String()); !t.sayLastAnnouncers(wanted) && hint != "" {
-		t.say("the name is not found%s", hint)
+// explainUnannounced adds to the trace that nobody announces a name, which nodes announced it last, and
+// what may prevent its announcement.
+func (t *tracer) explainUnannounced(wanted NamePattern) {
+	t.addLossFinding(newFinding(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, wanted.subject(), "nobody announces %v", wanted))
+	if hint := NameHint(t.view, wanted.String()); !t.explainLastAnnouncers(wanted) && hint != "" {
+		t.addLine("the name is not found%s", hint)
 	}
 	for node := range t.view.Nodes() {
-		if slices.Contains(node.LastNames.Services, fsm.ServiceOf(wanted.Name)) && !t.isSpare(node.Group) {
-			t.failHub(node.Group)
+		if slices.Contains(node.LastNames.Services, fsm.ServiceOf(wanted.Name)) && !t.isDownSpareHub(node.Group) {
+			t.reportDownHub(node.Group)
 		}
-		for _, lost := range t.lostServices(node) {
-			if lost.Subject == ofService(fsm.ServiceOf(wanted.Name)) {
-				t.record(lost, lost.Impact)
+		for _, lost := range t.checkLostServices(node) {
+			if lost.Subject == serviceSubject(fsm.ServiceOf(wanted.Name)) {
+				t.recordFinding(lost, lost.Impact)
 			}
 		}
 	}
-	limits := t.limits(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode, fsm.LimitMemory)
-	t.mentionSome(limits, "more limits that are reached")
-	t.mentionSome(t.duplicates(), "more ids that two processes use")
+	limits := t.checkLimits(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode, fsm.LimitMemory)
+	t.addFirstFewFindings(limits, "more limits that are reached")
+	t.addFirstFewFindings(t.duplicateIDFindings(), "more ids that two processes use")
 }
 
-// sayLastAnnouncers says who announced a name that is gone, and reports whether that is known.
-func (t *tracer) sayLastAnnouncers(wanted Pattern) bool {
-	said := map[string]bool{}
+// explainLastAnnouncers adds lines about the nodes that last announced a name that is gone, and reports
+// whether any is known.
+func (t *tracer) explainLastAnnouncers(wanted NamePattern) bool {
+	reported := map[string]bool{}
 	for node := range t.view.Nodes() {
-		if len(said) < maxNamed && slices.Contains(node.LastNames.Services, fsm.ServiceOf(wanted.Name)) {
-			said[node.ID] = true
-			t.say("node %s announced it last, and has been down since %s", node.ID, t.at(node.LastSession.At))
+		if len(reported) < maxListed && slices.Contains(node.LastNames.Services, fsm.ServiceOf(wanted.Name)) {
+			reported[node.ID] = true
+			t.addLine("node %s announced it last, and has been down since %s", node.ID, t.formatTime(node.LastSession.At))
 		}
 	}
 	for tombstone := range t.view.Tombstones() {
-		if id := tombstone.Announcer.NodeID; wanted.matches(tombstone.Name) && len(said) < maxNamed && !said[id] {
-			said[id] = true
-			t.say("node %s no longer announces %v since %s", id, tombstone.Name, t.at(tombstone.RemovedAt))
+		if id := tombstone.Announcer.NodeID; wanted.matches(tombstone.Name) && len(reported) < maxListed && !reported[id] {
+			reported[id] = true
+			t.addLine("node %s no longer announces %v since %s", id, tombstone.Name, t.formatTime(tombstone.RemovedAt))
 		}
 	}
-	return len(said) > 0
+	return len(reported) > 0
 }
 
-// explainService follows the first messages of the sessions that a group opens. It says which groups serve
-// them, if a rule or several instances make that a question.
-func (t *tracer) explainService(wanted Pattern, group string) {
+// explainService follows the first messages of the sessions that a group opens. If the service has a
+// rule or several instances, it also reports which groups serve those sessions.
+func (t *tracer) explainService(wanted NamePattern, group string) {
 	w := t.walkService(wanted.Name)
-	if _, ruled := t.view.RuleOf(wanted.Name); !ruled && len(w.classes) < 2 || t.isChannel(wanted.Name) {
-		t.risk(t.unheardInstance(w, group))
+	if _, ruled := t.view.RuleOf(wanted.Name); !ruled && len(w.oneNamePerClass) < 2 || t.isChannel(wanted.Name) {
+		t.addRiskFinding(t.checkDisconnectedInstance(w, group))
 		return
 	}
-	if w.root != "" {
-		t.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, w.root)
+	if w.commonTreeRoot != "" {
+		t.addLine("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, w.commonTreeRoot)
 	}
-	way := w.follow("", group)
-	if w.circles {
-		t.fail(found(slimcppb.Reason_REASON_NO_PATH, wanted.subject(), "first messages of sessions from group %s can go round in a circle between the instances", group).
-			in(group).withRemedy(`they share one tree after "slim-cp cluster finalize-upgrade"`))
+	path := w.longestPath("", group)
+	if w.hasLoop {
+		t.addLossFinding(newFinding(slimcppb.Reason_REASON_NO_PATH, wanted.subject(), "first messages of sessions from group %s can go round in a circle between the instances", group).
+			withGroups(group).withRemedy(`they share one tree after "slim-cp cluster finalize-upgrade"`))
 		return
 	}
-	if servers := w.servers(group); len(servers) > 0 {
-		t.say("sessions from group %s are served by %s", group, groupsText(servers))
+	if servers := w.servingGroups(group); len(servers) > 0 {
+		t.addLine("sessions from group %s are served by %s", group, groupsText(servers))
 	}
-	if f := cmp.Or(t.deadEnd(w, wanted.Name, group), t.longSession(w, way)); f != nil {
-		t.failHubsOf(f)
-		t.fail(f)
-		t.passBlocked(f.Related)
+	if f := cmp.Or(t.checkNoReplyPath(w, wanted.Name, group), t.checkFirstMessagePathLength(w, path)); f != nil {
+		t.reportRelatedHubs(f)
+		t.addLossFinding(f)
+		t.traceBlockedLinks(f.Related)
 		return
 	}
-	t.risk(t.unheardInstance(w, group))
+	t.addRiskFinding(t.checkDisconnectedInstance(w, group))
 }
 
-// unheardInstance finds that a group's sessions come to a node without a stream. If its instance has ended,
-// nobody learns of that, and the others get none of these sessions. An only instance counts if its node
-// is held, which can last for a day.
-func (t *tracer) unheardInstance(w *serviceWalk, group string) *Finding {
-	for _, server := range w.servers(group) {
-		for _, record := range w.hosts[server] {
+// checkDisconnectedInstance returns a finding if a group's sessions go to an instance on a disconnected
+// node. If that instance has ended, nobody learns of it, and the other instances get none of these
+// sessions. A service with a single instance gets the finding only if the node has a sidecar, since the
+// node can then stay cut off for a day.
+func (t *tracer) checkDisconnectedInstance(w *serviceWalk, group string) *Finding {
+	for _, server := range w.servingGroups(group) {
+		for _, record := range w.instancesByGroup[server] {
 			for _, announcer := range record.Announcers {
 				node, ok := t.view.Node(announcer.NodeID)
 				if !ok || node.Group != server || node.Connected() {
 					continue
 				}
-				if len(w.classes) > 1 || node.HasSidecar() {
-					return unheard(node, "nothing shows whether its instance still runs").
+				if len(w.oneNamePerClass) > 1 || node.HasSidecar() {
+					return unknownStateFinding(node, "nothing shows whether its instance still runs").
 						withDetail("if it does not, the sessions that come there are lost")
 				}
 			}
@@ -219,35 +224,35 @@ func (t *tracer) unheardInstance(w *serviceWalk, group string) *Finding {
 	return nil
 }
 
-// explainReplies follows the answers of the instances that serve a group to a caller there.
-func (t *tracer) explainReplies(wanted, caller Pattern, from string) {
+// explainReplies follows the replies from the instances that serve a group back to a caller in that group.
+func (t *tracer) explainReplies(wanted, caller NamePattern, from string) {
 	isThere := func(a fsm.Announcer) bool { return a.Group == from || a.NodeID == from }
-	// The first instance in the group, or on the node that was named, stands for all.
+	// Only the caller's first instance in the group, or on the named node, is traced.
 	for record := range t.view.Instances(caller.Name) {
 		if !caller.matches(record.Name) || !slices.ContainsFunc(record.Announcers, isThere) {
 			continue
 		}
-		for i, server := range t.serversOf(wanted, from) {
+		for i, server := range t.instanceLocations(wanted, from) {
 			_, id, _ := strings.Cut(server, " ")
-			if i >= maxNamed { // Of the others, only the first that fails is told.
-				scratch := t.scratch()
-				scratch.explainRoute(Pattern{Name: record.Name}, id)
+			if i >= maxListed { // after the first maxListed locations, trace one only if it makes the verdict worse
+				scratch := t.scratchTracer()
+				scratch.explainRoute(NamePattern{Name: record.Name}, id)
 				if scratch.Findings.Impact() <= t.Findings.Impact() {
 					continue
 				}
 			}
-			t.say("the way back, from %s:", server)
-			t.explainRoute(Pattern{Name: record.Name}, id)
+			t.addLine("the way back, from %s:", server)
+			t.explainRoute(NamePattern{Name: record.Name}, id)
 		}
 		return
 	}
-	t.fail(found(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, caller.subject(), "the caller %v is not announced at %s, so no reply can reach it", caller, from))
+	t.addLossFinding(newFinding(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, caller.subject(), "the caller %v is not announced at %s, so no reply can reach it", caller, from))
 }
 
-// serversOf returns where the instances are that a caller reaches, such as "group b". In the caller's
-// own group they are nodes, since the way back differs from node to node.
-func (t *tracer) serversOf(wanted Pattern, from string) (servers []string) {
-	group, _ := t.callers(from)
+// instanceLocations returns where the instances are that a caller reaches, such as "group b". In the
+// caller's own group it names nodes, since the return path differs from node to node.
+func (t *tracer) instanceLocations(wanted NamePattern, from string) (servers []string) {
+	group, _ := t.resolveCallers(from)
 	for record := range t.view.Instances(wanted.Name) {
 		class := t.view.ClassOf(record)
 		for _, announcer := range record.Announcers {

@@ -10,66 +10,67 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Handover is a step of a message from a node to its sibling, by their ids.
-type Handover struct{ From, To string }
+// SiblingHop is a step of a message from a node to its sibling, given by their ids.
+type SiblingHop struct{ From, To string }
 
-// CheckPeers adds a finding if the first node of a handover lacks the second among its connections.
-func (t *Trace) CheckPeers(step Handover, connections []*controllerpb.ConnectionEntry) {
+// CheckPeerConnection adds a finding if connections, the connection list of step.From, has no peer connection to step.To.
+func (t *Trace) CheckPeerConnection(step SiblingHop, connections []*controllerpb.ConnectionEntry) {
 	group, sibling, _ := strings.Cut(step.To, "/")
 	if sibling == "" {
-		return // The next link has no end yet, and a finding of its own.
+		return // no node has claimed the next link yet, which has a finding of its own
 	}
 	for _, connection := range connections {
 		if connection.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && connection.GetPeerNodeId() == sibling {
 			return
 		}
 	}
-	f := aboutGroup(slimcppb.Reason_REASON_PEER_MISSING, group, "nodes %s and %s are not connected as peers, and the messages must pass between them",
+	f := groupFinding(slimcppb.Reason_REASON_PEER_MISSING, group, "nodes %s and %s are not connected as peers, and the messages must pass between them",
 		min(step.From, step.To), max(step.From, step.To))
-	t.Findings.add(f.withImpact(Loss).dueTo(ofNode(step.From), ofNode(step.To)))
+	t.Findings.add(f.withImpact(Loss).withRelated(nodeSubject(step.From), nodeSubject(step.To)))
 	t.Lines = append(t.Lines, f.Text())
 }
 
-// explainSiblings names the nodes at which the messages for a name may meet a faulty route between siblings.
-func (t *tracer) explainSiblings(wanted Pattern, group string, callers []string) {
+// explainSiblingFaults adds to the trace the nodes at which the messages for a name may meet a faulty
+// route between siblings.
+func (t *tracer) explainSiblingFaults(wanted NamePattern, group string, callers []string) {
 	var faulty []string
 	for record := range t.view.Instances(wanted.Name) {
-		if wanted.matches(record.Name) && len(faulty) < maxNamed {
-			faulty = t.followSiblings(faulty, wanted, record, group, callers)
+		if wanted.matches(record.Name) && len(faulty) < maxListed {
+			faulty = t.appendMisroutingNodes(faulty, wanted, record, group, callers)
 		}
 	}
-	if wanted.Any && t.view.HasSeveralSites(wanted.Name) {
-		faulty = t.followFirstMessage(faulty, wanted, group)
+	if wanted.AnyInstance && t.view.HasSeveralSites(wanted.Name) {
+		faulty = t.appendFirstMessageMisrouters(faulty, wanted, group)
 	}
-	for _, id := range atMost(faulty, maxNamed) {
+	for _, id := range atMost(faulty, maxListed) {
 		switch node, _ := t.view.Node(id); {
 		case IsCutOff(node):
-			t.risk(unheard(node, "nothing shows where it passes messages on to").withRemedy(`if it is dead, run "slim-cp node forget %s"`, id))
+			t.addRiskFinding(unknownStateFinding(node, "nothing shows where it passes messages on to").withRemedy(`if it is dead, run "slim-cp node forget %s"`, id))
 		case node.Silent:
-			t.risk(unheard(node, "nothing shows which messages it gets, or where it passes them on to"))
+			t.addRiskFinding(unknownStateFinding(node, "nothing shows which messages it gets, or where it passes them on to"))
 		default:
-			t.risk(t.siblingRoutes(node))
+			t.addRiskFinding(t.checkSiblingRoutes(node))
 		}
 	}
 }
 
-// followFirstMessage adds the nodes to faulty that mislead the first message of a session. In each
-// group that message may change to the route of another instance, so it also comes over links that
+// appendFirstMessageMisrouters appends to faulty the nodes that may misroute the first message of a session. In
+// each group that message may change to the route of another instance, so it also comes over links that
 // lie on no path from the caller.
-func (t *tracer) followFirstMessage(faulty []string, wanted Pattern, group string) []string {
+func (t *tracer) appendFirstMessageMisrouters(faulty []string, wanted NamePattern, group string) []string {
 	w := t.walkService(wanted.Name)
-	w.follow("", group)
-	for _, step := range slices.SortedFunc(maps.Keys(w.longest), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+	w.longestPath("", group)
+	for _, step := range slices.SortedFunc(maps.Keys(w.longestPaths), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
 		link, linked := t.view.LinkBetween(step[0], step[1])
 		if !linked {
 			continue
 		}
-		if entry, ok := t.view.Node(link.End(step[1])); ok && isUnheard(entry) && !slices.Contains(faulty, entry.ID) {
-			faulty = append(faulty, entry.ID) // It may keep routes to instances that have ended.
-		} else if ok && t.inDoubt(entry.Group) {
+		if entry, ok := t.view.Node(link.End(step[1])); ok && isCutOffOrSilent(entry) && !slices.Contains(faulty, entry.ID) {
+			faulty = append(faulty, entry.ID) // The node may keep routes to instances that have ended.
+		} else if ok && t.groupMayMisroute(entry.Group) {
 			for record := range t.view.Instances(wanted.Name) {
-				if len(faulty) < maxNamed {
-					faulty = t.followSiblings(faulty, wanted, record, step[1], []string{entry.ID})
+				if len(faulty) < maxListed {
+					faulty = t.appendMisroutingNodes(faulty, wanted, record, step[1], []string{entry.ID})
 				}
 			}
 		}
@@ -77,17 +78,17 @@ func (t *tracer) followFirstMessage(faulty []string, wanted Pattern, group strin
 	return faulty
 }
 
-// inDoubt reports whether a node of a group has faulty routes to its siblings, or cannot be asked.
-func (t *tracer) inDoubt(group string) bool {
+// groupMayMisroute reports whether a node of a group has faulty routes to its siblings, or is cut off or silent.
+func (t *tracer) groupMayMisroute(group string) bool {
 	return t.view.AnyMember(group, func(node *fsm.Node) bool { return SiblingFaults(node) != nil || IsCutOff(node) || node.Silent })
 }
 
-// followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.
-// In each group a message takes one step between siblings: from the node where it starts or comes
-// in, to an announcer or to the gateway of the next hop.
-func (t *tracer) followSiblings(faulty []string, wanted Pattern, record *fsm.NameRecord, group string, callers []string) []string {
+// appendMisroutingNodes follows one name from group to group, and appends to faulty the nodes that may
+// misroute it. In each group a message takes one step between siblings: from the node where it starts
+// or comes in, to an announcer or to the gateway of the next hop.
+func (t *tracer) appendMisroutingNodes(faulty []string, wanted NamePattern, record *fsm.NameRecord, group string, callers []string) []string {
 	paths := t.view.Paths(t.view.ClassOf(record))
-	entries := map[string][]string{group: callers} // looked up only
+	entries := map[string][]string{group: callers} // by group, the nodes where the message starts or enters; never iterated
 	for queue := []string{group}; len(queue) > 0; queue = queue[1:] {
 		here := queue[0]
 		var exits []string
@@ -103,10 +104,10 @@ func (t *tracer) followSiblings(faulty []string, wanted Pattern, record *fsm.Nam
 			}
 		}
 		for _, id := range entries[here] {
-			if len(exits) > 0 && !slices.Contains(exits, id) && len(t.Handovers) < maxPathNodes {
-				t.Handovers = append(t.Handovers, Handover{id, exits[0]})
+			if len(exits) > 0 && !slices.Contains(exits, id) && len(t.SiblingHops) < maxPathNodes {
+				t.SiblingHops = append(t.SiblingHops, SiblingHop{id, exits[0]})
 			}
-			for _, suspect := range t.suspects(id, wanted, record, exits) {
+			for _, suspect := range t.misroutingCandidates(id, wanted, record, exits) {
 				if !slices.Contains(faulty, suspect) {
 					faulty = append(faulty, suspect)
 				}
@@ -116,15 +117,17 @@ func (t *tracer) followSiblings(faulty []string, wanted Pattern, record *fsm.Nam
 	return faulty
 }
 
-// suspects returns the nodes whose faults may concern a name on its step from a node to the exits
-// of its group, and those of which that is not known. When two siblings lose their connection, the one
-// with the lower id keeps its routes and looks well. Only the other's list shows that they lead nowhere.
-func (t *tracer) suspects(id string, wanted Pattern, record *fsm.NameRecord, exits []string) (found []string) {
+// misroutingCandidates returns the nodes whose faults may affect a name's messages inside one group,
+// and the nodes for which that is unknown. The messages go from node id to exits: the group's nodes
+// that announce the name or send it over a link. The exits are checked too: when two siblings lose
+// their connection, the one with the lower id keeps its routes and looks healthy, and only the other's
+// route list shows that those routes lead nowhere.
+func (t *tracer) misroutingCandidates(id string, wanted NamePattern, record *fsm.NameRecord, exits []string) (found []string) {
 	entry, ok := t.view.Node(id)
 	if !ok || len(exits) == 0 {
 		return nil
 	}
-	if misleads(entry, wanted, record, exits) || wanted.Any && entry.Connected() && entry.Silent { // Its instances and their routes may be outdated.
+	if mayMisroute(entry, wanted, record, exits) || wanted.AnyInstance && entry.Connected() && entry.Silent { // A silent node's instances and their routes may be outdated.
 		found = append(found, id)
 	}
 	if isGateway(id, record, exits) {
@@ -146,15 +149,16 @@ func lacksRoutesTo(faults *fsm.SiblingFaults, sibling string) bool {
 	return slices.Contains(faults.Missing.Siblings, sibling) || len(faults.Missing.Siblings) == fsm.MaxFaultyRoutes
 }
 
-// isGateway reports whether a node sends a name over a link of its own. It prefers that to any peer,
-// but a peer to its own connected application.
+// isGateway reports whether a node sends a name's messages over a link of its own, and so needs no
+// sibling. A node prefers its link to any peer, but prefers a peer to its own connected application.
 func isGateway(id string, record *fsm.NameRecord, exits []string) bool {
 	return slices.Contains(exits, id) && !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == id })
 }
 
-// misleads reports whether a node's faults may concern a name that leaves its group at the exits.
-// A node that lacks some names of a sibling is told no new ones either.
-func misleads(node *fsm.Node, wanted Pattern, record *fsm.NameRecord, exits []string) bool {
+// mayMisroute reports whether a node's faulty routes to its siblings may affect a name that has to
+// reach one of the nodes in exits. A node that lacks some names of a sibling learns no new names from
+// that sibling either.
+func mayMisroute(node *fsm.Node, wanted NamePattern, record *fsm.NameRecord, exits []string) bool {
 	faults := SiblingFaults(node)
 	if faults == nil {
 		return false

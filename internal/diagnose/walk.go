@@ -7,70 +7,72 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// serviceWalk follows the first message of a session, which names no instance: a node passes it
-// over any route of the service, except back, and delivers it only if there is none (protocol N10).
+// serviceWalk follows the first message of a session, which names a service and no instance. A node
+// forwards it over any route of the service, except back where it came from, and delivers it only if
+// there is no such route (protocol N10).
 type serviceWalk struct {
-	onwards map[string][]string          // by group, each peer once
-	hosts   map[string][]*fsm.NameRecord // by announcing group
-	takers  map[string]bool              // the announcing groups, also those that a rule refuses
-	longest map[[2]string][]string       // by the link that a message has come over
-	circles bool                         // a message can come over a link twice, as it may before schema 5
-	classes []*fsm.NameRecord            // one name of each class
-	root    string                       // of the tree that the instances share, if they do
-	// nodes counts the nodes on a way that is given in two parts.
-	nodes func(before, way []string) int
+	nextGroups       map[string][]string          // for each group, the neighbours that it has a route to, each once
+	instancesByGroup map[string][]*fsm.NameRecord // by announcing group
+	announcingGroups map[string]bool              // the announcing groups, also those that a rule refuses
+	longestPaths     map[[2]string][]string       // the longest onward path, by the hop (from, to) that a message has come over
+	hasLoop          bool                         // a message can pass a link twice, which the routes of schemas before 5 allow
+	oneNamePerClass  []*fsm.NameRecord            // one instance for each distinct set of paths
+	commonTreeRoot   string                       // if all instances are routed along one tree, to avoid loops: the group at its root
+	// countNodes counts the nodes on the path that consists of before followed by path.
+	countNodes func(before, path []string) int
 }
 
-// follow returns the longest way on from a group.
-func (w *serviceWalk) follow(previous, group string) []string {
+// longestPath returns the longest path onward from a group, for a message that came from previous.
+func (w *serviceWalk) longestPath(previous, group string) []string {
 	step := [2]string{previous, group}
-	if known, ok := w.longest[step]; ok {
-		w.circles = w.circles || known == nil
+	if known, ok := w.longestPaths[step]; ok {
+		w.hasLoop = w.hasLoop || known == nil
 		return known
 	}
-	w.longest[step] = nil // until the ways on from here are known
+	w.longestPaths[step] = nil // nil marks the step as in progress, to detect a loop
 	var rest []string
 	most, before := 0, slices.DeleteFunc([]string{previous, group}, func(g string) bool { return g == "" })
-	for _, peer := range w.onwards[group] {
+	for _, peer := range w.nextGroups[group] {
 		if peer == previous {
 			continue
 		}
-		way := w.follow(group, peer)
-		if count := w.nodes(before, way); rest == nil || count > most {
-			rest, most = way, count
+		path := w.longestPath(group, peer)
+		if count := w.countNodes(before, path); rest == nil || count > most {
+			rest, most = path, count
 		}
 	}
-	w.longest[step] = append([]string{group}, rest...)
-	return w.longest[step]
+	w.longestPaths[step] = append([]string{group}, rest...)
+	return w.longestPaths[step]
 }
 
-// rough returns a new walk that counts groups. That needs no look at a link.
-func (w *serviceWalk) rough() *serviceWalk {
-	return &serviceWalk{onwards: w.onwards, longest: map[[2]string][]string{}, nodes: func(_, way []string) int { return len(way) }}
+// copyCountingGroups returns a new walk that measures paths in groups instead of nodes, and so needs to read no link.
+func (w *serviceWalk) copyCountingGroups() *serviceWalk {
+	return &serviceWalk{nextGroups: w.nextGroups, longestPaths: map[[2]string][]string{}, countNodes: func(_, path []string) int { return len(path) }}
 }
 
-// mostGroups returns how many groups a first message passes at most.
-func (w *serviceWalk) mostGroups() (most int) {
-	rough := w.rough()
-	for group := range w.onwards {
-		most = max(most, len(rough.follow("", group)))
+// maxGroupsPassed returns how many groups the first message of a session passes at most.
+func (w *serviceWalk) maxGroupsPassed() (most int) {
+	rough := w.copyCountingGroups()
+	for group := range w.nextGroups {
+		most = max(most, len(rough.longestPath("", group)))
 	}
 	return most
 }
 
-// servers returns the groups whose instances get the sessions of a group, in order.
-func (w *serviceWalk) servers(group string) []string {
-	ends := slices.DeleteFunc(topology.Servers(w.onwards, group), func(end string) bool { return len(w.hosts[end]) == 0 })
+// servingGroups returns the groups whose instances get the sessions of a group, sorted.
+func (w *serviceWalk) servingGroups(group string) []string {
+	ends := slices.DeleteFunc(topology.Servers(w.nextGroups, group), func(end string) bool { return len(w.instancesByGroup[end]) == 0 })
 	slices.Sort(ends)
 	return slices.Compact(ends)
 }
 
-// passed returns the groups with an instance that the first messages of a group come to, in order.
-func (w *serviceWalk) passed(group string) (hosts []string) {
-	rough := w.rough()
-	rough.follow("", group)
-	for step := range rough.longest {
-		if w.takers[step[1]] {
+// instanceGroupsOnPath returns the groups with an instance that the first message of a session from a
+// group can reach or pass, sorted.
+func (w *serviceWalk) instanceGroupsOnPath(group string) (hosts []string) {
+	rough := w.copyCountingGroups()
+	rough.longestPath("", group)
+	for step := range rough.longestPaths {
+		if w.announcingGroups[step[1]] {
 			hosts = append(hosts, step[1])
 		}
 	}
@@ -81,44 +83,45 @@ func (w *serviceWalk) passed(group string) (hosts []string) {
 // walkService gathers the routes of all instances of a service.
 func (c *checker) walkService(name fsm.Name) *serviceWalk {
 	w := &serviceWalk{
-		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, takers: map[string]bool{}, longest: map[[2]string][]string{},
+		nextGroups: map[string][]string{}, instancesByGroup: map[string][]*fsm.NameRecord{}, announcingGroups: map[string]bool{}, longestPaths: map[[2]string][]string{},
 	}
-	w.nodes = func(before, way []string) int {
-		way = slices.Concat(before, way)
-		count, _, _ := c.nodesOn(way, w.hosts[way[len(way)-1]])
+	w.countNodes = func(before, path []string) int {
+		path = slices.Concat(before, path)
+		count, _, _ := c.countPathNodes(path, w.instancesByGroup[path[len(path)-1]])
 		return count
 	}
 	classes, steps := map[fsm.Class]bool{}, map[[2]string]bool{}
 	for record := range c.view.Instances(name) {
 		class := c.view.ClassOf(record)
 		for _, host := range class.Groups() {
-			w.hosts[host] = append(w.hosts[host], record)
+			w.instancesByGroup[host] = append(w.instancesByGroup[host], record)
 		}
 		for _, group := range record.Groups() {
-			w.takers[group] = true
+			w.announcingGroups[group] = true
 		}
 		if classes[class] {
 			continue
 		}
-		classes[class], w.classes, w.root = true, append(w.classes, record), c.view.SharedRoot(class)
+		classes[class], w.oneNamePerClass, w.commonTreeRoot = true, append(w.oneNamePerClass, record), c.view.SharedRoot(class)
 		paths := c.view.Paths(class)
 		for from := range c.view.Groups() {
 			for _, hop := range paths.Hops(from.Name) {
 				if step := [2]string{from.Name, hop.Peer}; !steps[step] {
-					steps[step], w.onwards[from.Name] = true, append(w.onwards[from.Name], hop.Peer)
+					steps[step], w.nextGroups[from.Name] = true, append(w.nextGroups[from.Name], hop.Peer)
 				}
 			}
 		}
 	}
-	// A node has no route over a link that is down. That costs no session if the group has a way on
-	// over which no message comes.
-	for from, peers := range w.onwards {
+	// A node has no route over a link that is down, so drop such hops. Do that only if the group has
+	// another working next hop that does not route the service back to it, since only then no session
+	// is lost.
+	for from, peers := range w.nextGroups {
 		down := func(peer string) bool {
 			link, ok := c.view.LinkBetween(from, peer)
 			return c.view.Blocked(from, peer) && (!ok || link.Status != fsm.LinkApplied)
 		}
 		if slices.ContainsFunc(peers, func(peer string) bool { return !down(peer) && !steps[[2]string{peer, from}] }) {
-			w.onwards[from] = slices.DeleteFunc(peers, down)
+			w.nextGroups[from] = slices.DeleteFunc(peers, down)
 		}
 	}
 	return w

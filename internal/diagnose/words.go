@@ -9,17 +9,17 @@ import (
 )
 
 const (
-	// maxNamed bounds how many of something a line names. Of the others it gives the number.
-	maxNamed = 5
-	// maxShown is the length up to which a value from outside stands whole in a text.
+	// maxListed bounds how many items a line names. For the rest it gives only their number.
+	maxListed = 5
+	// maxShown is the length in bytes beyond which a value that a node or a caller chose is shortened
+	// in a finding.
 	maxShown = 253
 )
 
-func shown(value string) string { return shorten.Value(value, maxShown) }
+func shortenValue(value string) string { return shorten.Value(value, maxShown) }
 
-// at says when something was, in absolute time and as its age by this replica's
-// clock.
-func (c *checker) at(t time.Time) string {
+// formatTime formats t as an absolute time, followed by its age by this replica's clock.
+func (c *checker) formatTime(t time.Time) string {
 	if t.IsZero() {
 		return "an unknown time"
 	}
@@ -29,12 +29,12 @@ func (c *checker) at(t time.Time) string {
 
 func atMost[T any](items []T, limit int) []T { return items[:min(len(items), limit)] }
 
-// some joins words for people: at most maxNamed of them.
-func some(words []string) string {
-	if len(words) <= maxNamed {
+// joinFirstFew joins at most maxListed words with commas, and adds the number of the rest.
+func joinFirstFew(words []string) string {
+	if len(words) <= maxListed {
 		return strings.Join(words, ", ")
 	}
-	return fmt.Sprintf("%s and %d more", strings.Join(words[:maxNamed], ", "), len(words)-maxNamed)
+	return fmt.Sprintf("%s and %d more", strings.Join(words[:maxListed], ", "), len(words)-maxListed)
 }
 
 func plural(count int, noun string) string {
@@ -44,7 +44,7 @@ func plural(count int, noun string) string {
 	return fmt.Sprint(count, " ", noun)
 }
 
-func times(count uint64) string {
+func timesText(count uint64) string {
 	if count == 1 {
 		return "once"
 	}
@@ -55,13 +55,13 @@ func groupsText(groups []string) string {
 	if len(groups) == 1 {
 		return "group " + groups[0]
 	}
-	return "groups " + some(groups)
+	return "groups " + joinFirstFew(groups)
 }
 
-// inSegments says in which segments something is.
-func inSegments(names []string) string {
+// segmentsText returns "segment a" or "segments a, b".
+func segmentsText(names []string) string {
 	if len(names) == 1 {
 		return "segment " + names[0]
 	}
-	return "segments " + some(names)
+	return "segments " + joinFirstFew(names)
 }

@@ -105,7 +105,7 @@ func (f *hubFleet) setDrained(node *dataplane.Node, drained bool) {
 func (f *hubFleet) drainWithin(node *dataplane.Node, timeout time.Duration) *slimcppb.Drain {
 	f.setDrained(node, true)
 	for began := time.Now(); ; pass(sampleStep) {
-		if drain := diagnose.Drain(f.View(), f.Record(node.ID())); drain.GetMoving() == 0 || time.Since(began) > timeout {
+		if drain := diagnose.DrainProgress(f.View(), f.Record(node.ID())); drain.GetMoving() == 0 || time.Since(began) > timeout {
 			return drain
 		}
 	}

@@ -31,7 +31,7 @@ func NewCommand() *cobra.Command {
 	return command
 }
 
-// Commands returns a command and all below it that its help shows.
+// Commands returns a command and, recursively, all subcommands that its help shows.
 func Commands(command *cobra.Command) []*cobra.Command {
 	all := []*cobra.Command{command}
 	for _, child := range command.Commands() {
@@ -42,8 +42,8 @@ func Commands(command *cobra.Command) []*cobra.Command {
 	return all
 }
 
-// HoldsOthers reports whether a command is the root, or does nothing but hold others. The usage
-// line of such a one has no flags.
+// HoldsOthers reports whether a command is only a parent of subcommands: it has subcommands, and is the
+// root or does nothing itself. The usage line of such a command has no flags.
 func HoldsOthers(command *cobra.Command) bool {
 	return command.HasSubCommands() && (!command.HasParent() || !command.Runnable() || command.DisableFlagsInUseLine)
 }
@@ -59,8 +59,8 @@ func writeManPages(root *cobra.Command, folder string) error {
 	return nil
 }
 
-// markdown is one page with all commands. cobra's own generator would repeat the flags for
-// connecting on a page for each.
+// markdown returns the reference of all commands as one page. cobra's own generator would write a page
+// for each command, and repeat the connection flags on each.
 func markdown(root *cobra.Command) string {
 	commands := Commands(root)
 	common := commonFlags(commands)
@@ -71,7 +71,7 @@ func markdown(root *cobra.Command) string {
 			fmt.Fprintf(&page, "| [%s](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), command.Short)
 		}
 	}
-	page.WriteString("\n## Common flags\n" + block(common.FlagUsages()))
+	page.WriteString("\n## Common flags\n" + codeBlock(common.FlagUsages()))
 	for _, command := range commands {
 		writeSection(&page, command, common)
 	}
@@ -95,7 +95,7 @@ func writeSection(page *strings.Builder, command *cobra.Command, common *pflag.F
 			own.AddFlag(flag)
 		}
 	})
-	page.WriteString(block(command.UseLine() + "\n" + own.FlagUsages()))
+	page.WriteString(codeBlock(command.UseLine() + "\n" + own.FlagUsages()))
 	count := 0
 	common.VisitAll(func(*pflag.Flag) { count++ })
 	if len(shared) == count {
@@ -104,7 +104,7 @@ func writeSection(page *strings.Builder, command *cobra.Command, common *pflag.F
 	if len(shared) > 0 {
 		fmt.Fprintf(page, "\n[Common flags](#common-flags): %s.\n", strings.Join(shared, ", "))
 	}
-	page.WriteString("\nExamples:\n" + block(command.Example))
+	page.WriteString("\nExamples:\n" + codeBlock(command.Example))
 }
 
 // commonFlags returns the flags that most commands have.
@@ -132,4 +132,4 @@ func visitFlags(command *cobra.Command, visit func(*pflag.Flag)) {
 	}
 }
 
-func block(text string) string { return "\n```text\n" + strings.TrimRight(text, "\n") + "\n```\n" }
+func codeBlock(text string) string { return "\n```text\n" + strings.TrimRight(text, "\n") + "\n```\n" }

@@ -19,7 +19,7 @@ func archiveCommand() *cobra.Command {
 		Short: "Write the scheduled snapshots of a directory to standard output, as a tar archive",
 		Long: "Write the scheduled snapshots of a directory to standard output, as a tar archive. " +
 			"It asks no control plane. It gets the files out of a container, whose image has no tar.",
-		Args: exactly("DIRECTORY"),
+		Args: namedArgs("DIRECTORY"),
 		RunE: func(command *cobra.Command, args []string) error {
 			if isTerminal(command.OutOrStdout()) {
 				return usageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")

@@ -7,10 +7,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// exactly accepts as many arguments as names has words, of which those in brackets
-// may be left out. It names the one that is missing, and shows no argument: one may
-// be a secret.
-func exactly(names string) cobra.PositionalArgs {
+// namedArgs returns a validator that accepts one argument for each word of names. Words in brackets are
+// optional. Its error names the missing argument, and shows no argument's value, which may be a secret.
+func namedArgs(names string) cobra.PositionalArgs {
 	words := strings.Fields(names)
 	return func(command *cobra.Command, args []string) error {
 		switch {

@@ -11,27 +11,27 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *tree) auditCommand() *cobra.Command {
+func (t *commandTree) auditCommand() *cobra.Command {
 	list := listCommand("List the last thousand changes, the oldest first", t.listChanges)
 	t.addSortFlag(list, changeListing())
 	return nounCommand(&cobra.Command{Use: "audit", Short: "Who changed what"}, list)
 }
 
 func changeListing() listing {
-	return listing{key: "changes", columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", wide: "PROOF FROM INDEX REQUEST_ID"}
+	return listing{documentKey: "changes", columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", wideColumns: "PROOF FROM INDEX REQUEST_ID"}
 }
 
-func (t *tree) listChanges(command *cobra.Command) error {
+func (t *commandTree) listChanges(command *cobra.Command) error {
 	answer, err := fetch(t, command, "list changes", &slimcppb.ListChangesRequest{}, client.ListChanges)
 	if err != nil {
 		return err
 	}
 	list := changeListing()
-	list.heading = counted(len(answer.GetChanges()), "change")
+	list.heading = countText(len(answer.GetChanges()), "change")
 	for _, change := range answer.GetChanges() {
 		from := change.GetCaller()
 		who, subject, keys := orAbsent(from.GetIdentity()), from.GetSubject(), []string(nil)
-		if name := t.replicaText(who); from.GetProof() == "replica" {
+		if name := t.replicaLabel(who); from.GetProof() == "replica" {
 			who, subject = name, strings.ReplaceAll(subject, who, name)
 		}
 		if from.GetAction() == fleetdoc.Action {

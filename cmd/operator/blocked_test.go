@@ -46,7 +46,7 @@ func TestWhichCommandsGiveUpABlockedWrite(t *testing.T) {
 			if c.offline {
 				offline = append(offline, command)
 			}
-			(&tree{watch: c.watch, connection: connectionFlags{timeout: "1s"}}).neverBlock(command, offline)
+			(&commandTree{watch: c.watch, connection: connectionFlags{timeout: "1s"}}).makeInterruptible(command, offline)
 			if c.signal {
 				signal()
 			}

@@ -8,38 +8,41 @@ import (
 	"unicode/utf8"
 )
 
-// This file makes texts short enough for people. Commands and replicas write them in full, as
-// -o wide shows them.
+// This file abbreviates and wraps texts for display. Commands and replicas produce them in full, as -o
+// wide shows them.
 
 // lineWidth bounds the lines of slim-cp's tables and reports without -o wide, in characters.
 const lineWidth = 100
 
-// continued stands before the second and later lines of a sentence.
-const continued = "    "
+// continuationIndent is put before the second and later lines of a wrapped sentence.
+const continuationIndent = "    "
 
-// Only whole words are shortened: a path, a SPIFFE id or a component may contain the same text.
+// Regexp fragments for the three components of a SLIM name and for the end of a word. They make the
+// patterns below match only whole words, since a path, a SPIFFE id or a name's component may contain
+// the same text.
 const (
 	components = `(?:^|[ "'(])[^/ ]+/[^/ ]+/[^/ ]+`
 	wordEnd    = `($|[ ,;:)"']|\.(?: |$))`
 )
 
 var (
-	// noInstance matches a name that means no particular instance.
+	// noInstance matches a SLIM name whose id is NULL_COMPONENT, which means no particular instance.
 	noInstance = regexp.MustCompile(`(` + components + `)/NULL_COMPONENT` + wordEnd)
-	// instanceID and linkID match these ids; all links of a cluster begin alike. The id of a node may be a UUID
-	// too, and stays whole, since commands take it.
+	// instanceID matches a name with an instance id and captures the id's beginning. linkID matches a
+	// link id and captures its end, since all link ids of a cluster begin alike. A node id may be a
+	// UUID too, but is not shortened, since commands take it as an argument.
 	instanceID = regexp.MustCompile(`(` + components + `/[0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}` + wordEnd)
 	linkID     = regexp.MustCompile(`\blink [0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})` + wordEnd)
-	// longTime matches a time, the word before it and the age behind it.
+	// longTime matches an RFC 3339 time, the word before it and an optional "(… ago)" after it.
 	longTime = regexp.MustCompile(`(^ *|: |\b(?:since|until|at) | )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)( \([\w.]+ ago\))?` + wordEnd)
-	// unbroken matches a word with the spaces behind it. A command in quotes counts as one word.
-	unbroken = regexp.MustCompile(` *(?:"[^" ][^"]{0,70}"|[^ ])+ *`)
+	// unbreakableWord matches a word with its trailing spaces. A command in quotes counts as one word.
+	unbreakableWord = regexp.MustCompile(` *(?:"[^" ][^"]{0,70}"|[^ ])+ *`)
 )
 
-// brief shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
+// abbreviate shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
 // since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m".
-func brief(text string) string {
-	if strings.Count(text, "-") < 2 && !strings.Contains(text, "/NULL_COMPONENT") { // Most cells of a long table need no search.
+func abbreviate(text string) string {
+	if strings.Count(text, "-") < 2 && !strings.Contains(text, "/NULL_COMPONENT") { // Fast path: most cells of a long table need no regexp.
 		return text
 	}
 	text = linkID.ReplaceAllString(instanceID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1…$2"), "link …$1$2")
@@ -47,22 +50,22 @@ func brief(text string) string {
 		parts := longTime.FindStringSubmatch(match)
 		at, err := time.Parse(time.RFC3339, parts[2])
 		switch before, age, after := parts[1], time.Since(at), parts[4]; {
-		case err != nil, before == " " && parts[3] == "": // Such a sentence is about the time itself, as that of a wrong clock.
+		case err != nil, before == " " && parts[3] == "": // Keep the time if the sentence is about the time itself, for example about a wrong clock.
 			return match
 		case before == "since ":
-			return "for " + roughly(age) + after
+			return "for " + roughDuration(age) + after
 		case before == "until " && age < 0:
-			return "for " + roughly(-age) + after
-		case age < -time.Second: // Less is the difference between two clocks.
-			return strings.TrimPrefix(before, "at ") + "in " + roughly(-age) + after
+			return "for " + roughDuration(-age) + after
+		case age < -time.Second: // Up to a second in the future counts as clock skew.
+			return strings.TrimPrefix(before, "at ") + "in " + roughDuration(-age) + after
 		default:
-			return strings.TrimPrefix(before, "at ") + roughly(age) + " ago" + after
+			return strings.TrimPrefix(before, "at ") + roughDuration(age) + " ago" + after
 		}
 	})
 }
 
-// roughly writes a length of time in the largest unit of which it has two.
-func roughly(length time.Duration) string {
+// roughDuration formats a duration in the largest unit that fits into it at least twice.
+func roughDuration(length time.Duration) string {
 	const day = 24 * time.Hour
 	for i, unit := range []time.Duration{365 * day, day, time.Hour, time.Minute} {
 		if length >= 2*unit {
@@ -72,56 +75,57 @@ func roughly(length time.Duration) string {
 	return fmt.Sprintf("%ds", max(length, 0)/time.Second)
 }
 
-// fitted makes printable lines brief, and wraps them.
-func fitted(text string) string {
+// fitLines abbreviates each line of a printable text, and wraps it at lineWidth.
+func fitLines(text string) string {
 	var lines []string
 	for line := range strings.SplitSeq(text, "\n") {
-		lines = append(lines, wrap(brief(line), lineWidth, continued)...)
+		lines = append(lines, wrap(abbreviate(line), lineWidth, continuationIndent)...)
 	}
 	return strings.Join(lines, "\n")
 }
 
-func width(text string) int { return utf8.RuneCountInString(text) }
+func runeCount(text string) int { return utf8.RuneCountInString(text) }
 
-// wrap breaks a text between words, and indents all lines but the first. A word that is longer
-// than the room gets a line of its own.
-func wrap(text string, room int, indent string) []string {
-	if width(text) <= room {
+// wrap breaks a text between words, and indents all lines but the first. A word that is longer than
+// maxWidth gets a line of its own.
+func wrap(text string, maxWidth int, indent string) []string {
+	if runeCount(text) <= maxWidth {
 		return []string{text}
 	}
 	words := strings.SplitAfter(text, " ")
-	if room >= lineWidth {
-		words = unbroken.FindAllString(text, -1)
+	if maxWidth >= lineWidth {
+		words = unbreakableWord.FindAllString(text, -1)
 	}
 	lines := []string{""}
 	for _, word := range words {
-		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || width(strings.TrimRight(*last+word, " ")) <= room {
+		if last := &lines[len(lines)-1]; strings.TrimSpace(*last) == "" || runeCount(strings.TrimRight(*last+word, " ")) <= maxWidth {
 			*last += word
 		} else {
 			lines = append(lines, indent+word)
 		}
 	}
-	return mapped(lines, func(line string) string { return strings.TrimRight(line, " ") })
+	return mapSlice(lines, func(line string) string { return strings.TrimRight(line, " ") })
 }
 
-// shorten cuts the middle out of a text that is too long: names differ at both ends.
-func shorten(text string, room int) string {
-	if width(text) <= room {
+// elideMiddle cuts the middle out of a text that is longer than maxWidth. It keeps both ends, since
+// names differ at both.
+func elideMiddle(text string, maxWidth int) string {
+	if runeCount(text) <= maxWidth {
 		return text
 	}
 	runes := []rune(text)
-	return string(runes[:room/2]) + "…" + string(runes[len(runes)-(room-1)/2:])
+	return string(runes[:maxWidth/2]) + "…" + string(runes[len(runes)-(maxWidth-1)/2:])
 }
 
-// onlyWide returns a part of a text that only -o wide shows.
-func (t *tree) onlyWide(text string, args ...any) string {
+// onlyWide formats text with args if the output format is wide, and otherwise returns "".
+func (t *commandTree) onlyWide(text string, args ...any) string {
 	if t.format != formatWide {
 		return ""
 	}
 	return fmt.Sprintf(text, args...)
 }
 
-// secondsText is a time in Unix seconds, in full.
+// secondsText formats a Unix time in seconds as RFC 3339, and 0 as absent.
 func secondsText(seconds int64) string {
 	if seconds == 0 {
 		return absent

@@ -26,7 +26,7 @@ func TestBriefTexts(t *testing.T) {
 			"org/ns/app/" + id + " and org/ns/b/NULL_COMPONENT": "org/ns/app/0198c0de… and org/ns/b",
 			`run "slim-cp node forget berlin/` + id + `"`:       `run "slim-cp node forget berlin/` + id + `"`,
 		} {
-			if got := brief(text); got != want {
+			if got := abbreviate(text); got != want {
 				t.Errorf("%q became %q, want %q", text, got, want)
 			}
 		}
@@ -39,7 +39,7 @@ func TestBriefKeepsWhatOnlyContainsAnIDOrATime(t *testing.T) {
 		"Saved /var/backups/" + id, "Saved var/backups/daily/" + id + ".snapshot", "Name:  spiffe://example.org/user/" + id,
 		"file: 2026-01-02T15:04:05Z.snapshot", "berlin/NULL_COMPONENT", "acme/pay/NULL_COMPONENTledger", "acme/pay/ledger/NULL_COMPONENT/x",
 	} {
-		if got := brief(text); got != text {
+		if got := abbreviate(text); got != text {
 			t.Errorf("%q became %q", text, got)
 		}
 	}
@@ -52,7 +52,7 @@ func TestWrappingKeepsCommandsAndLongWordsWhole(t *testing.T) {
 		filler + "fifteen-letters b":                               filler + "fifteen-letters\n    b",
 		"  " + long + " b":                                         "  " + long + "\n    b",
 	} {
-		if got := fitted(text); got != want {
+		if got := fitLines(text); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
 	}

@@ -25,32 +25,32 @@ import (
 )
 
 const (
-	// memberTimeout bounds the wait for the files of one member, so that one that hangs
-	// leaves time for the others.
+	// memberTimeout bounds the wait for the files of one member, so that a member that hangs leaves
+	// time for the other members.
 	memberTimeout = 15 * time.Second
-	// Bounds of what a member sends, and of the members.
+	// Limits on the bytes and files accepted from one member, and on the number of members queried.
 	maxMemberBytes = 16 << 20
 	maxMemberFiles = 32
 	maxMembers     = 16
 )
 
-// plainName matches a name that is safe in an archive: somebody will unpack it.
+// plainName matches a file name that is safe to unpack from an archive.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,99}$`)
 
-// bundle holds the files of a debug bundle by path, and why others are missing.
+// bundle has the files of a debug bundle by path, and the reasons why other files are missing.
 type bundle struct {
 	files    map[string][]byte
 	problems []string
 }
 
-func (t *tree) debugCommand() *cobra.Command {
+func (t *commandTree) debugCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "debug", Short: "Collect what a bug report needs"}, &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Save the status, and the diagnostics of every member, in one archive",
 		Long: "Save the status, the events, the audit list and the fleet configuration in a .tar.gz file, and of every member its configuration without secrets, " +
 			"health checks, metrics, goroutines, heap profile and last 1,000 log lines. It needs the role admin, and no leader. " +
 			"A member that does not answer is left out, with a warning. The file holds names and addresses: read it before you share it. " +
-			"FILE must not exist; the default is slim-cp-debug-TIME.tar.gz. " + longLimit,
+			"FILE must not exist; the default is slim-cp-debug-TIME.tar.gz. " + longWaitHelp,
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(command *cobra.Command, args []string) error {
 			name := "slim-cp-debug-" + time.Now().UTC().Format("20060102-150405")
@@ -83,8 +83,8 @@ func (b *bundle) collect(ctx context.Context, client client) error {
 	active, err := client.GetFleetConfig(staleContext(ctx), &slimcppb.GetFleetConfigRequest{})
 	b.addDocument("fleet-configuration.json", active, err)
 
-	// The replica asked may not be a member.
-	ids := append(mapped(cluster.GetReplicas(), (*slimcppb.ReplicaStatus).GetReplicaId), cluster.GetReplicaId())
+	// Collect files from every member, and from the replica that returned the status, which may not be a member.
+	ids := append(mapSlice(cluster.GetReplicas(), (*slimcppb.ReplicaStatus).GetReplicaId), cluster.GetReplicaId())
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	for _, id := range ids[:min(len(ids), maxMembers)] {
@@ -117,7 +117,8 @@ func (b *bundle) addDocument(name string, answer proto.Message, err error) {
 	b.files[name] = text.Bytes()
 }
 
-// addMember returns io.EOF when it has all files.
+// addMember streams the diagnostic files of one member into the bundle. It returns io.EOF when it has
+// received all of them.
 func (b *bundle) addMember(ctx context.Context, client slimcppb.MonitorServiceClient, id string) error {
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)
 	defer cancel()
@@ -139,7 +140,7 @@ func (b *bundle) addMember(ctx context.Context, client slimcppb.MonitorServiceCl
 	})
 }
 
-// save writes an archive of one folder, which only its owner can read.
+// save writes the bundle to a new file that only its owner can read, as an archive with one top-level folder.
 func (b *bundle) save(path, folder string) error {
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {

@@ -14,21 +14,21 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// callError is a call that the control plane refused or did not answer.
+// callError is the error of a call that the control plane refused or did not answer.
 type callError struct {
 	action string
-	asked  endpoint
-	// passed are the ones that were asked before.
-	passed []passedOver
-	// limit is how long the call was given.
-	limit      time.Duration
+	server endpoint
+	// skipped are the servers that were tried first and were unavailable.
+	skipped []skippedServer
+	// timeout is how long the call was allowed to take.
+	timeout    time.Duration
 	vocabulary vocabulary
 	cause      error
 }
 
-// newCallError says what was attempted, and with whom. What failed on this side, as
-// a file, is not the control plane's.
-func (t *tree) newCallError(action string, servers *servers, cause error) error {
+// newCallError wraps cause with the attempted action and the servers that were tried. A local failure,
+// such as a file error, is wrapped with the action only.
+func (t *commandTree) newCallError(action string, servers *serverPool, cause error) error {
 	if errors.Is(cause, context.DeadlineExceeded) || errors.Is(cause, context.Canceled) {
 		cause = status.FromContextError(cause).Err()
 	}
@@ -36,28 +36,28 @@ func (t *tree) newCallError(action string, servers *servers, cause error) error 
 		return fmt.Errorf("%s: %w", action, cause)
 	}
 	return &callError{
-		action: action, asked: servers.asked(), passed: servers.passed, limit: servers.limit,
+		action: action, server: servers.current(), skipped: servers.skipped, timeout: servers.timeout,
 		vocabulary: t.vocabulary, cause: cause,
 	}
 }
 
 func (e *callError) Error() string {
 	text := e.action
-	for _, passed := range e.passed {
+	for _, passed := range e.skipped {
 		before := *e
-		before.asked, before.cause = passed.asked, passed.cause
+		before.server, before.cause = passed.server, passed.cause
 		text += before.outcome() + ","
 	}
 	text += e.outcome()
 	if code := status.Code(e.cause); code == codes.Unavailable || code == codes.DeadlineExceeded {
-		text += e.asked.endedCertificate()
+		text += e.server.expiredCertificateNote()
 	}
 	return text
 }
 
-// outcome says what came of asking one control plane.
+// outcome describes the result at one server: its address, the reason and a hint.
 func (e *callError) outcome() string {
-	text := fmt.Sprintf(" at %s: %s", e.asked.Address, e.reason())
+	text := fmt.Sprintf(" at %s: %s", e.server.Address, e.reason())
 	if hint := e.hint(); hint != "" {
 		text += " (" + hint + ")"
 	}
@@ -66,18 +66,18 @@ func (e *callError) outcome() string {
 
 func (e *callError) Unwrap() error { return e.cause }
 
-// statusPrefix is what gRPC puts before a status that became a text.
+// statusPrefix matches the prefix that gRPC adds when it formats a status as an error text.
 var statusPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
-// failedDial matches gRPC's wrapping of a failed dial, which repeats the address. Its group is the cause.
+// failedDial matches gRPC's wrapping of a failed dial, which repeats the address. The submatch is the cause.
 var failedDial = regexp.MustCompile(`^connection error: desc = "transport: Error while dialing: dial \w+ \S+: connect: ([^"]+)"$`)
 
-// noPreface matches gRPC's words for a server that ends a connection before it has said anything in HTTP/2.
+// noPreface matches gRPC's error for a server that closes a connection before it has sent the HTTP/2 preface.
 var noPreface = regexp.MustCompile(`^connection error: desc = "error reading server preface: (?:(?:unexpected )?EOF|.*connection reset by peer)"$`)
 
-// reason is the status, with its code as documentation and logs name it, in
-// capitals. The words of gRPC's own about time and streams say nothing to people:
-// the end of our time has many of them, depending on which side noticed it first.
+// reason formats the gRPC status, with its code in capitals as in documentation and logs. It replaces
+// gRPC's own messages about deadlines and streams, which mean nothing to users: a timeout has many such
+// messages, depending on which side noticed it first.
 func (e *callError) reason() string {
 	answer := status.Convert(e.cause)
 	text := statusPrefix.ReplaceAllString(answer.Message(), "")
@@ -85,21 +85,21 @@ func (e *callError) reason() string {
 	text = noPreface.ReplaceAllString(text, "the server closed the connection")
 	reset := strings.Contains(text, "RST_STREAM")
 	if answer.Code() == codes.DeadlineExceeded && (reset || strings.Contains(text, context.DeadlineExceeded.Error())) {
-		return "no answer within " + limitText(e.limit)
+		return "no answer within " + timeoutText(e.timeout)
 	}
 	if reset {
 		text = "the call was interrupted"
 	}
-	return code.Code(answer.Code()).String() + ": " + e.vocabulary.say(text)
+	return code.Code(answer.Code()).String() + ": " + e.vocabulary.translate(text)
 }
 
-// hint says what to do about it, "" if there is nothing to say.
+// hint returns advice on how to fix the error, or "" if there is none.
 func (e *callError) hint() string {
 	answer := status.Convert(e.cause)
 	switch answer.Code() {
 	case codes.Unauthenticated, codes.PermissionDenied:
 		if strings.Contains(answer.Message(), "requires the role") {
-			return "" // it says what to do
+			return "" // The server's message already has the advice.
 		}
 		return e.vocabulary.credentialsHint
 	case codes.Unimplemented:
@@ -110,17 +110,17 @@ func (e *callError) hint() string {
 			return "that is not the northbound port of a slim-cp"
 		}
 	case codes.Unavailable:
-		if atTheBeginning(answer.Message()) {
-			return e.asked.connectionHint(answer.Message(), e.vocabulary)
+		if isConnectFailure(answer.Message()) {
+			return e.server.connectionHint(answer.Message(), e.vocabulary)
 		}
 	}
 	return ""
 }
 
-// atTheBeginning reports whether gRPC says of a connection, in one of its forms, that
-// it was not made: a connection that was lost later is not about security, unless TLS
-// itself says so.
-func atTheBeginning(problem string) bool {
+// isConnectFailure reports whether a gRPC error message means that the connection was never
+// established. A connection that was lost later does not suggest a wrong security setting, so it counts
+// as a connect failure only if the error comes from TLS.
+func isConnectFailure(problem string) bool {
 	if strings.Contains(problem, "error reading from server") && !strings.Contains(problem, "tls: ") {
 		return false
 	}
@@ -128,19 +128,18 @@ func atTheBeginning(problem string) bool {
 		strings.HasPrefix(problem, "write tcp ") || strings.HasPrefix(problem, "read tcp ")
 }
 
-// connectionHint says why a connection may have failed at its beginning. A server
-// that wants TLS, or a certificate, tells a client so in no other way than by hanging
-// up.
+// connectionHint guesses why a connection could not be established. A server that requires TLS or a
+// client certificate signals that only by closing the connection.
 func (e endpoint) connectionHint(problem string, v vocabulary) string {
 	hungUp := containsAny(problem, "server preface", "EOF", "connection reset by peer", "broken pipe", "certificate required")
-	own, now := e.certificate(), time.Now()
+	own, now := e.firstExpiringCertificate(), time.Now()
 	switch {
 	case e.TLS == nil && hungUp:
 		return "the server may want TLS: " + v.tlsHint + "; or this is not its northbound port"
 	case e.TLS == nil:
 		return ""
-	case own != nil && now.After(own.NotAfter) && !containsAny(problem, "while dialing", "x509: "): // Those fail before it is shown.
-		return "" // The error ends with that certificate.
+	case own != nil && now.After(own.NotAfter) && !containsAny(problem, "while dialing", "x509: "): // Dial and x509 errors occur before the client presents its certificate.
+		return "" // callError.Error already mentions the expired certificate.
 	case containsAny(problem, "first record does not look like a TLS handshake", "handshake failed: EOF"):
 		return "the server may not speak TLS: ask http://" + e.Address
 	case containsAny(problem, "certificate is valid for", "not valid for any names", "any IP SANs"):
@@ -161,8 +160,8 @@ func containsAny(text string, parts ...string) bool {
 	return slices.ContainsFunc(parts, func(part string) bool { return strings.Contains(text, part) })
 }
 
-// limitText writes whole minutes without seconds.
-func limitText(limit time.Duration) string {
+// timeoutText formats a duration, and omits the seconds of whole minutes.
+func timeoutText(limit time.Duration) string {
 	if limit >= time.Minute && limit%time.Minute == 0 {
 		return fmt.Sprintf("%dm", limit/time.Minute)
 	}

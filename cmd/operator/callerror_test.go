@@ -112,9 +112,9 @@ func TestReasons(t *testing.T) {
 		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was interrupted"},
 		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
 	} {
-		asked := newServers([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
-		asked.limit = defaultLongWait
-		err := (&tree{}).newCallError("x", asked, status.Error(c.code, c.text))
+		asked := newServerPool([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
+		asked.timeout = defaultLongWait
+		err := (&commandTree{}).newCallError("x", asked, status.Error(c.code, c.text))
 		if err.Error() != c.want {
 			t.Errorf("%v %q reads %q, want %q", c.code, c.text, err, c.want)
 		}

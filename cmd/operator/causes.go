@@ -10,27 +10,30 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxFindingLines leaves room in 29 lines of status for a heading, a hint and an error.
+// maxFindingLines limits the findings that "status" prints, so that with a heading, a hint and an error
+// its output fits in 29 lines.
 const maxFindingLines = 26
 
-// causesOf returns the causes of an answer. An older replica sends only lines.
-func (t *tree) causesOf(answer *slimcppb.ConvergenceResponse) []*slimcppb.Cause {
-	if len(answer.GetCauses()) > 0 || t.group != "" {
+// causesOf returns the causes of a convergence response. An older replica sends only lines of text,
+// which are converted to causes.
+func (t *commandTree) causesOf(answer *slimcppb.ConvergenceResponse) []*slimcppb.Cause {
+	if len(answer.GetCauses()) > 0 || t.groupFilter != "" {
 		return answer.GetCauses()
 	}
-	return keep([]*slimcppb.Cause{
+	return filterSlice([]*slimcppb.Cause{
 		{Count: uint64(len(answer.GetLines())), Messages: answer.GetLines()},
 		{Count: uint64(len(answer.GetWarnings())), Messages: answer.GetWarnings(), Warning: true},
 	}, func(cause *slimcppb.Cause) bool { return cause.GetCount() > 0 })
 }
 
-// causeLines lists the findings of each cause while there is room, and gives each other cause one
-// line. The worst come first, and get room for their remedies first.
+// causeLines lists the findings of each cause while they fit into maxFindingLines, and summarises each
+// remaining cause in one line. The worst causes come first, so their remedies get the available lines
+// first. If all is true, there is no limit on lines.
 func causeLines(causes []*slimcppb.Cause, all bool) (lines []string) {
 	spare, summarised := maxFindingLines-len(causes), false
-	for _, cause := range slices.SortedStableFunc(slices.Values(causes), worseCause) {
+	for _, cause := range slices.SortedStableFunc(slices.Values(causes), compareCauses) {
 		findings, count := findingsOf(cause), int(cause.GetCount())
-		style := findingStyle{warning: cause.GetWarning(), details: all}
+		style := findingStyle{asWarnings: cause.GetWarning(), showDetails: all}
 		own := style.lines(findings)
 		switch left := count - len(findings); {
 		case all && left > 0:
@@ -54,7 +57,7 @@ func causeLines(causes []*slimcppb.Cause, all bool) (lines []string) {
 	return lines
 }
 
-func worseCause(a, b *slimcppb.Cause) int {
+func compareCauses(a, b *slimcppb.Cause) int {
 	switch {
 	case a.GetImpact() != b.GetImpact():
 		return cmp.Compare(b.GetImpact(), a.GetImpact())
@@ -71,12 +74,12 @@ func findingsOf(cause *slimcppb.Cause) []*slimcppb.Finding {
 	if len(cause.GetFindings()) > 0 {
 		return cause.GetFindings()
 	}
-	return mapped(cause.GetMessages(), func(message string) *slimcppb.Finding {
+	return mapSlice(cause.GetMessages(), func(message string) *slimcppb.Finding {
 		return &slimcppb.Finding{Reason: cause.GetReason(), Cause: message}
 	})
 }
 
-// reasonText is the code of a reason, "" if there is none.
+// reasonText returns the code of a finding's reason, such as NODE_GONE, or "" if the reason is unspecified.
 func reasonText(reason slimcppb.Reason) string {
 	if reason == slimcppb.Reason_REASON_UNSPECIFIED {
 		return ""

@@ -17,15 +17,15 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// change is connect for a call that changes something. It tells a change that was
-// surely not made from one that may have been: the latter has an exit code of
-// its own, since a script must not take it for a failure.
+// callForChange connects to the control plane and runs a call that changes state. It distinguishes a change
+// that was certainly not made from one that may have been. The latter has its own exit code, since a
+// script must not mistake it for a failure.
 //
-// It gives the change an id, under which the control plane makes it once: it
-// is sent again when the replica asked was not available, as while leaders change.
-func (t *tree) change(command *cobra.Command, action string, call func(context.Context, client) error) error {
+// It attaches a request id, by which the control plane applies the change at most once. It retries once
+// if the replica was unavailable, as during an election.
+func (t *commandTree) callForChange(command *cobra.Command, action string, call func(context.Context, client) error) error {
 	progress := &callProgress{}
-	t.dev.changing = true
+	t.dev.commandChangesState = true
 	unknown := false
 	id := uuid.NewString()
 	err := t.connect(command, 0, action, func(ctx context.Context, c client) error {
@@ -33,17 +33,17 @@ func (t *tree) change(command *cobra.Command, action string, call func(context.C
 		attempt := func() error {
 			progress.reset()
 			err := call(ctx, c)
-			// What an earlier attempt left open only an answer about the change itself
-			// can settle.
-			unknown = progress.unknown(err) || unknown && passing(err)
+			// If an earlier attempt may have made the change, the outcome stays unknown after a
+			// transient error. Only success or a permanent error decides it.
+			unknown = progress.isOutcomeUnknown(err) || unknown && isTransient(err)
 			return err
 		}
 		err := attempt()
-		if status.Code(err) != codes.Unavailable || !timeFor(ctx, retryLeast) || !sleep.For(ctx, retryPause) {
+		if status.Code(err) != codes.Unavailable || !hasTimeLeft(ctx, minTimeForRetry) || !sleep.For(ctx, retryDelay) {
 			return err
 		}
 		return attempt()
-	}, grpc.WithStatsHandler(observer(progress.note)))
+	}, grpc.WithStatsHandler(statsObserver(progress.record)))
 	if err != nil && unknown {
 		return unknownOutcome(err)
 	}
@@ -51,22 +51,22 @@ func (t *tree) change(command *cobra.Command, action string, call func(context.C
 }
 
 const (
-	// requestIDKey is metadata of the northbound API.
+	// requestIDKey is the gRPC metadata key of a change's request id in the northbound API.
 	requestIDKey = "slimcp-request-id"
-	// retryPause is the wait before a change is sent again.
-	retryPause = 300 * time.Millisecond
-	// retryLeast is how much time must be left for it: a second attempt that time
-	// cuts short would turn a change that was not made into one that may have been.
-	retryLeast = retryPause + time.Second
+	// retryDelay is the wait before a change is sent again.
+	retryDelay = 300 * time.Millisecond
+	// minTimeForRetry is how much time must be left before the deadline for a retry. A second attempt
+	// that times out would turn a change that was not made into one that may have been.
+	minTimeForRetry = retryDelay + time.Second
 )
 
-// timeFor reports whether so much is left of the context's time.
-func timeFor(ctx context.Context, least time.Duration) bool {
+// hasTimeLeft reports whether ctx has no deadline, or one that is at least the given duration away.
+func hasTimeLeft(ctx context.Context, least time.Duration) bool {
 	deadline, limited := ctx.Deadline()
 	return !limited || time.Until(deadline) >= least
 }
 
-// callProgress notes how far the present call of a connection got.
+// callProgress records whether the current call has sent a request and received a trailer.
 type callProgress struct {
 	sent, answered atomic.Bool
 }
@@ -76,10 +76,10 @@ func (p *callProgress) reset() {
 	p.answered.Store(false)
 }
 
-// unknown reports whether a failed call may have had its effect: it was sent, and
-// no answer came or the answer leaves it open. The server's own word that time is
-// up may cross with ours, and says no more.
-func (p *callProgress) unknown(err error) bool {
+// isOutcomeUnknown reports whether a failed call may have taken effect: it was sent, and either no
+// answer came or the status code is inconclusive. A DeadlineExceeded from the server may race with the
+// client's own, and is no more conclusive.
+func (p *callProgress) isOutcomeUnknown(err error) bool {
 	if err == nil || !p.sent.Load() {
 		return false
 	}
@@ -90,9 +90,9 @@ func (p *callProgress) unknown(err error) bool {
 	return !p.answered.Load()
 }
 
-func (p *callProgress) note(event stats.RPCStats) {
+func (p *callProgress) record(event stats.RPCStats) {
 	switch event.(type) {
-	case *stats.Begin: // The answer to a question before the change says nothing about it.
+	case *stats.Begin: // The answer to an earlier read on this connection must not count for the change.
 		p.answered.Store(false)
 	case *stats.OutPayload:
 		p.sent.Store(true)
@@ -101,7 +101,7 @@ func (p *callProgress) note(event stats.RPCStats) {
 	}
 }
 
-// unknownOutcome says that a change may or may not have been made.
+// unknownOutcome wraps the error of a change that may or may not have been made, with ExitUnknownOutcome.
 func unknownOutcome(cause error) error {
 	return &exitError{ExitUnknownOutcome, fmt.Errorf("%w (the change may or may not have been made: look before trying again)", cause)}
 }

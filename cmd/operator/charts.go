@@ -6,7 +6,8 @@ import (
 )
 
 // findChart returns the path of a Helm chart that came with this program: in a checkout, or among the
-// installed files. If there is none, as after "go install", it returns a placeholder and says what that stands for.
+// installed files. If there is no chart, as after "go install", it returns a placeholder and a sentence
+// that explains the placeholder.
 func findChart(name string) (path, missing string) {
 	if program, err := os.Executable(); err == nil {
 		for _, folder := range []string{"deploy/helm", "share/doc/slim-cp/deploy/helm"} {
@@ -19,8 +20,9 @@ func findChart(name string) (path, missing string) {
 	return "CHART", "CHART is the file " + name + "-VERSION.tgz of a release, or deploy/helm/" + name + " in a checkout."
 }
 
-// installCommands install a release with its Secret, or bring both up to date. A server-side apply keeps no
-// second copy of the keys in an annotation. It also leaves alone a namespace that exists.
+// installCommands returns the shell commands that install or update a Helm release and its Secret. They
+// use server-side apply, which keeps no second copy of the keys in an annotation, and leaves an
+// existing namespace unchanged.
 func installCommands(namespace, secretFile, release, chart string, valuesFiles ...string) []string {
 	helm := "helm upgrade --install " + release + " " + shellWord(chart) + " --namespace " + namespace + " --wait"
 	for _, file := range valuesFiles {

@@ -17,7 +17,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// client has the methods of a control plane's services, so that client.Method names any of them.
+// client embeds the gRPC clients of all services of a control plane, so that the method expression
+// client.Method can name any RPC.
 type client struct {
 	controlplanepb.ControlPlaneServiceClient
 	slimcppb.ClusterServiceClient
@@ -29,7 +30,7 @@ type client struct {
 	slimcppb.SidecarListServiceClient
 	slimcppb.TrafficServiceClient
 
-	asked endpoint
+	server endpoint
 }
 
 func newClient(connection *grpc.ClientConn, asked endpoint) client {
@@ -47,31 +48,33 @@ func newClient(connection *grpc.ClientConn, asked endpoint) client {
 	}
 }
 
-// needCurrent refuses a flag that a replica from before 0.3.0 would ignore. Such a replica lacks
-// WhoAmI too. It counts as unavailable, since during an upgrade another one can answer.
-func needCurrent(ctx context.Context, c client, flag string) error {
+// requireV030 fails if the replica is older than 0.3.0, and so would ignore the named command-line
+// flag. Such a replica lacks the RPC WhoAmI. The error's code is Unavailable, since during an upgrade
+// another replica can answer.
+func requireV030(ctx context.Context, c client, flag string) error {
 	_, err := c.WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
-	return unlessKnown(err, flag)
+	return unsupportedAsUnavailable(err, flag)
 }
 
-// needGuard is needCurrent for what came with 0.6.0, as ListTraffic did.
-func needGuard(ctx context.Context, c client, flag string) error {
-	_, err := collect(c.ListTraffic(ctx, &slimcppb.ListTrafficRequest{}))
-	return unlessKnown(err, flag)
+// requireV060 fails if the replica is older than 0.6.0, and so would ignore the named flag. Such a
+// replica lacks the RPC ListTraffic.
+func requireV060(ctx context.Context, c client, flag string) error {
+	_, err := receiveAll(c.ListTraffic(ctx, &slimcppb.ListTrafficRequest{}))
+	return unsupportedAsUnavailable(err, flag)
 }
 
-func unlessKnown(err error, flag string) error {
+func unsupportedAsUnavailable(err error, flag string) error {
 	if status.Code(err) == codes.Unimplemented {
 		return status.Error(codes.Unavailable, "this version of the control plane cannot answer "+flag)
 	}
 	return err
 }
 
-// method is a method of client that has one answer.
-type method[Request, Response any] func(client, context.Context, *Request, ...grpc.CallOption) (*Response, error)
+// unaryMethod is a unary RPC of client, as a method expression such as client.GetNode.
+type unaryMethod[Request, Response any] func(client, context.Context, *Request, ...grpc.CallOption) (*Response, error)
 
-// fetch calls a method that reads the state, as tree.connect does.
-func fetch[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response]) (answer *Response, err error) {
+// fetch connects to the control plane, calls a unary RPC that reads state, and returns the response.
+func fetch[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response]) (answer *Response, err error) {
 	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
 		answer, err = call(c, ctx, request)
 		return err
@@ -79,18 +82,18 @@ func fetch[Request, Response any](t *tree, command *cobra.Command, action string
 	return answer, err
 }
 
-// submit calls a method that changes something, as tree.change does.
-func submit[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response]) (answer *Response, err error) {
-	err = t.change(command, action, func(ctx context.Context, c client) (err error) {
+// submit calls a unary RPC that changes state, with the request id and the retry of commandTree.callForChange.
+func submit[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response]) (answer *Response, err error) {
+	err = t.callForChange(command, action, func(ctx context.Context, c client) (err error) {
 		answer, err = call(c, ctx, request)
 		return err
 	})
 	return answer, err
 }
 
-// commit is submit for a change whose sentence is known beforehand. It prints that, with the notes
-// of the answer.
-func commit[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response], sentence, name string) error {
+// submitAndPrint calls an RPC that changes state. On success it prints the given sentence, followed by
+// any remarks (notes) in the response.
+func submitAndPrint[Request, Response any](t *commandTree, command *cobra.Command, action string, request *Request, call unaryMethod[Request, Response], sentence, name string) error {
 	answer, err := submit(t, command, action, request, call)
 	if err != nil {
 		return err
@@ -105,17 +108,18 @@ func commit[Request, Response any](t *tree, command *cobra.Command, action strin
 // streamMethod is a method of client that answers with a stream.
 type streamMethod[Request, Entry any] func(client, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
 
-// fetchAll is fetch for a stream. It also returns the trailer.
-func fetchAll[Request, Entry any](t *tree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, trailer metadata.MD, err error) {
+// fetchAll calls a server-streaming RPC that reads state, and returns all entries and the gRPC trailer.
+func fetchAll[Request, Entry any](t *commandTree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, trailer metadata.MD, err error) {
 	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
-		entries, err = collect(call(c, ctx, request, grpc.Trailer(&trailer)))
+		entries, err = receiveAll(call(c, ctx, request, grpc.Trailer(&trailer)))
 		return err
 	})
 	return entries, trailer, err
 }
 
-// collect reads a stream to its end, unless it could not be opened; it blocks until then.
-func collect[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
+// receiveAll blocks until it has read a stream to its end, and returns the entries. If err, the error of
+// opening the stream, is not nil, it reads nothing.
+func receiveAll[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
 	if err == nil {
 		err = receive(stream, func(entry *T) error {
 			entries = append(entries, entry)
@@ -128,17 +132,17 @@ func collect[T any](stream grpc.ServerStreamingClient[T], err error) (entries []
 	return entries, nil
 }
 
-// observer is told how the calls of a connection go.
-type observer func(stats.RPCStats)
+// statsObserver is a gRPC stats.Handler that passes each RPC event of a connection to a function.
+type statsObserver func(stats.RPCStats)
 
-// HandleRPC is called by gRPC.
-func (o observer) HandleRPC(_ context.Context, event stats.RPCStats) { o(event) }
+// HandleRPC implements stats.Handler.
+func (o statsObserver) HandleRPC(_ context.Context, event stats.RPCStats) { o(event) }
 
-// TagRPC is called by gRPC.
-func (observer) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+// TagRPC implements stats.Handler.
+func (statsObserver) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
 
-// TagConn is called by gRPC.
-func (observer) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+// TagConn implements stats.Handler.
+func (statsObserver) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
 
-// HandleConn is called by gRPC.
-func (observer) HandleConn(context.Context, stats.ConnStats) {}
+// HandleConn implements stats.Handler.
+func (statsObserver) HandleConn(context.Context, stats.ConnStats) {}

@@ -23,7 +23,7 @@ import (
 // redacted is shown in place of a secret.
 const redacted = "(redacted)"
 
-// NewConfigCommand builds slimctl's command about its own configuration file.
+// NewConfigCommand builds "slimctl config", which shows and changes slimctl's own configuration file.
 func NewConfigCommand() *cobra.Command {
 	list := listCommand("Show the file, without its secrets", func(command *cobra.Command) error {
 		_, document, err := readSettings(command)
@@ -44,7 +44,7 @@ func NewConfigCommand() *cobra.Command {
 			Use:   s.use,
 			Short: s.short,
 			Args:  cobra.ExactArgs(strings.Count(s.use, " ")),
-			RunE:  func(command *cobra.Command, values []string) error { return change(command, s.set, values) },
+			RunE:  func(command *cobra.Command, values []string) error { return changeSettings(command, s.set, values) },
 		})
 	}
 	command := nounCommand(&cobra.Command{Use: "config", Short: "Show and change the client configuration file"}, list, set)
@@ -52,7 +52,7 @@ func NewConfigCommand() *cobra.Command {
 	return command
 }
 
-// clientSetting is a command that changes the file.
+// clientSetting is a subcommand of "config set", which changes one setting in slimctl's configuration file.
 type clientSetting struct {
 	use, short string
 	set        func(document *yaml.Node, values []string) error
@@ -65,42 +65,44 @@ func clientSettings() []clientSetting {
 			if !ok {
 				return usageErrorf("basic-auth-creds: accepted is USERNAME:PASSWORD")
 			}
-			return put(document, "auth", map[string]string{"type": "basic", "username": user, "password": password})
+			return setKey(document, "auth", map[string]string{"type": "basic", "username": user, "password": password})
 		}},
 		{"server HOST:PORT", "Set the control plane to ask", func(document *yaml.Node, values []string) error {
-			return put(document, "endpoint", values[0])
+			return setKey(document, "endpoint", values[0])
 		}},
 		{"timeout LIMIT", "Set the limit for connecting and for an answer, like 15s or 1m", func(document *yaml.Node, values []string) error {
 			if _, err := parseDuration(values[0]); err != nil {
 				return usageErrorf("timeout: %w", err)
 			}
-			return errors.Join(put(document, "connect_timeout", values[0]), put(document, "request_timeout", values[0]))
+			return errors.Join(setKey(document, "connect_timeout", values[0]), setKey(document, "request_timeout", values[0]))
 		}},
 		{"tls-ca-file FILE", "Set the CAs to trust", func(document *yaml.Node, values []string) error {
-			return putTLS(document, "ca_source", map[string]string{"type": "file", "path": values[0]}, "ca_file")
+			return setTLSKey(document, "ca_source", map[string]string{"type": "file", "path": values[0]}, "ca_file")
 		}},
 		{"tls-cert CERT_FILE KEY_FILE", "Set the client certificate and its key", func(document *yaml.Node, values []string) error {
-			return putTLS(document, "source", map[string]string{"type": "file", "cert": values[0], "key": values[1]}, "cert_file", "key_file")
+			return setTLSKey(document, "source", map[string]string{"type": "file", "cert": values[0], "key": values[1]}, "cert_file", "key_file")
 		}},
 		{"tls-insecure-skip-verify BOOLEAN", "Set whether the server is not verified: true or false", func(document *yaml.Node, values []string) error {
 			skip, err := strconv.ParseBool(values[0])
 			if err != nil {
 				return usageErrorf("tls-insecure-skip-verify %q: accepted are true and false", values[0])
 			}
-			return putTLS(document, "insecure_skip_verify", skip)
+			return setTLSKey(document, "insecure_skip_verify", skip)
 		}},
 	}
 }
 
-// settingsPath is where the file is, or would be.
+// settingsPath returns the path of slimctl's configuration file, which need not exist. named is true if
+// a flag or an environment variable gave the path.
 func settingsPath(command *cobra.Command) (path string, named bool) {
-	path, _ = command.Flags().GetString(configFlag) // Without the flag it is empty.
+	path, _ = command.Flags().GetString(configFlag) // If the command has no such flag, path is empty.
 	path = cmp.Or(path, os.Getenv(Slimctl.vocabulary().configVariable))
 	return dial.ClientFilePath(path), path != ""
 }
 
-// readSettings reads the file as a YAML mapping, so that comments and references stay.
-// Without a file it is empty.
+// readSettings reads slimctl's configuration file as a YAML mapping node, which preserves comments and
+// references. A missing file gives an empty mapping, except that "config list" fails if a flag or an
+// environment variable named the file.
 func readSettings(command *cobra.Command) (path string, document *yaml.Node, err error) {
 	path, named := settingsPath(command)
 	document, err = readYAML(command.Context(), path)
@@ -112,11 +114,11 @@ func readSettings(command *cobra.Command) (path string, document *yaml.Node, err
 	case document.Kind != yaml.MappingNode:
 		return "", nil, fmt.Errorf("%s: expected a map of settings", path)
 	}
-	warn(command, doubtsAbout(path, document)...)
+	warn(command, yamlWarnings(path, document)...)
 	return path, document, nil
 }
 
-func change(command *cobra.Command, set func(*yaml.Node, []string) error, values []string) error {
+func changeSettings(command *cobra.Command, set func(*yaml.Node, []string) error, values []string) error {
 	path, _ := settingsPath(command)
 	unlock, err := lockFolderOf(command.Context(), path)
 	if err != nil {
@@ -140,7 +142,7 @@ func change(command *cobra.Command, set func(*yaml.Node, []string) error, values
 	return nil
 }
 
-// writePrivate replaces a file by one that only its owner can read, whole or not at all.
+// writePrivate atomically replaces a file. Only its owner can read the new file.
 func writePrivate(path string, text []byte) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
@@ -157,7 +159,7 @@ func writePrivate(path string, text []byte) error {
 	})
 }
 
-// lookUpKey returns the place of a key's value in a mapping, -1 if it is not there.
+// lookUpKey returns the index of a key's value in mapping.Content, or -1 if the key is missing.
 func lookUpKey(mapping *yaml.Node, key string) int {
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
 		if mapping.Content[i].Value == key {
@@ -167,8 +169,8 @@ func lookUpKey(mapping *yaml.Node, key string) int {
 	return -1
 }
 
-// put sets a key of a mapping.
-func put(mapping *yaml.Node, key string, value any) error {
+// setKey sets a key of a mapping.
+func setKey(mapping *yaml.Node, key string, value any) error {
 	var node yaml.Node
 	if err := node.Encode(value); err != nil {
 		return err
@@ -181,11 +183,12 @@ func put(mapping *yaml.Node, key string, value any) error {
 	return nil
 }
 
-// putTLS sets a key of the TLS settings, in place of older ones that mean the same.
-func putTLS(document *yaml.Node, key string, value any, replaced ...string) error {
+// setTLSKey sets a key in the "tls" section, and deletes the replaced keys, which are older forms of
+// the same setting.
+func setTLSKey(document *yaml.Node, key string, value any, replaced ...string) error {
 	at := lookUpKey(document, "tls")
 	if at < 0 || document.Content[at].Kind != yaml.MappingNode {
-		if err := put(document, "tls", map[string]string{}); err != nil {
+		if err := setKey(document, "tls", map[string]string{}); err != nil {
 			return err
 		}
 		at = lookUpKey(document, "tls")
@@ -197,15 +200,15 @@ func putTLS(document *yaml.Node, key string, value any, replaced ...string) erro
 		}
 	}
 	tls.Style = 0
-	return put(tls, key, value)
+	return setKey(tls, key, value)
 }
 
-// redact replaces the secrets of a file: passwords, client secrets, tokens, the values of
-// headers, and keys that stand in the file itself. parent is the key of node.
+// redact replaces the secrets in a YAML tree: passwords, client secrets, tokens, the values of headers,
+// and inline private keys. parent is the mapping key whose value is node.
 func redact(node *yaml.Node, parent string) {
 	node.HeadComment, node.LineComment, node.FootComment = "", "", ""
 	if node.Kind == yaml.AliasNode {
-		*node = yaml.Node{Kind: yaml.ScalarNode, Value: redacted} // shown where it is defined
+		*node = yaml.Node{Kind: yaml.ScalarNode, Value: redacted} // An alias may refer to a secret. Its value is shown, or redacted, at the YAML anchor.
 		return
 	}
 	if node.Kind != yaml.MappingNode {
@@ -221,20 +224,20 @@ func redact(node *yaml.Node, parent string) {
 		key.HeadComment, key.LineComment, key.FootComment = "", "", ""
 		switch key.Value {
 		case "password", "client_secret", "refresh_token", "headers":
-			hide(value)
-		case "url": // That of a proxy may hold a password.
+			redactValue(value)
+		case "url": // The URL of a proxy may contain a password.
 			if strings.Contains(value.Value, "@") {
-				hide(value)
+				redactValue(value)
 			}
 		case "key":
 			if pem {
-				hide(value)
+				redactValue(value)
 			} else {
 				redact(value, key.Value)
 			}
 		case "data":
 			if parent == "key" {
-				hide(value)
+				redactValue(value)
 			}
 		default:
 			redact(value, key.Value)
@@ -242,12 +245,13 @@ func redact(node *yaml.Node, parent string) {
 	}
 }
 
-// hide replaces a secret, or each value of a map of them. One that is not set is shown so.
-func hide(value *yaml.Node) {
+// redactValue replaces a secret, or each value of a map of secrets. An empty or null value stays, to
+// show that it is not set.
+func redactValue(value *yaml.Node) {
 	switch {
 	case value.Kind == yaml.MappingNode:
 		for i := 1; i < len(value.Content); i += 2 {
-			hide(value.Content[i])
+			redactValue(value.Content[i])
 		}
 	case value.ShortTag() != "!!null" && (value.Kind != yaml.ScalarNode || value.Value != ""):
 		*value = yaml.Node{Kind: yaml.ScalarNode, Value: redacted}
@@ -267,6 +271,6 @@ func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
 	return document, nil
 }
 
-func doubtsAbout(path string, document *yaml.Node) []string {
-	return mapped(input.Doubts(document), func(doubt error) string { return path + ": " + doubt.Error() })
+func yamlWarnings(path string, document *yaml.Node) []string {
+	return mapSlice(input.Doubts(document), func(warning error) string { return path + ": " + warning.Error() })
 }

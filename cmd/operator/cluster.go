@@ -14,15 +14,15 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// defaultLongWait bounds a join, a save and a restore where no limit is given.
+// defaultLongWait is the default timeout of slow commands, such as a join, a save and a restore.
 const defaultLongWait = 10 * time.Minute
 
-// longLimit says so in the help of a command.
-const longLimit = "--" + timeoutFlag + " limits the wait (10m if it is not given)."
+// longWaitHelp is the sentence about defaultLongWait in the help of a command.
+const longWaitHelp = "--" + timeoutFlag + " limits the wait (10m if it is not given)."
 
-// clusterCommand holds what makes replicas a cluster. The words of the program that
-// need no server come on top.
-func (t *tree) clusterCommand(offline ...*cobra.Command) *cobra.Command {
+// clusterCommand builds "cluster", whose subcommands manage the replicas. offline are further
+// subcommands, which need no server.
+func (t *commandTree) clusterCommand(offline ...*cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "cluster", Short: "The replicas of the control plane"},
 		append([]*cobra.Command{
 			t.initCommand(), t.joinCommand(), t.leaveCommand(),
@@ -31,10 +31,10 @@ func (t *tree) clusterCommand(offline ...*cobra.Command) *cobra.Command {
 		}, offline...)...)
 }
 
-func (t *tree) initCommand() *cobra.Command {
+func (t *commandTree) initCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "init",
-		Annotations: map[string]string{aboutTheReplica: ""},
+		Annotations: map[string]string{singleServerAnnotation: ""},
 		Short:       "Create a new cluster from this replica",
 		Long: "Create a new cluster from the replica at --server. Run it once, on one replica; the others join it. " +
 			"On a member it changes nothing. It is refused if a replica of cluster.join has a cluster.",
@@ -45,7 +45,7 @@ func (t *tree) initCommand() *cobra.Command {
 				return err
 			}
 			replica := answer.GetReplicaId()
-			text := fmt.Sprintf("Replica %s is a member of the cluster%s\n", t.replicaText(replica), t.onlyWide(" %s", answer.GetClusterId()))
+			text := fmt.Sprintf("Replica %s is a member of the cluster%s\n", t.replicaLabel(replica), t.onlyWide(" %s", answer.GetClusterId()))
 			if answer.GetCreated() {
 				text += "It has made a new cluster. If it was meant to return to an existing one, " +
 					"stop it, set its data directory aside, and use \"cluster join\".\n"
@@ -55,21 +55,21 @@ func (t *tree) initCommand() *cobra.Command {
 	}
 }
 
-func (t *tree) joinCommand() *cobra.Command {
+func (t *commandTree) joinCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "join HOST:PORT",
-		Annotations: map[string]string{aboutTheReplica: ""},
+		Annotations: map[string]string{singleServerAnnotation: ""},
 		Short:       "Join this replica to a cluster",
 		Long: "Join the replica at --server to the cluster of the member whose cluster port is HOST:PORT. " +
 			"The new member has no vote at first; the command shows its progress and returns when it votes, " +
-			"or when an operator demotes it. " + longLimit + " If that ends first, the exit code is 3, " +
+			"or when an operator demotes it. " + longWaitHelp + " If that ends first, the exit code is 3, " +
 			"and the replica will vote later. You may repeat the command.",
-		Args: exactly("HOST:PORT"),
+		Args: namedArgs("HOST:PORT"),
 		RunE: func(command *cobra.Command, args []string) error { return t.join(command, args[0]) },
 	}
 }
 
-func (t *tree) join(command *cobra.Command, address string) error {
+func (t *commandTree) join(command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
 	reached := &callProgress{}
 	err := t.connect(command, defaultLongWait, "join "+address, func(ctx context.Context, c client) error {
@@ -78,30 +78,31 @@ func (t *tree) join(command *cobra.Command, address string) error {
 			return err
 		}
 		return t.followJoin(command, stream, func(progress *slimcppb.JoinProgress) { last = progress })
-	}, grpc.WithStatsHandler(observer(reached.note)))
+	}, grpc.WithStatsHandler(statsObserver(reached.record)))
 	switch {
 	case err != nil && last != nil && !last.GetDone():
-		// Progress comes only from a replica that was taken in, so the wait for its vote has ended.
+		// Progress arrives only after the cluster has admitted the replica. So the join succeeded, and
+		// only the wait until the replica becomes a voter failed.
 		return &exitError{ExitUnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err)}
-	case err != nil && reached.unknown(err):
+	case err != nil && reached.isOutcomeUnknown(err):
 		return unknownOutcome(err)
-	case err != nil || t.format.forPeople():
+	case err != nil || t.format.isHumanReadable():
 		return err
 	}
 	return t.printMessage(command, "", last, last.GetReplicaId())
 }
 
-// followJoin prints each step of a join, and counts down while the replica waits for its vote.
-func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
+// followJoin prints each step of a replica's join, and shows a countdown until the replica becomes a voter.
+func (t *commandTree) followJoin(command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
 	stop := func() {}
 	err := receive(stream, func(progress *slimcppb.JoinProgress) error {
 		stop()
 		seen(progress)
-		if t.format.forPeople() {
-			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(t.replicaText(progress.GetReplicaId())), printable(progress.GetLine()))
+		if t.format.isHumanReadable() {
+			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(t.replicaLabel(progress.GetReplicaId())), printable(progress.GetLine()))
 		}
 		if progress.VoteInMs != nil {
-			stop = showProgress(command, countdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
+			stop = showProgress(command, voterCountdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
 		}
 		return nil
 	})
@@ -111,8 +112,9 @@ func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingCli
 	return err
 }
 
-// countdown is an estimate: the leader decides, by its own clock and configuration.
-func countdown(wait time.Duration) func() string {
+// voterCountdown returns a function that formats the time left until the replica votes. That is an estimate:
+// the leader decides, by its own clock and configuration.
+func voterCountdown(wait time.Duration) func() string {
 	end := time.Now().Add(wait)
 	return func() string {
 		if left := time.Until(end).Round(time.Second); left > 0 {
@@ -122,10 +124,10 @@ func countdown(wait time.Duration) func() string {
 	}
 }
 
-func (t *tree) leaveCommand() *cobra.Command {
+func (t *commandTree) leaveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:         "leave",
-		Annotations: map[string]string{aboutTheReplica: ""},
+		Annotations: map[string]string{singleServerAnnotation: ""},
 		Short:       "Remove this replica from its cluster for good",
 		Long: "Remove the replica at --server from its cluster for good: its process ends, and it joins again only with a new data directory. " +
 			"A leader transfers the leadership first.",
@@ -135,92 +137,92 @@ func (t *tree) leaveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", t.replicaText(answer.GetReplicaId())), answer, answer.GetReplicaId())
+			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", t.replicaLabel(answer.GetReplicaId())), answer, answer.GetReplicaId())
 		},
 	}
 }
 
-// replicaCommand makes a command that does something to one member.
-func (t *tree) replicaCommand(verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
+// replicaCommand builds a subcommand whose one argument is the name or id of a cluster member.
+func (t *commandTree) replicaCommand(verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
 	command := verbCommand(verb+" REPLICA", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, t.replicaNames)
 	command.Long = short + ". REPLICA is a name, or an id if several members have that name. " + long
 	return command
 }
 
-func (t *tree) removeReplicaCommand() *cobra.Command {
+func (t *commandTree) removeReplicaCommand() *cobra.Command {
 	return t.replicaCommand("remove", "Remove a member from the cluster for good",
 		"Its id never joins again; its process ends if it runs. A leader transfers the leadership first. "+
 			"You may repeat the command; use the id if a replica of the same name may have joined since.",
 		t.removeReplica)
 }
 
-// removeReplica asks for the member by its id: by its name a repetition could remove
-// another one that has joined under it since.
-func (t *tree) removeReplica(command *cobra.Command, replica string) error {
+// removeReplica resolves a member's name to its id, and removes the member by that id. A retry by name
+// could remove another replica that has since joined under the same name.
+func (t *commandTree) removeReplica(command *cobra.Command, replica string) error {
 	answer, err := t.clusterStatus(command, "remove "+replica)
 	if err != nil {
 		return err
 	}
-	id := replica // The leader judges a word that means no member, or several.
-	meant := keep(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
+	id := replica // If the name matches no member or several, it is sent unchanged, for the leader to resolve.
+	meant := filterSlice(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
 	if len(meant) == 1 {
 		id = meant[0].GetReplicaId()
 	}
-	return commit(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.RemoveReplica, "Replica '"+replica+"' is removed", replica)
+	return submitAndPrint(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.RemoveReplica, "Replica '"+replica+"' is removed", replica)
 }
 
-func (t *tree) clusterStatus(command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
+func (t *commandTree) clusterStatus(command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
 	return fetch(t, command, action, &slimcppb.ClusterStatusRequest{}, client.ClusterStatus)
 }
 
-func (t *tree) allowCommand() *cobra.Command {
+func (t *commandTree) allowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "allow NAME",
 		Short: "Let a new replica join under the name of a removed one",
 		Long: "Let a new replica join under the name of a removed one. With cluster.tls.peer_identity.mode \"require\" " +
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
-		Args: exactly("NAME"),
+		Args: namedArgs("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
-			return commit(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, client.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
+			return submitAndPrint(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, client.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
 		},
 	}
 }
 
-func (t *tree) promoteCommand() *cobra.Command {
+func (t *commandTree) promoteCommand() *cobra.Command {
 	return t.replicaCommand("promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
-			return commit(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, client.PromoteReplica, "Replica '"+replica+"' votes", replica)
+			return submitAndPrint(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, client.PromoteReplica, "Replica '"+replica+"' votes", replica)
 		})
 }
 
-func (t *tree) demoteCommand() *cobra.Command {
+func (t *commandTree) demoteCommand() *cobra.Command {
 	return t.replicaCommand("demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
 			sentence := "Replica '" + replica + "' demoted: it no longer votes"
-			return commit(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, client.DemoteReplica, sentence, replica)
+			return submitAndPrint(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, client.DemoteReplica, sentence, replica)
 		})
 }
 
-func (t *tree) transferCommand() *cobra.Command {
+func (t *commandTree) transferCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "transfer-leader [REPLICA]",
 		Short: "Transfer the leadership to another member",
 		Long: "Transfer the leadership to the member named, by name or id, or to the one that is most up to date. " +
 			"It must vote, be healthy and be up to date.",
-		Args:              exactly("[REPLICA]"),
-		ValidArgsFunction: positions(t.replicaNames),
+		Args:              namedArgs("[REPLICA]"),
+		ValidArgsFunction: completeArgs(t.replicaNames),
 		RunE: func(command *cobra.Command, args []string) error {
 			request := &slimcppb.TransferLeadershipRequest{To: strings.Join(args, "")}
 			answer, err := submit(t, command, "transfer-leader", request, client.TransferLeadership)
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", t.replicaText(answer.GetLeaderId())), answer, answer.GetLeaderId())
+			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", t.replicaLabel(answer.GetLeaderId())), answer, answer.GetLeaderId())
 		},
 	}
 }
 
-func (t *tree) finalizeCommand() *cobra.Command {
+func (t *commandTree) finalizeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "finalize-upgrade",
 		Short: "Activate what the new version of all members added",
@@ -233,7 +235,7 @@ func (t *tree) finalizeCommand() *cobra.Command {
 				return err
 			}
 			if members, err := t.clusterStatus(command, "cluster status"); err == nil {
-				if ahead, behind := schemaSides(members, answer.GetSchema()); len(ahead) > 0 && len(behind) > 0 {
+				if ahead, behind := splitBySchema(members, answer.GetSchema()); len(ahead) > 0 && len(behind) > 0 {
 					warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
 				}
 			}

@@ -15,7 +15,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *tree) clusterStatusCommand() *cobra.Command {
+func (t *commandTree) clusterStatusCommand() *cobra.Command {
 	var wait, exitCode bool
 	var expected uint
 	command := &cobra.Command{
@@ -39,8 +39,8 @@ func (t *tree) clusterStatusCommand() *cobra.Command {
 	return command
 }
 
-func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool, expected uint) error {
-	answer, _, err := await(t, command, waitIf(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
+func (t *commandTree) showClusterStatus(command *cobra.Command, wait, failOnProblem bool, expected uint) error {
+	answer, _, err := pollServers(t, command, waitTimeout(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
 		answer, warnings, err := clusterStatusWithExpiry(ctx, c)
 		if err == nil {
 			answer.Notes = append(answer.Notes, warnings...)
@@ -50,19 +50,19 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool, expe
 	if err != nil {
 		return err
 	}
-	noteAbsentees(answer)
-	if t.format.forPeople() || t.format == formatName {
+	correctForUnreachableMembers(answer)
+	if t.format.isHumanReadable() || t.format == formatName {
 		err = t.print(command, t.clusterListing(answer))
 	} else {
 		err = t.printMessage(command, "", answer)
 	}
-	if problem := clusterProblem(answer, expected); err == nil && judged && problem != "" {
+	if problem := clusterProblem(answer, expected); err == nil && failOnProblem && problem != "" {
 		return notConverged(t.replicaIDsToNames(answer).Replace(problem))
 	}
 	return err
 }
 
-// clusterProblem says why the cluster is not as well as it can be, "" if it is.
+// clusterProblem returns the first reason why the cluster is not fully healthy, or "" if there is none.
 func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) string {
 	switch {
 	case len(answer.GetReplicas()) == 0:
@@ -87,8 +87,8 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) strin
 	return ""
 }
 
-// isReady reports whether a replica has caught up and serves nodes. One of an older
-// version does not say so.
+// isReady reports whether a replica has caught up and serves nodes. An older replica does not report
+// readiness, so its health is used.
 func isReady(replica *slimcppb.ReplicaStatus) bool {
 	if replica.Ready == nil {
 		return replica.GetHealthy()
@@ -96,22 +96,22 @@ func isReady(replica *slimcppb.ReplicaStatus) bool {
 	return replica.GetReady()
 }
 
-// noteAbsentees puts into an answer what follows from the members that did not
-// answer, unless the replica asked has a leader all the same: none of them leads any
-// more for that replica, and without a majority of the voters there is no quorum.
-func noteAbsentees(answer *slimcppb.ClusterStatusResponse) {
+// correctForUnreachableMembers adjusts a cluster status that shows no working leader (see hasLeader).
+// It shows an unreachable leader as a plain voter, and reports the quorum as lost if no majority of the
+// voters answered.
+func correctForUnreachableMembers(answer *slimcppb.ClusterStatusResponse) {
 	if hasLeader(answer) {
 		return
 	}
 	voters, answering := 0, 0
 	for _, replica := range answer.GetReplicas() {
-		if replica.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER && !answers(replica) {
+		if replica.GetRole() == slimcppb.ReplicaRole_REPLICA_ROLE_LEADER && !hasAnswered(replica) {
 			replica.Role = slimcppb.ReplicaRole_REPLICA_ROLE_VOTER
 		}
 		switch replica.GetRole() {
 		case slimcppb.ReplicaRole_REPLICA_ROLE_LEADER, slimcppb.ReplicaRole_REPLICA_ROLE_VOTER:
 			voters++
-			if answers(replica) {
+			if hasAnswered(replica) {
 				answering++
 			}
 		}
@@ -125,21 +125,21 @@ func noteAbsentees(answer *slimcppb.ClusterStatusResponse) {
 	}
 }
 
-// hasLeader reports whether the leader, or the replica asked as one that hears it, is
-// healthy. Those that did not answer in time may just be slow then.
+// hasLeader reports whether the status names a leader, and either that leader or the queried replica
+// has answered and is healthy. If so, a member that did not answer in time may just be slow.
 func hasLeader(answer *slimcppb.ClusterStatusResponse) bool {
 	return answer.GetLeaderId() != "" && slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
-		return (r.GetReplicaId() == answer.GetLeaderId() || r.GetReplicaId() == answer.GetReplicaId()) && r.GetHealthy() && answers(r)
+		return (r.GetReplicaId() == answer.GetLeaderId() || r.GetReplicaId() == answer.GetReplicaId()) && r.GetHealthy() && hasAnswered(r)
 	})
 }
 
-// answers reports whether a member said how it is doing: each knows a schema.
-func answers(replica *slimcppb.ReplicaStatus) bool { return replica.GetSchema() != 0 }
+// hasAnswered reports whether a member has reported its status. Every report has a nonzero schema.
+func hasAnswered(replica *slimcppb.ReplicaStatus) bool { return replica.GetSchema() != 0 }
 
-func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
+func (t *commandTree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	list := listing{
-		columns: "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
-		wide:    "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparse: "REFUSED CERTIFICATE",
+		columns:     "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
+		wideColumns: "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparseColumns: "REFUSED CERTIFICATE",
 		heading: t.clusterHeading(answer),
 	}
 	replicas, names := answer.GetReplicas(), t.replicaIDsToNames(answer)
@@ -147,7 +147,7 @@ func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	for _, replica := range replicas {
 		added := list.add(replica, replicaRow(replica)...)
 		if sharesName(replica, replicas) && t.format == formatTable {
-			added.rows[0][0] = replica.GetReplicaId() // Commands need the id to tell the two apart.
+			added.rows[0][0] = replica.GetReplicaId() // Commands need the id if two members share a name.
 		}
 		if !replica.GetHealthy() && replica.GetProblem() != "" {
 			list.footer = append(list.footer, added.rows[0][0]+": "+names.Replace(replica.GetProblem()))
@@ -156,47 +156,48 @@ func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	return list
 }
 
-func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
+func (t *commandTree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
 	notes, names := "", t.replicaIDsToNames(answer)
 	for _, note := range answer.GetNotes() {
 		notes += "\n" + printable(names.Replace(note))
 	}
 	if len(answer.GetReplicas()) == 0 {
 		advice := cmp.Or(printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
-		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", t.replicaText(answer.GetReplicaId()), advice, notes)
+		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", t.replicaLabel(answer.GetReplicaId()), advice, notes)
 	}
-	leader := "leader: " + t.replicaText(answer.GetLeaderId())
+	leader := "leader: " + t.replicaLabel(answer.GetLeaderId())
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
 	case answer.GetLeaderId() == "":
 		leader = "no leader"
-	case at >= 0 && !answers(answer.GetReplicas()[at]):
+	case at >= 0 && !hasAnswered(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
 	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
 		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	heading += notes
-	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
+	if ahead, behind := splitBySchema(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 && knowsActiveSchema(answer) {
 		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
 	}
 	return heading
 }
 
-// knowsActiveSchema reports whether the replica asked has the cluster's present state. One that is fenced,
-// or has not caught up since its start, has the schema of an older state.
+// knowsActiveSchema reports whether the queried replica has the cluster's current state. A replica that
+// is fenced, or has not caught up since its start, reports the schema of an older state.
 func knowsActiveSchema(answer *slimcppb.ClusterStatusResponse) bool {
 	return slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
 		return r.GetReplicaId() == answer.GetReplicaId() && r.GetHealthy() && isReady(r)
 	})
 }
 
-// replicaText is the name of a replica, or with -o wide its id.
-func (t *tree) replicaText(id string) string {
+// replicaLabel returns the name of a replica, or with -o wide its id.
+func (t *commandTree) replicaLabel(id string) string {
 	return cmp.Or(t.onlyWide("%s", id), fsm.ReplicaName(id))
 }
 
-// replicaIDsToNames makes a replica's texts call the members what the default table calls them. In
-// other formats the ids stay, and so do those of members that share a name. The answer may be nil.
-func (t *tree) replicaIDsToNames(answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
+// replicaIDsToNames returns a Replacer that turns replica ids in a server's text into the names that
+// the default table shows. It replaces nothing in other formats, and keeps the ids of members that
+// share a name. The answer may be nil.
+func (t *commandTree) replicaIDsToNames(answer *slimcppb.ClusterStatusResponse) *strings.Replacer {
 	var pairs []string
 	replicas := answer.GetReplicas()
 	for _, replica := range replicas {
@@ -213,8 +214,9 @@ func sharesName(replica *slimcppb.ReplicaStatus, all []*slimcppb.ReplicaStatus) 
 	})
 }
 
-// schemaSides returns the names of the members that know a newer schema, and of the others.
-func schemaSides(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead, behind []string) {
+// splitBySchema returns the names of the members that support a newer schema than the active one, and
+// the names of the remaining members.
+func splitBySchema(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead, behind []string) {
 	for _, replica := range answer.GetReplicas() {
 		if replica.GetSchema() > active {
 			ahead = append(ahead, replica.GetName())
@@ -225,12 +227,12 @@ func schemaSides(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead, 
 	return ahead, behind
 }
 
-// refusedText says which connections a replica closed or kept waiting, "" if none.
-func refusedText(ports *slimcppb.PortCounters) string {
+// refusedConnectionsText summarises the connections that a replica closed or kept waiting, or returns "" if there were none.
+func refusedConnectionsText(ports *slimcppb.PortCounters) string {
 	of := func(callers string, counted *slimcppb.ConnectionCounters) string {
-		return ifAny(", "+callers+": %d idle", counted.GetClosedIdle()) +
-			ifAny(", "+callers+": %d sent too much", counted.GetClosedTooMuch()) +
-			ifAny(", "+callers+": %d times full", counted.GetFull())
+		return formatNonZero(", "+callers+": %d idle", counted.GetClosedIdle()) +
+			formatNonZero(", "+callers+": %d sent too much", counted.GetClosedTooMuch()) +
+			formatNonZero(", "+callers+": %d times full", counted.GetFull())
 	}
 	return strings.TrimPrefix(of("nodes", ports.GetNodes())+of("operators", ports.GetOperators()), ", ")
 }
@@ -240,8 +242,8 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 	if replica.LastContactMs != nil {
 		contact = (time.Duration(replica.GetLastContactMs()) * time.Millisecond).String()
 	}
-	if replica.Ports != nil { // An older version does not say.
-		refused = cmp.Or(refusedText(replica.GetPorts()), nothing)
+	if replica.Ports != nil { // An older replica does not report its ports.
+		refused = cmp.Or(refusedConnectionsText(replica.GetPorts()), emptyCell)
 	}
 	if replica.GetCertificateUnnamed() {
 		certificate = "lacks the name"
@@ -251,7 +253,7 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 		ready = "yes"
 	}
 	number := func(n uint64) string {
-		if !answers(replica) {
+		if !hasAnswered(replica) {
 			return absent
 		}
 		return strconv.FormatUint(n, 10)
@@ -264,12 +266,12 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 	}
 }
 
-// healthText is one word; the reason stands below the table.
+// healthText returns a replica's health as one word. The reason is printed below the table.
 func healthText(replica *slimcppb.ReplicaStatus) string {
 	switch {
 	case replica.GetHealthy():
 		return "healthy"
-	case !answers(replica):
+	case !hasAnswered(replica):
 		return "unreachable"
 	case replica.GetDraining():
 		return "stopping"

@@ -12,40 +12,40 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// completionTimeout is how long a shell waits after the tab key at most.
+// completionTimeout bounds how long a shell waits for completions after the tab key.
 const completionTimeout = 3 * time.Second
 
-// maxOffered bounds the names that are fetched for a completion.
-const maxOffered = 1000
+// maxCompletions bounds the names that are fetched for a completion.
+const maxCompletions = 1000
 
-// completeFlag says how the values of a flag are completed.
+// completeFlag registers the shell completion of a flag's values.
 func completeFlag(command *cobra.Command, flag string, complete cobra.CompletionFunc) {
-	// It fails only for a flag that is not there or has its completion already.
+	// Registration fails only if the flag does not exist or already has a completion.
 	_ = command.RegisterFlagCompletionFunc(flag, complete)
 }
 
-// candidates returns what a word with this prefix may be. After an error it returns none: a message
-// would land in the middle of the command line.
-type candidates func(command *cobra.Command, prefix string) []string
+// candidateFunc returns the shell completions of a word with the given prefix. On an error it returns
+// no candidates and prints nothing, since a message would land in the middle of the command line.
+type candidateFunc func(command *cobra.Command, prefix string) []string
 
-// positions completes each argument by names of its own.
-func positions(each ...candidates) cobra.CompletionFunc {
+// completeArgs returns a shell completion that uses the Nth function for the Nth argument.
+func completeArgs(each ...candidateFunc) cobra.CompletionFunc {
 	return func(command *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= len(each) {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
-		return offer(each[len(args)])(command, args, prefix)
+		return completeWith(each[len(args)])(command, args, prefix)
 	}
 }
 
-// offer completes by names. Nodes choose their own, and completion scripts expand what they
-// get, so names that mean something to a shell are left out.
-func offer(fetch candidates) cobra.CompletionFunc {
+// completeWith returns a shell completion that offers the names from fetch. It omits names with shell
+// metacharacters, because nodes choose their own names and completion scripts expand what they get.
+func completeWith(fetch candidateFunc) cobra.CompletionFunc {
 	return func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		ctx, cancel := context.WithTimeout(command.Context(), completionTimeout)
 		defer cancel()
 		command.SetContext(ctx)
-		found := keep(fetch(command, prefix), func(name string) bool {
+		found := filterSlice(fetch(command, prefix), func(name string) bool {
 			return strings.HasPrefix(name, prefix) && name == printable(name) && strings.IndexAny(name, "-:=_") != 0 &&
 				!strings.ContainsAny(name, " !\"#$&'()*;<>?[\\]^`{|}~")
 		})
@@ -54,32 +54,32 @@ func offer(fetch candidates) cobra.CompletionFunc {
 	}
 }
 
-func (t *tree) nodeNames(command *cobra.Command, _ string) []string {
+func (t *commandTree) nodeNames(command *cobra.Command, _ string) []string {
 	nodes, _, _ := t.fetchNodes(command, "list nodes")
-	return mapped(nodes, (*controlplanepb.NodeEntry).GetId)
+	return mapSlice(nodes, (*controlplanepb.NodeEntry).GetId)
 }
 
-func (t *tree) groupNames(command *cobra.Command, _ string) []string {
-	groups, _ := t.fetchMembers(command, "list groups", domainNoun())
-	return mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
+func (t *commandTree) groupNames(command *cobra.Command, _ string) []string {
+	groups, _ := t.fetchGroups(command, "list groups", domainNoun())
+	return mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
 }
 
-// serviceNames offers the announced names without their instance ids.
-func (t *tree) serviceNames(command *cobra.Command, prefix string) []string {
-	names, _ := t.fetchNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxOffered})
-	return mapped(names, func(name *slimcppb.NameInfo) string {
+// serviceNames returns the announced names without their instance ids, for shell completion.
+func (t *commandTree) serviceNames(command *cobra.Command, prefix string) []string {
+	names, _ := t.fetchNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxCompletions})
+	return mapSlice(names, func(name *slimcppb.NameInfo) string {
 		return name.GetName()[:max(0, strings.LastIndexByte(name.GetName(), '/'))]
 	})
 }
 
-func (t *tree) segmentNames(command *cobra.Command, _ string) []string {
+func (t *commandTree) segmentNames(command *cobra.Command, _ string) []string {
 	segments, _ := t.fetchSegments(command)
-	return mapped(segments, (*controlplanepb.SegmentEntry).GetName)
+	return mapSlice(segments, (*controlplanepb.SegmentEntry).GetName)
 }
 
-func (t *tree) replicaNames(command *cobra.Command, _ string) []string {
+func (t *commandTree) replicaNames(command *cobra.Command, _ string) []string {
 	answer, _ := t.clusterStatus(command, "cluster status")
-	return mapped(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
+	return mapSlice(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetName)
 }
 
 func contextNames(_ *cobra.Command, _ string) []string {

@@ -15,8 +15,9 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/process"
 )
 
-// replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
-func (t *tree) replicaConfigCommand() *cobra.Command {
+// replicaConfigCommand builds "slim-cp config", which generates and checks the files of replicas. By
+// contrast, "slimctl config" manages the client's own file.
+func (t *commandTree) replicaConfigCommand() *cobra.Command {
 	var strict bool
 	var file string
 	check := &cobra.Command{
@@ -30,16 +31,16 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
 		RunE: func(command *cobra.Command, _ []string) error { return checkConfig(command, file, strict) },
 	}
-	takeFile(check, &file)
+	addFileArgument(check, &file)
 	check.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
 	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
 		return t.explainKey(command, strings.Join(args, ""))
-	}, keyNames)
+	}, configKeyNames)
 	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, t.generateCommand())
 }
 
-// takeFile lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.
-func takeFile(command *cobra.Command, file *string) {
+// addFileArgument lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.
+func addFileArgument(command *cobra.Command, file *string) {
 	command.Flags().StringVarP(file, configFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
 	command.Flags().StringVarP(file, "file", "f", "", "the same as --config `file`")
 	command.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
@@ -53,13 +54,14 @@ func takeFile(command *cobra.Command, file *string) {
 			return fmt.Errorf("FILE is missing: %s FILE, or --%s FILE", command.CommandPath(), configFlag)
 		}
 		*file = args[0]
-		return exactly("FILE")(command, args)
+		return namedArgs("FILE")(command, args)
 	}
 }
 
-func keyNames(*cobra.Command, string) []string { return config.KeyNames() }
+func configKeyNames(*cobra.Command, string) []string { return config.KeyNames() }
 
-// inspectConfig also returns what to say of the file if it is valid.
+// inspectConfig returns the problems of a configuration file, and the text to print after its path if
+// the file is valid.
 func inspectConfig(ctx context.Context, path string) (problems []config.Problem, verdict string) {
 	if clusterfiles.IsSettings(path) {
 		return clusterfiles.CheckSettings(ctx, path), " is valid as the settings of all replicas"
@@ -96,14 +98,14 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	if valid {
 		text.WriteString(colours.paint(green, printable(path)+verdict) + "\n")
 	}
-	keys := mapped(problems, func(p config.Problem) string { return p.Key })
-	if err := write(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
+	keys := mapSlice(problems, func(p config.Problem) string { return p.Key })
+	if err := writeOutput(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
 		return err
 	}
-	return fmt.Errorf("%s has %s and %s", path, counted(len(problems)-warnings, "error"), counted(warnings, "warning"))
+	return fmt.Errorf("%s has %s and %s", path, countText(len(problems)-warnings, "error"), countText(warnings, "warning"))
 }
 
-func (t *tree) explainKey(command *cobra.Command, path string) error {
+func (t *commandTree) explainKey(command *cobra.Command, path string) error {
 	keys, err := config.Explain(path)
 	if err != nil {
 		return err
@@ -116,7 +118,7 @@ func (t *tree) explainKey(command *cobra.Command, path string) error {
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return Print(command, t.report(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
+	return Print(command, t.displayText(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
 }
 
 var (

@@ -9,7 +9,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func (t *tree) connectionCommand() *cobra.Command {
+func (t *commandTree) connectionCommand() *cobra.Command {
 	var nodeID string
 	list := listCommand("List the connections that a node holds now", func(command *cobra.Command) error {
 		return t.listConnections(command, nodeID)
@@ -17,7 +17,7 @@ func (t *tree) connectionCommand() *cobra.Command {
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = list.MarkFlagRequired(nodeIDFlag)
-	completeFlag(list, nodeIDFlag, offer(t.nodeNames))
+	completeFlag(list, nodeIDFlag, completeWith(t.nodeNames))
 	t.addSortFlag(list, connectionListing())
 	return nounCommand(&cobra.Command{
 		Use:     "connection",
@@ -27,29 +27,30 @@ func (t *tree) connectionCommand() *cobra.Command {
 }
 
 func connectionListing() listing {
-	return listing{key: "connections", columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", wide: "LINK_ID CONFIG", upstreamWide: "CONFIG"}
+	return listing{documentKey: "connections", columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", wideColumns: "LINK_ID CONFIG", upstreamWideColumns: "CONFIG"}
 }
 
-func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
+func (t *commandTree) listConnections(command *cobra.Command, nodeID string) error {
 	answer, err := fetch(t, command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListConnections)
 	if err != nil {
 		return err
 	}
 	list := connectionListing()
-	list.heading = "Connections for node: " + nodeID + "\n" + counted(len(answer.GetEntries()), "connection")
+	list.heading = "Connections for node: " + nodeID + "\n" + countText(len(answer.GetEntries()), "connection")
 	for _, connection := range answer.GetEntries() {
 		list.add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
-			connectionEndpoint(connection), t.orAbsent(optional(connection.LinkId)), orAbsent(connection.GetConfigData()))
+			connectionEndpoint(connection), t.orAbsent(optionalText(connection.LinkId)), orAbsent(connection.GetConfigData()))
 	}
 	return t.print(command, list)
 }
 
-// connectionEndpoint names the other end: an application, or a node.
+// connectionEndpoint names the remote end of a connection: "APP" for an application, or else the remote
+// node's id.
 func connectionEndpoint(connection *controllerpb.ConnectionEntry) string {
 	if connection.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_EDGE {
 		return "APP"
 	}
-	return optional(connection.PeerNodeId)
+	return optionalText(connection.PeerNodeId)
 }
 
 func connectionType(kind controllerpb.ConnectionType) string {

@@ -14,17 +14,17 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
-// defaultAdmin is the admin listeners' usual port, on the hosts of the servers.
+// defaultAdmin is the default of --admin: the usual admin port, on the hosts of --server.
 const defaultAdmin = ":50054"
 
 // consoleOptions are the flags of "console".
 type consoleOptions struct {
-	admin     string
-	port      uint16
-	noBrowser bool
+	adminAddresses string
+	port           uint16
+	noBrowser      bool
 }
 
-func (t *tree) consoleCommand() *cobra.Command {
+func (t *commandTree) consoleCommand() *cobra.Command {
 	var options consoleOptions
 	command := verbCommand("console", "Open the web console in a browser, with the credentials of the context",
 		func(command *cobra.Command, _ []string) error { return t.serveConsole(command, options) })
@@ -33,24 +33,24 @@ func (t *tree) consoleCommand() *cobra.Command {
 		"If a replica fails, it asks the next. It passes on only the console's pages, and only to a browser that has the printed address. " +
 		"That address holds a secret: do not share it. It needs the role reader."
 	flags := command.Flags()
-	flags.StringVar(&options.admin, "admin", defaultAdmin, "admin listeners to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT, unix:///PATH, "+
+	flags.StringVar(&options.adminAddresses, "admin", defaultAdmin, "admin listeners to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT, unix:///PATH, "+
 		"or :PORT on the hosts of --server; several with commas between them")
 	flags.Uint16Var(&options.port, "port", 0, "`port` of 127.0.0.1 on which to serve (default: any free one)")
 	flags.BoolVar(&options.noBrowser, "no-browser", false, "only print the address")
 	return command
 }
 
-func (t *tree) serveConsole(command *cobra.Command, options consoleOptions) error {
-	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return t.adminEndpoints(command, options.admin) })
-	ctx, cancel := t.reading(command)
+func (t *commandTree) serveConsole(command *cobra.Command, options consoleOptions) error {
+	replicas := consoleproxy.NewReplicas(func() ([]dial.Endpoint, error) { return t.adminEndpoints(command, options.adminAddresses) })
+	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
 	asked, err := replicas.Check(ctx)
 	if errors.Is(err, consoleproxy.ErrUnavailable) && !command.Flags().Changed("admin") {
 		err = fmt.Errorf("%w; if the admin listeners have other addresses, name them with --admin", err)
 	}
 	if err != nil {
-		if servers, _ := t.endpoints(command); len(servers) > 0 { // If there are none, the error says why.
-			err = fmt.Errorf("%w%s", err, servers[0].endedCertificate())
+		if servers, _ := t.endpoints(command); len(servers) > 0 { // If there are no servers, err already explains why.
+			err = fmt.Errorf("%w%s", err, servers[0].expiredCertificateNote())
 		}
 		return fmt.Errorf("open the console: %w", err)
 	}
@@ -70,14 +70,15 @@ func (t *tree) serveConsole(command *cobra.Command, options consoleOptions) erro
 	return proxy.Serve(command.Context())
 }
 
-// adminEndpoints returns the admin listeners that a list names, with the credentials of the servers.
-func (t *tree) adminEndpoints(command *cobra.Command, list string) ([]dial.Endpoint, error) {
+// adminEndpoints parses a comma-separated list of admin listeners, and returns them with the
+// credentials of the command's servers.
+func (t *commandTree) adminEndpoints(command *cobra.Command, list string) ([]dial.Endpoint, error) {
 	servers, err := t.endpoints(command)
 	if err != nil {
 		return nil, err
 	}
-	if t.dev.console != "" && !command.Flags().Changed("admin") {
-		list = strings.TrimSuffix(t.dev.console, "/console/")
+	if t.dev.consoleURL != "" && !command.Flags().Changed("admin") {
+		list = strings.TrimSuffix(t.dev.consoleURL, "/console/")
 	}
 	var all []dial.Endpoint
 	for _, text := range splitServers(list) {
@@ -94,14 +95,14 @@ func (t *tree) adminEndpoints(command *cobra.Command, list string) ([]dial.Endpo
 	return all, nil
 }
 
-// adminEndpoint puts the address of an admin listener in place of a server's. That listener has the
-// server's TLS, unless the address has a scheme.
+// adminEndpoint returns a copy of server with the address of an admin listener. The copy keeps the
+// server's TLS settings, unless a scheme in the address turns TLS on or off.
 func adminEndpoint(server dial.Endpoint, text string) (dial.Endpoint, error) {
 	if port, onlyPort := strings.CutPrefix(text, ":"); onlyPort {
 		if dial.IsUnix(server.Address) {
 			return server, fmt.Errorf("the server %s has no host: name the whole address", server.Address)
 		}
-		host, _, _ := net.SplitHostPort(server.Address) // It was checked when it was parsed.
+		host, _, _ := net.SplitHostPort(server.Address) // The address was validated when it was parsed.
 		text = net.JoinHostPort(host, port)
 	}
 	address, scheme, err := dial.Parse(text)

@@ -23,7 +23,7 @@ func TestAdminListenersOfTheConsole(t *testing.T) {
 		{"cp-1:50051", "cp-1", "wrong usage"},
 		{"cp-1:50051", ":0", "wrong usage"},
 	} {
-		commands, command := &tree{vocabulary: SlimCP.vocabulary()}, &cobra.Command{}
+		commands, command := &commandTree{vocabulary: SlimCP.vocabulary()}, &cobra.Command{}
 		command.SetContext(t.Context())
 		commands.connection.define(command.Flags(), commands.vocabulary, DefaultServer)
 		if err := command.Flags().Set(serverFlag, c.servers); err != nil {

@@ -13,7 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-func (t *tree) contextCommand() *cobra.Command {
+func (t *commandTree) contextCommand() *cobra.Command {
 	use := verbCommand("use NAME", "Make a context the current one", t.useContext, contextNames)
 	remove := removeCommand("NAME", "Remove a context", removeContext, contextNames)
 	return nounCommand(&cobra.Command{
@@ -92,7 +92,7 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	return printContext(command, name, outcome)
 }
 
-func (t *tree) useContext(command *cobra.Command, args []string) error {
+func (t *commandTree) useContext(command *cobra.Command, args []string) error {
 	name := args[0]
 	err := changeContexts(command.Context(), func(file *contextsFile) error {
 		file.Current = name
@@ -103,7 +103,7 @@ func (t *tree) useContext(command *cobra.Command, args []string) error {
 		return err
 	}
 	for _, flag := range []string{contextFlag, serverFlag} {
-		if set := variable(t.vocabulary, flag); os.Getenv(set) != "" {
+		if set := envVariable(t.vocabulary, flag); os.Getenv(set) != "" {
 			fmt.Fprintf(command.ErrOrStderr(), "Warning: %s is set, and overrides the current context\n", set)
 		}
 	}
@@ -130,15 +130,15 @@ func printContext(command *cobra.Command, name, outcome string) error {
 	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name}, name)
 }
 
-func (t *tree) listContexts(command *cobra.Command) error {
+func (t *commandTree) listContexts(command *cobra.Command) error {
 	file, err := readContexts()
 	if err != nil {
 		return err
 	}
 	list := listing{
-		key: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
-		wide:    "USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
-		heading: counted(len(file.Contexts), "context"),
+		documentKey: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
+		wideColumns: "USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
+		heading:     countText(len(file.Contexts), "context"),
 	}
 	for _, name := range file.names() {
 		saved, mark := file.Contexts[name], ""
@@ -146,7 +146,8 @@ func (t *tree) listContexts(command *cobra.Command) error {
 			mark = "*"
 		}
 		user := saved.BasicAuth[:max(strings.Index(saved.BasicAuth, ":"), 0)]
-		// The arguments may hold a secret, and so may a variable ahead of the program.
+		// Show only the program of the token command: its arguments may contain a secret, and so may a
+		// variable assignment before it.
 		program := saved.TokenCommand
 		if end := strings.IndexAny(program, " \t\n="); end >= 0 {
 			program = program[:end] + " …"
@@ -159,7 +160,7 @@ func (t *tree) listContexts(command *cobra.Command) error {
 				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
 				"server_name": saved.TLS.ServerName,
 			},
-		}, mapped([]string{
+		}, mapSlice([]string{
 			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, program, saved.TLS.ServerName,
 		}, orAbsent)...)
 	}

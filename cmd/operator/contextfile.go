@@ -16,19 +16,19 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// contextsVariable names the file of contexts in the environment.
+// contextsVariable is the environment variable that names the contexts file.
 const contextsVariable = "SLIM_CP_CONTEXTS_FILE"
 
-// contextsFile holds the clusters that a user works with.
+// contextsFile is the file of a user's saved contexts.
 type contextsFile struct {
 	Current  string                  `yaml:"current_context,omitempty"`
 	Contexts map[string]savedContext `yaml:"contexts"`
 
-	path   string // empty: the user has no home
-	doubts []string
+	path     string // empty if the user has no home directory
+	warnings []string
 }
 
-// savedContext says how to reach one cluster.
+// savedContext has the addresses and credentials of one cluster.
 type savedContext struct {
 	Server       string `yaml:"server"`
 	BasicAuth    string `yaml:"basic_auth_creds,omitempty"`
@@ -50,18 +50,18 @@ func contextsPath() string {
 	return os.Getenv(contextsVariable)
 }
 
-// readContexts reads the file. Without one there are no contexts.
+// readContexts reads the contexts file. A missing file means that there are no contexts.
 func readContexts() (contextsFile, error) {
 	contexts := contextsFile{path: contextsPath()}
 	warnings, err := input.Format{Syntax: input.Nowhere}.Read(context.Background(), contexts.path, &contexts)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
 	}
-	contexts.doubts = warnings
+	contexts.warnings = warnings
 	return contexts, nil
 }
 
-// changeContexts reads the file, and replaces it by what change makes of it.
+// changeContexts locks and reads the contexts file, applies change, and writes the file back.
 func changeContexts(ctx context.Context, change func(*contextsFile) error) error {
 	if contextsPath() == "" {
 		return errors.New("there is no place for contexts: set HOME or " + contextsVariable)
@@ -93,7 +93,7 @@ func changeContexts(ctx context.Context, change func(*contextsFile) error) error
 
 func (f contextsFile) names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
 
-// find returns a context. Relative paths in it begin at the file's directory.
+// find returns the context of that name, with relative paths resolved against the file's directory.
 func (f contextsFile) find(name string) (savedContext, error) {
 	saved, found := f.Contexts[name]
 	switch {
@@ -114,25 +114,25 @@ func (s *savedContext) resolvePaths(base string) {
 	}
 }
 
-// has reports whether all of some servers are the context's.
-func (s savedContext) has(servers string) bool {
+// hasServers reports whether every server of a comma-separated list belongs to the context.
+func (s savedContext) hasServers(servers string) bool {
 	own := splitServers(s.Server)
 	return !slices.ContainsFunc(splitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
 }
 
-func splitServers(text string) []string { return mapped(strings.Split(text, ","), strings.TrimSpace) }
+func splitServers(text string) []string { return mapSlice(strings.Split(text, ","), strings.TrimSpace) }
 
-// applyContext fills in what a context says. One that is named yields to flags only. The
-// current one also yields to the environment, and does not apply to servers that are not its
-// own: its credentials must not go to whoever else is asked.
+// applyContext fills in the connection settings from a saved context. A context that is named
+// explicitly is overridden only by flags. The current context is also overridden by the environment,
+// and is ignored if a server outside of it is given: its credentials must not be sent to other servers.
 func (c *connectionFlags) applyContext() error {
-	file, err := c.contexts()
+	file, err := c.loadContexts()
 	name, named := c.context, c.context != ""
 	if !named {
 		name = file.Current
 	}
-	if !named && c.server != "" && !file.Contexts[name].has(c.server) {
-		return nil // also if the file cannot be read, as in a service without a home
+	if !named && c.server != "" && !file.Contexts[name].hasServers(c.server) {
+		return nil // No context applies, so ignore an unreadable file, as in a service without a home directory.
 	}
 	if err != nil || name == "" {
 		return err
@@ -141,15 +141,16 @@ func (c *connectionFlags) applyContext() error {
 	if err != nil {
 		return err
 	}
-	// Settings that belong together come from one place.
+	// takes reports whether the context may set a group of related flags, because no source of higher
+	// precedence has set any of them. If so, it records the context as their source.
 	takes := func(flags ...string) bool {
 		for _, flag := range flags {
-			if place := c.places[flag]; place == "--"+flag || place != "" && !named {
+			if source := c.sources[flag]; source == "--"+flag || source != "" && !named {
 				return false
 			}
 		}
 		for _, flag := range flags {
-			c.places[flag] = "context " + name + ": " + flag
+			c.sources[flag] = "context " + name + ": " + flag
 		}
 		return true
 	}
@@ -162,7 +163,8 @@ func (c *connectionFlags) applyContext() error {
 	if (saved.TLS.CAFile != "" || saved.TLS.SkipVerify) && takes(caFileFlag, skipVerifyFlag) {
 		c.caFile, c.skipVerify = saved.TLS.CAFile, saved.TLS.SkipVerify
 	}
-	// "Verify the server" names no authority, and must not turn TLS off.
+	// Keep the context's CA even if --tls.insecure_skip_verify=false overrides its settings: that flag
+	// names no CA, and must not turn TLS off.
 	c.caFile = cmp.Or(c.caFile, saved.TLS.CAFile)
 	c.contextTLS = saved.TLS.SkipVerify
 	if saved.TLS.ServerName != "" && takes(serverNameFlag) {

@@ -15,52 +15,54 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 )
 
-// devFallback holds the replicas of the dev cluster that a command asks. It is decided once, so
-// that a command which connects again stays with its cluster.
+// devFallback has the addresses of the local dev cluster that a command uses when no server is set. It
+// is looked up once, so that a command which connects again stays with the same cluster.
 type devFallback struct {
-	once    sync.Once
-	servers []string
-	console string // the URL of its console
-	// notice says which cluster is asked. It is printed once, before a change or with -o wide.
-	notice   string
-	changing bool
+	once       sync.Once
+	servers    []string
+	consoleURL string
+	// notice names the dev cluster that is used. It is printed once, before a change or with -o wide.
+	notice              string
+	commandChangesState bool
 }
 
-// endpoints returns the control planes that a command asks.
-func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
-	t.connection.program = cmp.Or(t.connection.program, &tokenProgram{})
+// endpoints returns the servers that a command connects to: the configured ones, or else the default
+// server. If the default server refuses connections and a dev cluster runs, it returns that cluster's
+// replicas.
+func (t *commandTree) endpoints(command *cobra.Command) ([]endpoint, error) {
+	t.connection.tokenProgram = cmp.Or(t.connection.tokenProgram, &tokenProgram{})
 	endpoints, err := t.connection.resolve(command.Context(), command.Flags(), t.vocabulary, t.defaultServer)
 	if err != nil {
 		return nil, err
 	}
-	if !t.warned {
-		t.warned = true
-		warn(command, endpoints[0].doubts...)
+	if !t.warnedOfFiles {
+		t.warnedOfFiles = true
+		warn(command, endpoints[0].warnings...)
 	}
 	t.dev.once.Do(func() {
-		if cluster, found := devCluster(command.Context(), endpoints[0]); found {
-			t.dev.servers, t.dev.console = cluster.Servers(), cluster.Console
+		if cluster, found := findDevCluster(command.Context(), endpoints[0]); found {
+			t.dev.servers, t.dev.consoleURL = cluster.Servers(), cluster.ConsoleURL
 			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
 		}
 	})
 	if t.dev.servers == nil {
 		return endpoints, nil
 	}
-	if t.dev.changing || t.format == formatWide {
+	if t.dev.commandChangesState || t.format == formatWide {
 		fmt.Fprint(command.ErrOrStderr(), t.dev.notice)
 		t.dev.notice = ""
 	}
-	return mapped(t.dev.servers, func(address string) endpoint {
+	return mapSlice(t.dev.servers, func(address string) endpoint {
 		replica := endpoints[0]
-		replica.Address, replica.Authorization = address, "" // credentials are meant for another control plane
+		replica.Address, replica.Authorization = address, "" // The user's credentials are meant for another control plane, not the dev cluster.
 		return replica
 	}), nil
 }
 
-// devCluster returns the dev cluster that stands in for an endpoint: only for the default one,
-// and only if nothing listens there.
-func devCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
-	if !usual.unnamed || usual.TLS != nil {
+// findDevCluster returns a running dev cluster to use in place of the endpoint. It does so only for the
+// default endpoint without TLS, and only if that endpoint refuses connections.
+func findDevCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
+	if !usual.isDefault || usual.TLS != nil {
 		return devsocket.Cluster{}, false
 	}
 	clusters := devsocket.Find(ctx)
@@ -74,14 +76,14 @@ func devCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
 	return clusters[0], errors.Is(err, syscall.ECONNREFUSED)
 }
 
-// DevPort returns the port of the dev cluster that slim-cp's commands ask if they are given no
-// flags, and 0 if they ask none.
+// DevPort returns the port of the dev cluster that slim-cp's commands use if they are given no flags,
+// or 0 if they would use no dev cluster.
 func DevPort(ctx context.Context) int {
 	var connection connectionFlags
 	flags, v := pflag.NewFlagSet("", pflag.ContinueOnError), SlimCP.vocabulary()
 	connection.define(flags, v, DefaultServer)
 	if endpoints, err := connection.resolve(ctx, flags, v, DefaultServer); err == nil {
-		if cluster, found := devCluster(ctx, endpoints[0]); found {
+		if cluster, found := findDevCluster(ctx, endpoints[0]); found {
 			return cluster.Port
 		}
 	}

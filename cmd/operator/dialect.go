@@ -6,7 +6,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// Dialect is the set of words and flags that a program speaks.
+// Dialect selects the terms and flags of a program: slim-cp's or slimctl's.
 type Dialect int
 
 const (
@@ -17,42 +17,43 @@ const (
 	Slimctl
 )
 
-// noun is what a command calls the sets that nodes belong to, with the methods about them in that
-// generation of upstream's names.
-type noun struct {
-	singular, title, heading, plural string
+// groupNaming has the spellings of one term for a group of nodes, "group" or "domain", and the upstream
+// RPCs that use this term.
+type groupNaming struct {
+	singular, capitalized, columnHeading, pluralHeading string
 
-	list   method[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
-	add    method[controlplanepb.AddDomainRequest, controlplanepb.AddDomainResponse]
-	remove method[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
+	list   unaryMethod[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
+	add    unaryMethod[controlplanepb.AddDomainRequest, controlplanepb.AddDomainResponse]
+	remove unaryMethod[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
 }
 
-// vocabulary is what differs between the dialects.
+// vocabulary has the terms, flags and hints that differ between the dialects.
 type vocabulary struct {
-	membership noun
+	groupNoun groupNaming
 
 	originFlag, originShorthand string
 	targetFlag                  string
 	outputShorthand             string
 
 	environmentPrefix string
-	// userAgent tells the control plane which words to answer in.
+	// userAgent is sent with each call. The control plane uses it to choose the dialect of its answers.
 	userAgent string
-	// configVariable names the client file in the environment. Empty: the
-	// program has no client file. slim-cp must have none, for its config.yaml is
-	// the server's.
+	// configVariable is the environment variable that names the client's configuration file. It is
+	// empty if the program has no such file. slim-cp must have none, since its config.yaml is the
+	// server's.
 	configVariable  string
 	credentialsHint string
-	// tlsHint says how to give a command the settings for TLS.
+	// tlsHint is the advice in an error on how to give a command its TLS settings.
 	tlsHint string
-	// ownTables: headings, gaps and statuses say more than those of upstream's tables.
-	ownTables bool
+	// isSlimCP is true for slim-cp, whose tables show more in their headings, empty cells and statuses
+	// than upstream's do.
+	isSlimCP bool
 }
 
 func (d Dialect) vocabulary() vocabulary {
 	if d == Slimctl {
 		return vocabulary{
-			membership:        domainNoun(),
+			groupNoun:         domainNoun(),
 			originFlag:        "origin-node-id",
 			originShorthand:   "o",
 			targetFlag:        "target-node-id",
@@ -64,7 +65,7 @@ func (d Dialect) vocabulary() vocabulary {
 		}
 	}
 	return vocabulary{
-		membership:        groupNoun(),
+		groupNoun:         groupNoun(),
 		originFlag:        "origin",
 		targetFlag:        "target",
 		outputShorthand:   "o",
@@ -72,24 +73,25 @@ func (d Dialect) vocabulary() vocabulary {
 		userAgent:         "slim-cp",
 		credentialsHint:   "give --basic-auth-creds or --token-file",
 		tlsHint:           "use a context, as with SLIM_CP_CONTEXTS_FILE=operators/admin/contexts.yaml in a generated directory, or see --" + caFileFlag,
-		ownTables:         true,
+		isSlimCP:          true,
 	}
 }
 
-// groupWords translate what a replica says with upstream's words, since other clients expect those.
+// groupWords replaces upstream's term "domain" by "group" in a replica's messages. Replicas use
+// upstream's term because other clients expect it.
 var groupWords = strings.NewReplacer("domain_a and domain_b", "the groups", "domain_name", "the group's name", "domain '", "group '", "a domain cannot", "a group cannot")
 
-// say puts a replica's text into the program's words.
-func (v vocabulary) say(text string) string {
-	if !v.ownTables {
+// translate rewrites a replica's message in the terms of the dialect.
+func (v vocabulary) translate(text string) string {
+	if !v.isSlimCP {
 		return text
 	}
 	return groupWords.Replace(text)
 }
 
-func groupNoun() noun {
-	return noun{singular: "group", title: "Group", heading: "GROUP", plural: "GROUPS", list: client.ListGroups, add: client.AddGroup, remove: client.RemoveGroup}
+func groupNoun() groupNaming {
+	return groupNaming{singular: "group", capitalized: "Group", columnHeading: "GROUP", pluralHeading: "GROUPS", list: client.ListGroups, add: client.AddGroup, remove: client.RemoveGroup}
 }
-func domainNoun() noun {
-	return noun{singular: "domain", title: "Domain", heading: "DOMAIN", plural: "DOMAINS", list: client.ListDomains, add: client.AddDomain, remove: client.RemoveDomain}
+func domainNoun() groupNaming {
+	return groupNaming{singular: "domain", capitalized: "Domain", columnHeading: "DOMAIN", pluralHeading: "DOMAINS", list: client.ListDomains, add: client.AddDomain, remove: client.RemoveDomain}
 }

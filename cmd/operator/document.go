@@ -28,7 +28,7 @@ func encode(output *bytes.Buffer, f format, document any) error {
 	return encoder.Encode(document)
 }
 
-// document returns what encode takes for a message in this format.
+// document converts a message to the value that encode writes in this format.
 func (f format) document(message proto.Message) any {
 	if f == formatProtoJSON {
 		return protoJSON{message}
@@ -39,13 +39,15 @@ func (f format) document(message proto.Message) any {
 // protoJSON is a message that encodes itself by protojson, with the names of the wire schema.
 type protoJSON struct{ message proto.Message }
 
-// MarshalJSON names a demoted replica by the alias HELD_BACK, which scripts for this format know.
+// MarshalJSON implements json.Marshaler. It writes the role of a demoted replica as its alias
+// HELD_BACK, which scripts that read this format expect.
 func (p protoJSON) MarshalJSON() ([]byte, error) {
 	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(p.message)
 	return demotedRole.ReplaceAll(text, []byte(`"role":"REPLICA_ROLE_HELD_BACK"`)), err
 }
 
-// demotedRole cannot match inside a string, where quotes are escaped.
+// demotedRole matches the role field of a demoted replica. It cannot match inside a JSON string, where
+// quotes are escaped.
 var demotedRole = regexp.MustCompile(`"role":\s*"REPLICA_ROLE_DEMOTED"`)
 
 // documentOf turns a message into maps, lists and scalars, with the field names of the wire
@@ -57,7 +59,7 @@ func documentOf(message proto.Message) any {
 	}
 	reflected := message.ProtoReflect()
 	if reflected.Descriptor().FullName().Parent() == "google.protobuf" {
-		// These have a JSON form of their own. One that is not valid is null.
+		// Protobuf's well-known types have their own JSON form. An invalid value becomes null.
 		var document any
 		if text, err := protojson.Marshal(message); err != nil || json.Unmarshal(text, &document) != nil {
 			return nil
@@ -107,7 +109,8 @@ func valueDocument(field protoreflect.FieldDescriptor, value protoreflect.Value)
 // enumText returns the short name of an enum value.
 func enumText(value protoreflect.Enum) string { return shortName(value.Descriptor(), value.Number()) }
 
-// statusText is enumText for the status of a link or a route. Upstream's tool calls none UNKNOWN.
+// statusText is like enumText for the status of a link or a route. Like upstream's tool, it prints the
+// zero value as UNKNOWN.
 func statusText(status protoreflect.Enum) string {
 	if status.Number() == 0 {
 		return "UNKNOWN"
@@ -115,8 +118,8 @@ func statusText(status protoreflect.Enum) string {
 	return enumText(status)
 }
 
-// shortName makes FAILED of LinkStatus's LINK_STATUS_FAILED. A value of a newer version is
-// UNKNOWN.
+// shortName returns the name of an enum value without the enum's prefix, such as FAILED for
+// LINK_STATUS_FAILED. A value from a newer version gives UNKNOWN.
 func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {
 	value := enum.Values().ByNumber(number)
 	if value == nil {

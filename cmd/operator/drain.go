@@ -13,12 +13,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// drainWait bounds the wait of "node drain" where no limit is given.
+// drainWait is the default timeout of "node drain".
 const drainWait = 10 * time.Minute
 
-func (t *tree) drainCommand() *cobra.Command {
+func (t *commandTree) drainCommand() *cobra.Command {
 	var detach bool
-	command := t.nodeVerb("drain", "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped", func(command *cobra.Command, id string) error {
+	command := t.nodeIDCommand("drain", "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped", func(command *cobra.Command, id string) error {
 		answer, err := submit(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.DrainNode)
 		switch {
 		case err != nil:
@@ -44,13 +44,14 @@ func (t *tree) drainCommand() *cobra.Command {
 	return command
 }
 
-// awaitDrain returns the node when its links have stopped moving, or when the time is up.
-func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
+// awaitDrain polls a draining node until none of its links is left to move, or until the timeout. It
+// returns the node's last state.
+func (t *commandTree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
 	var left, most atomic.Uint64
 	defer showProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
-	info, _, err = await(t, command, drainWait, "wait for the drain", func(ctx context.Context, c client) (*slimcppb.NodeInfo, error) {
+	info, _, err = pollServers(t, command, drainWait, "wait for the drain", func(ctx context.Context, c client) (*slimcppb.NodeInfo, error) {
 		info, err := c.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 		if err == nil {
 			left.Store(info.GetDrain().GetMoving())
@@ -61,7 +62,7 @@ func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.Nod
 	return info, err
 }
 
-func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error {
+func (t *commandTree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error {
 	drain, id := info.GetDrain(), info.GetNodeId()
 	if drain.GetBypassed() {
 		return t.printBypass(command, info)
@@ -80,41 +81,41 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 	case drain == nil:
 		return errors.New("node " + id + " was undrained or evicted meanwhile")
 	case drain.GetMoving() > 0:
-		problem = counted(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
-		lines = append(lines, keep([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
+		problem = countText(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
+		lines = append(lines, filterSlice([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
 	case drain.GetStaying() > 0:
-		problem = counted(int(drain.GetStaying()), "link") + " must stay"
+		problem = countText(int(drain.GetStaying()), "link") + " must stay"
 	default:
-		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", append(lines, namesLeft(info)...), info, id)
+		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", append(lines, remainingNamesNote(info)...), info, id)
 	}
 	return cmp.Or(t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id), notConverged(problem))
 }
 
-// printBypass is printDrain for a hub that keeps its links.
-func (t *tree) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
+// printBypass prints the result of draining a hub that keeps its links while routes lead around it.
+func (t *commandTree) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
 	drain, id := info.GetDrain(), info.GetNodeId()
 	var problem string
 	switch {
 	case drain.GetMoving() > 0:
-		problem = counted(int(drain.GetMoving()), "neighbour") + " without the new routes; the drain goes on"
+		problem = countText(int(drain.GetMoving()), "neighbour") + " without the new routes; the drain goes on"
 	case drain.GetHarm() != "":
 		problem = "the node is still needed"
 	default:
-		return t.printVerdict(command, true, "Node "+id+" is drained: routes lead around it", namesLeft(info), info, id)
+		return t.printVerdict(command, true, "Node "+id+" is drained: routes lead around it", remainingNamesNote(info), info, id)
 	}
-	lines := keep([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
+	lines := filterSlice([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
 	return cmp.Or(t.printVerdict(command, false, "Node "+id+" cannot stop yet", lines, info, id), notConverged(problem))
 }
 
-func namesLeft(info *slimcppb.NodeInfo) []string {
+func remainingNamesNote(info *slimcppb.NodeInfo) []string {
 	if info.GetNameCount() == 0 {
 		return nil
 	}
-	return []string{"its applications still announce " + counted(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
+	return []string{"its applications still announce " + countText(int(info.GetNameCount()), "name") + ", which go when it stops; until then they also get new sessions"}
 }
 
-func (t *tree) undrainCommand() *cobra.Command {
-	return t.nodeVerb("undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
+func (t *commandTree) undrainCommand() *cobra.Command {
+	return t.nodeIDCommand("undrain", "Let a node that is drained or held down get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
 		answer, err := submit(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.UndrainNode)
 		if err != nil {
 			return err
@@ -127,26 +128,26 @@ func (t *tree) undrainCommand() *cobra.Command {
 	})
 }
 
-func (t *tree) forgetNodeCommand() *cobra.Command {
-	return t.nodeVerb("forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
-		return commit(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode, "Node "+id+" forgotten", id)
+func (t *commandTree) forgetNodeCommand() *cobra.Command {
+	return t.nodeIDCommand("forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
+		return submitAndPrint(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 
-func (t *tree) forgetGroupCommand() *cobra.Command {
+func (t *commandTree) forgetGroupCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
 		Short: "Drop the records of a group that will not return",
 		Long: "Drop the records of a group that will not return: its nodes, and its links in a topology that commands manage. " +
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
-		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
+		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(t.groupNames),
 		RunE: func(command *cobra.Command, args []string) error {
 			answer, err := submit(t, command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, client.ForgetGroup)
 			if err != nil {
 				return err
 			}
 			heading := fmt.Sprintf("Group %s forgotten, with %s and %s of the topology",
-				args[0], counted(int(answer.GetNodes()), "node"), counted(int(answer.GetTopologyLinks()), "link"))
+				args[0], countText(int(answer.GetNodes()), "node"), countText(int(answer.GetTopologyLinks()), "link"))
 			return t.printMessage(command, indented(heading, answer.GetNotes()), answer, args[0])
 		},
 	}

@@ -21,7 +21,7 @@ func eventStates() []string {
 	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED")
 }
 
-func (t *tree) eventsCommand() *cobra.Command {
+func (t *commandTree) eventsCommand() *cobra.Command {
 	request := &slimcppb.ListEventsRequest{}
 	var since string
 	var kinds []string
@@ -52,20 +52,20 @@ func (t *tree) eventsCommand() *cobra.Command {
 	completeFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, groupFlag, offer(t.groupNames))
-	completeFlag(command, "node", offer(t.nodeNames))
-	completeFlag(command, "name", offer(t.serviceNames))
+	completeFlag(command, groupFlag, completeWith(t.groupNames))
+	completeFlag(command, "node", completeWith(t.nodeNames))
+	completeFlag(command, "name", completeWith(t.serviceNames))
 	t.addSortFlag(command, eventListing())
 	t.addStaleFlag(command)
 	return command
 }
 
-// parseEventFilters puts the flags into a request that are no fields of it, and checks the state.
+// parseEventFilters parses --since and --kind into the request, and validates --state.
 func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds []string) error {
 	if state := request.GetState(); state != "" && !slices.Contains(eventStates(), strings.ToUpper(state)) {
 		return usageErrorf("--state %q: accepted are %s", state, strings.Join(eventStates(), ", "))
 	}
-	for _, kind := range slices.Compact(slices.Sorted(slices.Values(mapped(kinds, strings.ToLower)))) {
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(mapSlice(kinds, strings.ToLower)))) {
 		if !slices.Contains(eventKinds(), kind) {
 			return usageErrorf("--kind %q: accepted are %s", kind, strings.Join(eventKinds(), ", "))
 		}
@@ -81,28 +81,31 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 	if err != nil {
 		return usageErrorf("--since %q: accepted are an age such as 10m or 1h30m, and a time such as 2026-01-02T15:04:05Z", since)
 	}
-	request.SinceUnixNanos = max(0, int64(at.Sub(time.Unix(0, 0)))) // which, unlike UnixNano, does not overflow
+	request.SinceUnixNanos = max(0, int64(at.Sub(time.Unix(0, 0)))) // Sub saturates, whereas UnixNano would overflow.
 	return nil
 }
 
-func eventListing() listing { return listing{key: "events", columns: "TIME KIND ID STATE DETAIL"} }
+func eventListing() listing {
+	return listing{documentKey: "events", columns: "TIME KIND ID STATE DETAIL"}
+}
 
-// eventRow names a link by its groups and a replica by its name, unless -o wide asks for their ids.
-func (t *tree) eventRow(event *slimcppb.Event) []string {
+// eventRow returns the table cells of an event. It names a link by its groups and a replica by its
+// name, but with -o wide by their ids.
+func (t *commandTree) eventRow(event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
 	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
-		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only REMOVED has no detail.
+		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only a REMOVED event has no detail, so the default text describes a removal.
 	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
-		id = t.replicaText(id)
+		id = t.replicaLabel(id)
 	}
 	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), detail}
 }
 
-func (t *tree) eventText(event *slimcppb.Event) string {
+func (t *commandTree) eventText(event *slimcppb.Event) string {
 	return strings.TrimSpace(strings.Join(t.eventRow(event), " "))
 }
 
-func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
+func (t *commandTree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
 	answer, err := fetch(t, command, "list events", request, client.ListEvents)
 	if err != nil {
 		return err
@@ -113,10 +116,10 @@ func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRe
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: these are the newest %d of %d events; see --limit and the filters\n", len(events), total)
 	}
 	list := eventListing()
-	list.heading = counted(len(events), "event")
+	list.heading = countText(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
 		list.heading += "; this replica has kept them since " + nanosText(kept) + ", and has none from before"
-		if !t.format.forPeople() {
+		if !t.format.isHumanReadable() {
 			warn(command, "this replica has no events from before "+nanosText(kept))
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// duration is a flag that also takes days and weeks, as files do.
+// duration is a flag value that also accepts days and weeks, as configuration files do.
 type duration time.Duration
 
 func (d *duration) String() string { return time.Duration(*d).String() }
@@ -23,8 +23,9 @@ func (d *duration) Set(text string) error {
 	return err
 }
 
-// evictionCommands returns "evict" and "allow", for the title Node or Group.
-func (t *tree) evictionCommands(title, argument string, known candidates) []*cobra.Command {
+// evictionCommands builds the subcommands "evict" and "allow" for nodes or for groups. title is "Node"
+// or "Group".
+func (t *commandTree) evictionCommands(title, argument string, known candidateFunc) []*cobra.Command {
 	word, force := strings.ToLower(title), false
 	whom := func(name string) (group, id string) {
 		if word == "group" {
@@ -34,16 +35,16 @@ func (t *tree) evictionCommands(title, argument string, known candidates) []*cob
 	}
 	evict := verbCommand("evict "+argument, "Take a "+word+"'s links, routes and names away, and keep it out", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return commit(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
+		return submitAndPrint(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word)
 	evicted := func(command *cobra.Command, _ string) []string {
 		evictions, _ := t.fetchEvictions(command)
-		return mapped(keep(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
+		return mapSlice(filterSlice(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])
-		return commit(t, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.Allow, title+" "+args[0]+" allowed", args[0])
+		return submitAndPrint(t, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.Allow, title+" "+args[0]+" allowed", args[0])
 	}, evicted)
 	return []*cobra.Command{evict, allow}
 }
@@ -52,18 +53,18 @@ func evicteeName(eviction *slimcppb.Eviction) string {
 	return cmp.Or(eviction.GetNodeId(), eviction.GetGroup())
 }
 
-func (t *tree) fetchEvictions(command *cobra.Command) ([]*slimcppb.Eviction, error) {
+func (t *commandTree) fetchEvictions(command *cobra.Command) ([]*slimcppb.Eviction, error) {
 	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
 	return evictions, err
 }
 
-func (t *tree) evictionCommand() *cobra.Command {
+func (t *commandTree) evictionCommand() *cobra.Command {
 	list := listCommand("List the nodes and groups that are kept out", func(command *cobra.Command) error {
 		evictions, err := t.fetchEvictions(command)
 		if err != nil {
 			return err
 		}
-		list := listing{key: "evictions", columns: "NAME SINCE UNTIL", heading: counted(len(evictions), "eviction")}
+		list := listing{documentKey: "evictions", columns: "NAME SINCE UNTIL", heading: countText(len(evictions), "eviction")}
 		for _, eviction := range evictions {
 			until := "group allow"
 			if eviction.GetNodeId() != "" {

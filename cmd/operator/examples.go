@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Each line is shown in the help of the command that it calls. A test parses them.
+// The examples of both programs. Each line is shown in the help of the command that it calls. A test parses them.
 const (
 	slimCPExamples = `
 slim-cp status
@@ -155,8 +155,9 @@ func (d Dialect) examples() string {
 	return slimCPExamples
 }
 
-// addExamples gives the commands of a noun their lines of the examples. The noun itself shows the
-// first line of each command, in the order of the examples, so that the usual task comes first.
+// addExamples distributes example command lines over the help of a top-level command, such as "node",
+// and its subcommands. Each subcommand gets the lines that call it. The top-level command gets the
+// first line of each subcommand, in the order of the examples, so that the usual task comes first.
 func addExamples(noun *cobra.Command, examples string) {
 	for line := range strings.Lines(examples) {
 		words := strings.Fields(strings.Replace(line, " controller ", " ", 1))
@@ -176,9 +177,9 @@ func addExample(command *cobra.Command, line string) {
 	command.Example = strings.TrimPrefix(command.Example+"\n  "+strings.TrimSpace(line), "\n")
 }
 
-// completeHelp adds the examples that follow from the whole tree: those of cobra's own
-// commands, and of commands that only hold others.
-func completeHelp(root *cobra.Command) {
+// addDerivedExamples adds the examples that need the whole tree: for cobra's built-in commands, and for
+// commands that only group subcommands.
+func addDerivedExamples(root *cobra.Command) {
 	root.InitDefaultHelpCmd()
 	root.InitDefaultCompletionCmd()
 	examples := strings.ReplaceAll(`
@@ -194,7 +195,7 @@ PROGRAM completion powershell >> $PROFILE
 	}
 }
 
-// inheritExamples gives a command without examples the first one of each command below it.
+// inheritExamples gives a command without examples the first example of each of its subcommands.
 func inheritExamples(command *cobra.Command) {
 	own := command.Example != ""
 	for _, child := range command.Commands() {

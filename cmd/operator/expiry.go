@@ -15,25 +15,27 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// clusterStatusWithExpiry asks for the status of the cluster. It also returns warnings about what only
-// this side knows: the caller's certificate, and the CA by which it trusts the replica.
+// clusterStatusWithExpiry fetches the status of the cluster. It also returns warnings about the expiry
+// of certificates that only the client can check: its own certificate, and the CA by which it trusts
+// the replica.
 func clusterStatusWithExpiry(ctx context.Context, c client) (answer *slimcppb.ClusterStatusResponse, warnings []string, err error) {
 	var replica peer.Peer
 	answer, err = c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
 	now := time.Now()
-	if own := c.asked.certificate(); own != nil && expiry.Soon(own, now) {
+	if own := c.server.firstExpiringCertificate(); own != nil && expiry.Soon(own, now) {
 		warnings = append(warnings, "your client certificate "+expiry.Text(own, now)+": get a new one before then")
 	}
-	if authority := trustedAuthority(replica); authority != nil && expiry.Soon(authority, now) {
+	if authority := lastExpiringRootCA(replica); authority != nil && expiry.Soon(authority, now) {
 		warnings = append(warnings, "the replicas' CA "+expiry.Text(authority, now)+": replace it for operators and sites before then")
 	}
 	return answer, warnings, err
 }
 
-// endedCertificate ends the error of a caller whom no replica has answered, if its certificate has ended. The
-// replicas' certificates are mostly of the same day, and a replica without one takes no connection.
-func (e endpoint) endedCertificate() string {
-	own, now := e.certificate(), time.Now()
+// expiredCertificateNote returns a suffix for the error of an unanswered call if the client's
+// certificate has expired, and otherwise "". The suffix also mentions the replicas' certificates: they
+// usually expire on the same day, and a replica without a valid certificate accepts no connection.
+func (e endpoint) expiredCertificateNote() string {
+	own, now := e.firstExpiringCertificate(), time.Now()
 	if own == nil || !now.After(own.NotAfter) {
 		return ""
 	}
@@ -41,8 +43,9 @@ func (e endpoint) endedCertificate() string {
 		expiry.Text(own, now), certFileFlag)
 }
 
-// certificate returns the one of the client's chain that expires first, nil if the client shows none.
-func (e endpoint) certificate() *x509.Certificate {
+// firstExpiringCertificate returns the certificate in the client's chain that expires first, or nil if the client
+// presents none.
+func (e endpoint) firstExpiringCertificate() *x509.Certificate {
 	if e.TLS == nil || len(e.TLS.Certificates) == 0 {
 		return nil
 	}
@@ -55,9 +58,9 @@ func (e endpoint) certificate() *x509.Certificate {
 	return first
 }
 
-// trustedAuthority returns the longest-lived CA that vouches for a replica. It is nil without TLS, and
-// for SPIRE, which replaces its CAs by itself and late in their lives.
-func trustedAuthority(replica peer.Peer) (last *x509.Certificate) {
+// lastExpiringRootCA returns the root CA that expires last among the verified chains of a replica. It
+// returns nil without TLS, and for SPIRE, which rotates its CAs by itself and late in their lifetime.
+func lastExpiringRootCA(replica peer.Peer) (last *x509.Certificate) {
 	info, _ := replica.AuthInfo.(credentials.TLSInfo)
 	for _, chain := range info.State.VerifiedChains {
 		root := chain[len(chain)-1]

@@ -10,7 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *tree) explainCommand() *cobra.Command {
+func (t *commandTree) explainCommand() *cobra.Command {
 	link := verbCommand("link GROUP_A GROUP_B", "Say why two groups are linked, or what is in the way", func(command *cobra.Command, args []string) error {
 		subject := "Link " + pairText(args[0], args[1])
 		return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
@@ -23,7 +23,7 @@ func (t *tree) explainCommand() *cobra.Command {
 			"NAME has three parts, such as acme/shop/cart, and stands for all instances of that service. " +
 			"To ask about one instance, add its id as a fourth part, as \"name list -o wide\" prints it. " +
 			"GROUP may also be a node, such as berlin/node-1.",
-		Args: exactly("NAME GROUP"),
+		Args: namedArgs("NAME GROUP"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Route to " + args[0] + " from group " + args[1]
 			if strings.Contains(args[1], "/") {
@@ -33,8 +33,8 @@ func (t *tree) explainCommand() *cobra.Command {
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
-	completeFlag(route, "caller", offer(t.serviceNames))
-	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
+	completeFlag(route, "caller", completeWith(t.serviceNames))
+	route.ValidArgsFunction = completeArgs(t.serviceNames, t.groupNames)
 	for _, command := range []*cobra.Command{link, route} {
 		t.addStaleFlag(command)
 		t.addVerboseFlag(command, "also list history, other possible causes and each step of a way that fails")
@@ -47,14 +47,14 @@ func (t *tree) explainCommand() *cobra.Command {
 
 func explainRoute(c client, ctx context.Context, request *slimcppb.ExplainRouteRequest, _ ...grpc.CallOption) (*slimcppb.Explanation, error) { //nolint:revive // It has the form of a method.
 	if request.GetCaller() != "" {
-		if err := needCurrent(ctx, c, "--caller"); err != nil {
+		if err := requireV030(ctx, c, "--caller"); err != nil {
 			return nil, err
 		}
 	}
 	return c.ExplainRoute(ctx, request)
 }
 
-func explain[Request any](t *tree, command *cobra.Command, subject string, request *Request, call method[Request, slimcppb.Explanation]) error {
+func explain[Request any](t *commandTree, command *cobra.Command, subject string, request *Request, call unaryMethod[Request, slimcppb.Explanation]) error {
 	answer, err := fetch(t, command, "explain", request, call)
 	if err != nil {
 		return err
@@ -83,7 +83,7 @@ func explain[Request any](t *tree, command *cobra.Command, subject string, reque
 	return err
 }
 
-// indented puts lines under a heading.
+// indented returns a heading followed by indented lines, all made printable.
 func indented(heading string, lines []string) string {
 	var text strings.Builder
 	text.WriteString(printable(heading) + "\n")

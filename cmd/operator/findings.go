@@ -8,21 +8,22 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// briefFindings is how many findings about one way or one node are shown without --verbose.
+// briefFindings is how many findings about one path or one node are shown without --verbose.
 const briefFindings = 5
 
-// findingStyle writes findings for people: a line for what is wrong, one for what to do, and the
-// command that prints their help. Neighbours with the same remedy or help share that line.
+// findingStyle formats findings for people: a line for the cause, a line for the remedy, and a line
+// with the command that prints the help. Consecutive findings with the same remedy or help share that
+// line.
 type findingStyle struct {
-	warning bool // The findings block nothing.
-	details bool
+	asWarnings  bool // true to print the findings as warnings, which block nothing
+	showDetails bool
 }
 
 func (s findingStyle) lines(findings []*slimcppb.Finding) (lines []string) {
 	for i, finding := range findings {
 		lines = append(lines, s.headline(finding))
-		if s.details {
-			lines = append(lines, mapped(finding.GetDetails(), func(detail string) string { return "  - " + detail })...)
+		if s.showDetails {
+			lines = append(lines, mapSlice(finding.GetDetails(), func(detail string) string { return "  - " + detail })...)
 		}
 		var next *slimcppb.Finding
 		if i+1 < len(findings) && !findings[i+1].GetRoutine() {
@@ -35,7 +36,7 @@ func (s findingStyle) lines(findings []*slimcppb.Finding) (lines []string) {
 			lines = append(lines, "  fix: "+finding.GetRemedy())
 		}
 		if finding.GetHelp() != next.GetHelp() {
-			lines = append(lines, "  see: "+helpText(finding.GetHelp()))
+			lines = append(lines, "  see: "+troubleshootCommandFor(finding.GetHelp()))
 		}
 	}
 	return lines
@@ -53,31 +54,31 @@ func (s findingStyle) headline(finding *slimcppb.Finding) string {
 		return "at risk: " + line
 	case finding.GetReason() == slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE:
 		return "note: " + line
-	case s.warning:
+	case s.asWarnings:
 		return "warning: " + line
 	}
 	return line
 }
 
-// findingLines lists the findings about one way or one node, the worst first.
-func (t *tree) findingLines(findings []*slimcppb.Finding) []string {
+// findingLines formats the findings about one path or one node, the worst first.
+func (t *commandTree) findingLines(findings []*slimcppb.Finding) []string {
 	findings = slices.SortedStableFunc(slices.Values(findings), func(a, b *slimcppb.Finding) int {
 		return cmp.Compare(b.GetImpact(), a.GetImpact())
 	})
-	style := findingStyle{warning: true, details: t.showsAll()}
-	if more := len(findings) - briefFindings; more > 0 && !t.showsAll() {
+	style := findingStyle{asWarnings: true, showDetails: t.isVerbose()}
+	if more := len(findings) - briefFindings; more > 0 && !t.isVerbose() {
 		return append(style.lines(findings[:briefFindings]), fmt.Sprintf("and %d more; --verbose lists them all", more))
 	}
 	return style.lines(findings)
 }
 
-// traceLines lists why messages do not arrive: the findings, and then the outline of the way or all its
-// steps. An older replica sends only the steps.
-func (t *tree) traceLines(findings []*slimcppb.Finding, outline, steps []string) []string {
+// traceLines explains why messages do not arrive. It lists the findings, followed by the outline of the
+// path or, in verbose output, all its steps. An older replica sends only the steps.
+func (t *commandTree) traceLines(findings []*slimcppb.Finding, outline, steps []string) []string {
 	switch {
 	case len(findings) == 0:
 		return steps
-	case t.showsAll():
+	case t.isVerbose():
 		return slices.Concat(t.findingLines(findings), []string{"step by step:"}, steps)
 	}
 	return append(t.findingLines(findings), outline...)

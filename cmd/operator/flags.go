@@ -18,13 +18,13 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// defaultTimeout is used where neither flag, environment nor file gives one.
+// defaultTimeout is the timeout of a command if no flag, environment variable or file sets one.
 const defaultTimeout = 15 * time.Second
 
-// endlessTimeout stands for 0s, by which upstream's slimctl waits without a limit.
+// endlessTimeout replaces a timeout of 0s, which means no limit in upstream's slimctl.
 const endlessTimeout = 365 * 24 * time.Hour
 
-// The flags that say which control plane to ask and how.
+// The names of the connection flags, which select the control plane and how to reach it.
 const (
 	configFlag       = "config"
 	contextFlag      = "context"
@@ -42,43 +42,46 @@ const (
 
 const tokenCommandUsage = "a shell `command` that prints a bearer token, or an ExecCredential as kubelogin does"
 
-// connectionFlags holds the values of the flags above.
+// connectionFlags has the values of the flags that select the control plane and how to reach it.
 type connectionFlags struct {
-	config, server, timeout   string
-	context                   string
-	basicAuth, tokenFile      string
-	tokenCommand              string
-	skipVerify                bool
-	caFile, certFile, keyFile string
-	serverName                string
+	configFile, server, timeout string
+	context                     string
+	basicAuth, tokenFile        string
+	tokenCommand                string
+	skipVerify                  bool
+	caFile, certFile, keyFile   string
+	serverName                  string
 
-	// places says by flag where its value came from.
-	places map[string]string
-	// contextTLS: the context asks for TLS, whatever the values above say.
+	// sources maps a flag's name to where its value came from: the command line, the environment or a context.
+	sources map[string]string
+	// contextTLS is true if the saved context turns TLS on (by insecure_skip_verify), even if flags
+	// override all of its TLS settings.
 	contextTLS bool
-	// contexts reads their file once: "context use" must not move a running watch.
-	contexts func() (contextsFile, error)
-	// program is nil where only the address is wanted: nobody should have to log in for that.
-	program *tokenProgram
+	// loadContexts reads the contexts file only once, so that "context use" cannot switch a running
+	// watch to another cluster.
+	loadContexts func() (contextsFile, error)
+	// tokenProgram runs --token-command. It is nil if the caller needs only the server's address, so
+	// that the user is not asked to log in.
+	tokenProgram *tokenProgram
 }
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
 	if v.configVariable != "" {
-		flags.StringVar(&c.config, configFlag, "", "client configuration file (environment "+v.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
+		flags.StringVar(&c.configFile, configFlag, "", "client configuration file (environment "+v.configVariable+"; else $HOME/.slimctl/config.yaml, else ./config.yaml, if it exists)")
 	}
-	usage := func(flag, text string) string { return text + " (environment " + variable(v, flag) + ")" }
+	usage := func(flag, text string) string { return text + " (environment " + envVariable(v, flag) + ")" }
 	withDefault := func(flag, text, value string) string {
-		return text + " (default " + value + "; environment " + variable(v, flag) + ")"
+		return text + " (default " + value + "; environment " + envVariable(v, flag) + ")"
 	}
 	flags.StringVarP(&c.basicAuth, basicAuthFlag, "b", "", usage(basicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
-	if v.configVariable == "" { // where there is a configuration file, that names the token
+	if v.configVariable == "" { // slimctl gets its token through its configuration file instead.
 		flags.StringVar(&c.tokenFile, tokenFileFlag, "", usage(tokenFileFlag, "`file` with a bearer token"))
 		flags.StringVar(&c.tokenCommand, tokenCommandFlag, "", usage(tokenCommandFlag, tokenCommandUsage))
 		flags.StringVar(&c.context, contextFlag, "", usage(contextFlag, "`name` of the context to use instead of the current one"))
 	}
 	flags.StringVar(&c.server, serverFlag, "", withDefault(serverFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
 	flags.StringVar(&c.timeout, timeoutFlag, "", withDefault(timeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
-		limitText(defaultTimeout)+" if the command names no other"))
+		timeoutText(defaultTimeout)+" if the command names no other"))
 	flags.BoolVar(&c.skipVerify, skipVerifyFlag, false, usage(skipVerifyFlag, "use TLS without verifying the server"))
 	flags.StringVar(&c.caFile, caFileFlag, "", usage(caFileFlag, "use TLS and trust the CAs in this `file`"))
 	flags.StringVar(&c.certFile, certFileFlag, "", usage(certFileFlag, "use TLS with the client certificate in this `file`"))
@@ -86,20 +89,21 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVar(&c.serverName, serverNameFlag, "", usage(serverNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
 }
 
-// ownAddress is the annotation of a command that knows by itself whom to ask, as "group join" does
-// from its invitation. Of the connection flags such a command uses only the timeout.
-const ownAddress = "own-address"
+// ownAddressAnnotation marks a command that finds its server's address by itself, as "group join" does
+// in its invitation. Of the connection flags, such a command uses only the timeout.
+const ownAddressAnnotation = "own-address"
 
-// hideUnusedConnectionFlags takes these flags out of the help of a noun's commands that have their
-// own address. The commands still accept the flags, since scripts may pass them to every command.
+// hideUnusedConnectionFlags hides all connection flags but the timeout in the help of the subcommands
+// that have ownAddressAnnotation. These commands still accept the flags, since scripts may pass them to
+// every command.
 func hideUnusedConnectionFlags(noun *cobra.Command) {
 	for _, command := range noun.Commands() {
-		if _, own := command.Annotations[ownAddress]; !own {
+		if _, own := command.Annotations[ownAddressAnnotation]; !own {
 			continue
 		}
 		noun.PersistentFlags().VisitAll(func(flag *pflag.Flag) {
 			if flag.Name != timeoutFlag {
-				hidden := *flag // The noun's other commands go on showing the original.
+				hidden := *flag // Hide a copy, so that the noun's other commands still show the flag.
 				hidden.Hidden = true
 				command.Flags().AddFlag(&hidden)
 			}
@@ -107,64 +111,64 @@ func hideUnusedConnectionFlags(noun *cobra.Command) {
 	}
 }
 
-// variable names the environment variable of a flag.
-func variable(v vocabulary, flag string) string {
+// envVariable returns the name of the environment variable for a flag.
+func envVariable(v vocabulary, flag string) string {
 	if flag == configFlag {
 		return v.configVariable
 	}
 	return v.environmentPrefix + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(flag))
 }
 
-// applyEnvironment sets the values that were not given on the command line and
-// have a variable. An empty variable counts as none.
+// applyEnvironment fills in each flag that was not given on the command line from its environment
+// variable. An empty variable counts as unset.
 func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (err error) {
-	c.places = make(map[string]string)
+	c.sources = make(map[string]string)
 	skipVerify := strconv.FormatBool(c.skipVerify)
 	for name, to := range map[string]*string{
-		configFlag: &c.config, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
+		configFlag: &c.configFile, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
 		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile, tokenCommandFlag: &c.tokenCommand,
 		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
 		serverNameFlag: &c.serverName,
 	} {
-		switch flag, value := flags.Lookup(name), os.Getenv(variable(v, name)); {
+		switch flag, value := flags.Lookup(name), os.Getenv(envVariable(v, name)); {
 		case flag == nil:
 		case flag.Changed:
-			c.places[name] = "--" + name
+			c.sources[name] = "--" + name
 		case value != "":
-			*to, c.places[name] = value, "environment "+variable(v, name)
+			*to, c.sources[name] = value, "environment "+envVariable(v, name)
 		}
 	}
 	if c.skipVerify, err = strconv.ParseBool(skipVerify); err != nil {
-		return usageErrorf("%s=%q: accepted are true and false", c.places[skipVerifyFlag], skipVerify)
+		return usageErrorf("%s=%q: accepted are true and false", c.sources[skipVerifyFlag], skipVerify)
 	}
 	return nil
 }
 
-// resolve makes endpoints out of command line, environment, client file or context, and
-// defaults, in this order of precedence. There is one at least.
+// resolve builds the endpoints from the command line, the environment, the client file or context, and
+// the defaults, in this order of precedence. It returns at least one endpoint.
 func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
-	if c.contexts == nil {
-		c.contexts = sync.OnceValues(readContexts)
+	if c.loadContexts == nil {
+		c.loadContexts = sync.OnceValues(readContexts)
 	}
-	c = new(*c) // a command may connect again, and finds the flags as they were given
+	c = new(*c) // Work on a copy: a command may connect again, and needs the flags as they were given.
 	if err := c.applyEnvironment(flags, v); err != nil {
 		return nil, err
 	}
-	ctx, cancel := c.reading(ctx)
+	ctx, cancel := c.fileReadContext(ctx)
 	defer cancel()
 	var file dial.ClientFile
 	var err error
 	if v.configVariable != "" {
-		file, err = dial.ReadClientFile(ctx, c.config)
+		file, err = dial.ReadClientFile(ctx, c.configFile)
 	} else {
 		err = c.applyContext()
-		contexts, _ := c.contexts() // The error counts only if a context is used.
-		file.Warnings = contexts.doubts
+		contexts, _ := c.loadContexts() // The error matters only if a context is used, and applyContext then returns it.
+		file.Warnings = contexts.warnings
 	}
 	if err != nil {
 		return nil, err
 	}
-	common := endpoint{timeoutGiven: c.timeout != "", doubts: file.Warnings}
+	common := endpoint{timeoutGiven: c.timeout != "", warnings: file.Warnings}
 	common.UserAgent, common.Headers = v.userAgent, file.Headers
 	if common.timeout, err = c.resolveTimeout(file, v); err != nil {
 		return nil, err
@@ -173,7 +177,7 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v v
 		return nil, err
 	}
 	if common.Authorization == "Bearer " {
-		common.doubts = append(slices.Clip(common.doubts), "the file of the token is empty")
+		common.warnings = append(slices.Clip(common.warnings), "the file of the token is empty")
 	}
 	if common.Authority, err = dial.Authority(file.Origin); err != nil {
 		return nil, fmt.Errorf("%s: %w", file.Path, err)
@@ -181,31 +185,31 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v v
 	return c.resolveServers(ctx, common, file, defaultServer)
 }
 
-// reading returns the context in which files are read: a timeout that is given also ends the
-// wait for a pipe.
-func (c *connectionFlags) reading(ctx context.Context) (context.Context, context.CancelFunc) {
+// fileReadContext returns the context.Context for reading files. It ends after the timeout, if one is
+// given, so that reading from a pipe cannot block forever.
+func (c *connectionFlags) fileReadContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	if limit, err := parseDuration(c.timeout); err == nil && limit > 0 {
 		return context.WithTimeout(ctx, limit)
 	}
 	return context.WithCancel(ctx)
 }
 
-// reading returns the context in which a command reads its file before it connects.
-func (t *tree) reading(command *cobra.Command) (context.Context, context.CancelFunc) {
+// fileReadContext returns the context.Context in which a command reads its input file before it connects.
+func (t *commandTree) fileReadContext(command *cobra.Command) (context.Context, context.CancelFunc) {
 	given := t.connection
-	_ = given.applyEnvironment(command.Flags(), t.vocabulary) // Connecting reports the error.
-	return given.reading(command.Context())
+	_ = given.applyEnvironment(command.Flags(), t.vocabulary) // The error is reported when the command connects.
+	return given.fileReadContext(command.Context())
 }
 
-// resolveServers adds the addresses and the TLS settings. A scheme decides whether it
-// is TLS. Without one, a TLS flag means TLS, and so does an endpoint in the file
-// unless the file says insecure; an endpoint from elsewhere is plain text unless the
-// file has TLS settings.
+// resolveServers returns a copy of common for each server, with its address and TLS settings. A scheme
+// in the address decides whether TLS is used. Without a scheme, any TLS flag turns TLS on. So does an
+// endpoint from the client file, unless the file sets insecure. An endpoint from elsewhere uses plain
+// text unless the file has TLS settings.
 func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, file dial.ClientFile, defaultServer string) ([]endpoint, error) {
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
-		text, source = c.server, c.places[serverFlag]
+		text, source = c.server, c.sources[serverFlag]
 	case file.Endpoint != "":
 		text, source, fromFile = file.Endpoint, file.Path+": endpoint", true
 	}
@@ -219,17 +223,17 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 	var resolved []endpoint
 	for each := range strings.SplitSeq(text, ",") {
 		server := common
-		server.unnamed = c.server == "" && !fromFile
+		server.isDefault = c.server == "" && !fromFile
 		var s dial.Scheme
 		if server.Address, s, err = dial.Parse(strings.TrimSpace(each)); err != nil {
 			return nil, usageErrorf("%s %q: %w", source, text, err)
 		}
 		if s == dial.SchemeTLS || s == dial.SchemeNone && byDefault {
-			if server.TLS, err = security.Config(ctx, &server.doubts); err != nil {
+			if server.TLS, err = security.Config(ctx, &server.warnings); err != nil {
 				return nil, err
 			}
 		}
-		if server.Proxy, err = file.Proxy.For(ctx, server.Endpoint, &server.doubts); err != nil {
+		if server.Proxy, err = file.Proxy.For(ctx, server.Endpoint, &server.warnings); err != nil {
 			return nil, fmt.Errorf("%s: %w", file.Path, err)
 		}
 		resolved = append(resolved, server)
@@ -237,7 +241,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 	return resolved, nil
 }
 
-// overlayTLS puts the flags over the file's settings.
+// overlayTLS returns the client file's TLS settings, overridden by the flags.
 func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSettings, error) {
 	if (c.certFile == "") != (c.keyFile == "") {
 		return security, usageErrorf("--%s and --%s: give both or none", certFileFlag, keyFileFlag)
@@ -261,7 +265,7 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, v vocabulary) (ti
 			return endlessTimeout, nil
 		}
 		if err != nil || limit <= 0 {
-			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.places[timeoutFlag], c.timeout)
+			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.sources[timeoutFlag], c.timeout)
 		}
 		return limit, nil
 	}
@@ -271,19 +275,19 @@ func (c *connectionFlags) resolveTimeout(file dial.ClientFile, v vocabulary) (ti
 	return defaultTimeout, nil
 }
 
-// resolveAuthorization returns the header's value: from the flag, else from the
-// file, else the token that a login left behind.
+// resolveAuthorization returns the value of the authorization header: from the flags, else from the
+// client file, else from the token that a login has saved.
 func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, v vocabulary) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
-		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
+		return "", usageErrorf("%s and %s: give one of them", c.sources[basicAuthFlag], c.sources[tokenFileFlag])
 	}
-	if c.tokenCommand != "" && c.program != nil {
+	if c.tokenCommand != "" && c.tokenProgram != nil {
 		if c.basicAuth+c.tokenFile != "" {
-			return "", usageErrorf("%s and %s: give one of them", cmp.Or(c.places[basicAuthFlag], c.places[tokenFileFlag]), c.places[tokenCommandFlag])
+			return "", usageErrorf("%s and %s: give one of them", cmp.Or(c.sources[basicAuthFlag], c.sources[tokenFileFlag]), c.sources[tokenCommandFlag])
 		}
-		header, err := c.program.authorization(ctx, c.tokenCommand)
+		header, err := c.tokenProgram.authorization(ctx, c.tokenCommand)
 		if err != nil {
-			return "", fmt.Errorf("%s: %w", c.places[tokenCommandFlag], err)
+			return "", fmt.Errorf("%s: %w", c.sources[tokenCommandFlag], err)
 		}
 		return header, nil
 	}
@@ -293,8 +297,8 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 	if c.basicAuth != "" {
 		username, password, found := strings.Cut(c.basicAuth, ":")
 		if !found {
-			// The value may be a password: it is not repeated.
-			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.places[basicAuthFlag])
+			// The value may be a password, so the error does not show it.
+			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[basicAuthFlag])
 		}
 		return dial.Basic(username, password), nil
 	}

@@ -20,43 +20,46 @@ import (
 )
 
 const (
-	// reopenPause is the wait before a stream is opened again.
-	reopenPause = 250 * time.Millisecond
-	// pingInterval finds a replica that has gone without closing its connection.
-	pingInterval = 10 * time.Second
+	// reopenDelay is the wait before a stream is opened again.
+	reopenDelay = 250 * time.Millisecond
+	// keepaliveInterval is the gRPC keepalive interval and timeout. Keepalives detect a replica that has
+	// gone without closing its connection.
+	keepaliveInterval = 10 * time.Second
 )
 
-// follower keeps the streams of one command open until the command is interrupted.
-type follower struct {
-	tree    *tree
+// streamFollower keeps the streams of one command open until the command is interrupted.
+type streamFollower struct {
+	tree    *commandTree
 	command *cobra.Command
-	// reached: a stream has opened. So the log of a replica goes on while its events wait
+	// everOpened is true once any stream of the command has opened. From then on all its streams retry
+	// transient errors. So "monitor" keeps printing a replica's log while the stream of events waits
 	// for a leader.
-	reached atomic.Bool
-	mu      sync.Mutex // guards the tree's connection flags, and the output
+	everOpened atomic.Bool
+	mu         sync.Mutex // guards the tree's connection flags, and the output
 }
 
 // streamReader reads one stream to its end. It calls opened when the replica has answered.
 type streamReader func(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error
 
-// follow reads one stream after the other. Once one has opened, it outlasts restarts and
-// elections. It returns nil when the context ends.
-func (f *follower) follow(ctx context.Context, action string, read streamReader) error {
+// follow calls read in a loop, reopening the stream whenever it ends. Once a stream has opened, it
+// retries transient errors, and so outlasts restarts and elections. It returns nil when the context
+// ends.
+func (f *streamFollower) follow(ctx context.Context, action string, read streamReader) error {
 	warned, last := false, ""
 	for {
 		err := f.attempt(ctx, action, read, func(address string) {
-			f.reached.Store(true)
+			f.everOpened.Store(true)
 			if warned || last != "" && last != address {
 				f.warn("%s: continuing on %s", action, address)
 			}
 			warned, last = false, address
 		})
-		sleep.For(ctx, reopenPause)
+		sleep.For(ctx, reopenDelay)
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-		case !f.reached.Load() || !passing(err):
+		case !f.everOpened.Load() || !isTransient(err):
 			return err
 		case !warned:
 			warned = true
@@ -65,9 +68,9 @@ func (f *follower) follow(ctx context.Context, action string, read streamReader)
 	}
 }
 
-// attempt reads the token and the certificates anew: they may expire before the command ends.
-// The timeout bounds the wait for the first answer.
-func (f *follower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
+// attempt opens and reads one stream. It reloads the token and the certificates, since they may expire
+// before the command ends. The timeout bounds only the wait for the first answer.
+func (f *streamFollower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
 	t := f.tree
 	f.mu.Lock()
 	endpoints, err := t.endpoints(f.command)
@@ -75,18 +78,18 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 	if err != nil {
 		return err
 	}
-	servers := newServers(endpoints, endpoints[0].timeout, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingInterval}))
+	servers := newServerPool(endpoints, endpoints[0].timeout, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveInterval, Timeout: keepaliveInterval}))
 	defer servers.close()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	timer := time.AfterFunc(servers.limit, func() { cancel(context.DeadlineExceeded) })
+	timer := time.AfterFunc(servers.timeout, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
 	err = servers.call(ctx, func(ctx context.Context, c client) error {
 		err := read(ctx, c, func() {
 			timer.Stop()
-			opened(servers.asked().Address)
+			opened(servers.current().Address)
 		})
-		if status.Code(err) == codes.Unimplemented { // during an upgrade, another replica can
+		if status.Code(err) == codes.Unimplemented { // During an upgrade, another replica may support the call.
 			return status.Error(codes.Unavailable, "this version of the control plane cannot be followed")
 		}
 		return err
@@ -102,18 +105,18 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 	return t.newCallError(action, servers, err)
 }
 
-func (f *follower) warn(text string, args ...any) {
+func (f *streamFollower) warn(text string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	warn(f.command, fmt.Sprintf(text, args...))
 }
 
-// receive hands over each message of a stream, until the stream or take fails.
-func receive[T any](stream grpc.ServerStreamingClient[T], take func(*T) error) error {
+// receive passes each message of a stream to handle, until the stream or handle returns an error.
+func receive[T any](stream grpc.ServerStreamingClient[T], handle func(*T) error) error {
 	for {
 		message, err := stream.Recv()
 		if err == nil {
-			err = take(message)
+			err = handle(message)
 		}
 		if err != nil {
 			return err

@@ -14,10 +14,10 @@ import (
 
 const defaultClusterDir = "slim-cluster"
 
-// podFlags are the flags of a cluster in Kubernetes.
+// podFlags are the flags of "config generate" that apply to a cluster in Kubernetes.
 var podFlags = []string{"kubernetes", "image", "namespace", "replicas"}
 
-func (t *tree) generateCommand() *cobra.Command {
+func (t *commandTree) generateCommand() *cobra.Command {
 	var request clusterfiles.Request
 	var dir string
 	command := &cobra.Command{
@@ -62,8 +62,8 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or revoke the access of that user")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
 	flags.BoolVar(&request.Kubernetes, "kubernetes", false, "write the files of a cluster in Kubernetes; later runs remember it")
-	flags.StringVar(&request.Place.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
-	flags.StringVar(&request.Place.Namespace, "namespace", "", "in Kubernetes: the `namespace` of the replicas (default slim)")
+	flags.StringVar(&request.Placement.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
+	flags.StringVar(&request.Placement.Namespace, "namespace", "", "in Kubernetes: the `namespace` of the replicas (default slim)")
 	flags.IntVar(&request.Pods, "replicas", 0, "in Kubernetes: the `number` of replicas (3 at first)")
 	for _, flag := range []string{"hubs", "address", "admin", "operator", "reader", "remove", "image", "namespace", "replicas"} {
 		completeFlag(command, flag, cobra.NoFileCompletions)
@@ -71,11 +71,13 @@ func (t *tree) generateCommand() *cobra.Command {
 	return command
 }
 
-// refuseFlagsAsHosts keeps "config generate renew" from adding a replica of that name.
+// refuseFlagsAsHosts rejects a host that is named like a flag, so that "config generate renew" does not
+// add a replica called renew.
 func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	for _, host := range hosts {
-		// A machine may be called like a flag for pods, since a cluster of pods refuses every host.
-		// It may also be called admin, which released versions accept.
+		// Two kinds of flag names are allowed as hosts: the Kubernetes flags (podFlags), since a
+		// cluster in Kubernetes refuses every host anyway, and "admin", since released versions accept
+		// that host.
 		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil && flag.Name != "admin" && !slices.Contains(podFlags, flag.Name) {
 			return usageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
 		}
@@ -83,7 +85,7 @@ func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	return nil
 }
 
-func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
+func (t *commandTree) generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
 	switch err := request.Normalize(); {
 	case err != nil:
 		return usageErrorf("%w", err)
@@ -103,7 +105,7 @@ func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles
 		return err
 	}
 	defer unlock()
-	ctx, cancel := t.reading(command)
+	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
 	result, err := clusterfiles.Generate(ctx, dir, request)
 	if errors.Is(err, clusterfiles.ErrNoReplicas) {
@@ -115,6 +117,6 @@ func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles
 	if err != nil {
 		return err
 	}
-	defer warn(command, result.Warnings...) // After the steps they are not scrolled away.
+	defer warn(command, result.Warnings...) // Print warnings last, so that they do not scroll away.
 	return printGenerated(command, dir, request, result)
 }

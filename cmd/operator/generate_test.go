@@ -105,8 +105,8 @@ func TestGenerateSaysHowHubsJoin(t *testing.T) {
 	}
 	const apply, inviteSite = "slim-cp topology apply fleet.yaml", "slim-cp group invite NAME > NAME.invitation"
 	joining := func(hubs ...string) []string {
-		invitations := mapped(hubs, func(hub string) string { return fmt.Sprintf("slim-cp group invite %s > %[1]s.invitation", hub) })
-		joins := mapped(hubs, func(hub string) string {
+		invitations := mapSlice(hubs, func(hub string) string { return fmt.Sprintf("slim-cp group invite %s > %[1]s.invitation", hub) })
+		joins := mapSlice(hubs, func(hub string) string {
 			return "sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359"
 		})
 		return slices.Concat([]string{apply}, invitations, joins)

@@ -11,19 +11,20 @@ import (
 	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 )
 
-// nextStep is something that the user does with generated files.
+// nextStep is an instruction that "config generate" prints for the user: a sentence and its shell commands.
 type nextStep struct {
 	text     string
 	commands []string
 }
 
-// printGenerated says what "config generate" has done, and what the user does next.
+// printGenerated prints what "config generate" has done, and the user's next steps.
 func printGenerated(command *cobra.Command, dir string, request clusterfiles.Request, result clusterfiles.Result) error {
 	var text strings.Builder
 	text.WriteString(generatedSummary(dir, request, result))
-	// A renewal is copied to every replica, and may come from an older copy of the directory with older roles.
+	// Print who has access after a renewal of certificates too. Renewed files are copied to every
+	// replica, and may come from an older copy of the directory with older roles.
 	namesSomebody := len(result.Grants) > 0 && len(request.Operators)+len(request.Readers) > 0
-	if result.AccessChanged || result.Open || request.Renew || namesSomebody {
+	if result.AccessChanged || result.HasOpenPorts || request.Renew || namesSomebody {
 		text.WriteString("\n" + accessSummary(result))
 	}
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
@@ -32,7 +33,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 		text.WriteString("\n" + indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
-	replicas := mapped(result.Replicas, func(replica clusterfiles.Replica) any {
+	replicas := mapSlice(result.Replicas, func(replica clusterfiles.Replica) any {
 		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": result.FolderOf(replica)}
 	})
 	roles := map[string]any{}
@@ -40,8 +41,8 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 		roles[grant.Role] = append([]string{}, grant.Names...)
 	}
 	return Print(command, text.String(), map[string]any{
-		"dir": dir, "new_cluster": result.First, "replicas": replicas, "operators": result.Operators, "roles": roles,
-		"addresses": result.Southbound, "written": append([]string{}, result.Written...), "steps": steps,
+		"dir": dir, "new_cluster": result.IsNewCluster, "replicas": replicas, "operators": result.Operators, "roles": roles,
+		"addresses": result.SiteAddresses, "written": append([]string{}, result.Written...), "steps": steps,
 	}, result.Written...)
 }
 
@@ -49,21 +50,22 @@ func nextSteps(request clusterfiles.Request, result clusterfiles.Result) []nextS
 	if result.Kubernetes != nil {
 		return kubernetesSteps(request, result)
 	}
-	return slices.Concat(replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(request, result), colleagueSteps(result))
+	return slices.Concat(replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(request, result), nonAdminSteps(result))
 }
 
-// generatedSummary begins with whether the run has made a cluster or added to one, since the same command does both.
+// generatedSummary summarises a run of "config generate". It first states whether the run created a
+// cluster or changed an existing one, since the same command does both.
 func generatedSummary(dir string, request clusterfiles.Request, result clusterfiles.Result) string {
-	dir, size := printable(dir), counted(len(result.Replicas), "replica")
+	dir, size := printable(dir), countText(len(result.Replicas), "replica")
 	hosts := func(replicas []clusterfiles.Replica) string {
 		if result.Kubernetes != nil {
-			return strings.Join(mapped(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
+			return strings.Join(mapSlice(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
 		}
-		return strings.Join(mapped(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
+		return strings.Join(mapSlice(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
 	}
 	var lines []string
 	switch {
-	case result.First:
+	case result.IsNewCluster:
 		return fmt.Sprintf("Wrote the files of a new cluster of %s into %s.\n", size, dir) +
 			runningClusterAdvice(result) +
 			"A .gitignore keeps the keys out of git, so git is no backup of this directory.\n"
@@ -80,43 +82,46 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 		lines = append(lines, "Removed the address "+host+".")
 	}
 	if request.Renew {
-		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.Issued, counted(result.Issued+result.Kept, "certificate")))
+		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.IssuedCerts, countText(result.IssuedCerts+result.KeptCerts, "certificate")))
 	}
 	if len(result.Written) == 0 {
 		lines = append(lines, "No file has changed.")
 	} else {
-		lines = append(lines, fmt.Sprintf("Wrote %s.", counted(len(result.Written), "file")))
+		lines = append(lines, fmt.Sprintf("Wrote %s.", countText(len(result.Written), "file")))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// runningClusterAdvice is for a user who takes a new directory for that of a cluster which already runs.
+// runningClusterAdvice returns a warning against using newly generated files for a cluster that is
+// already running.
 func runningClusterAdvice(result clusterfiles.Result) string {
-	if result.OwnKey {
+	if result.KeysExisted {
 		return "They have the encryption key that was in the directory. If it is that of a running cluster,\n" +
 			"follow docs/rotate.md#replace-a-lost-generated-directory in place of the steps below.\n"
 	}
 	return "Never copy them over those of a running cluster, which would lose its encryption key.\n"
 }
 
-// accessSummary says who keeps access. Its lines are not indented, since indented lines are commands.
+// accessSummary lists who has access after this run of "config generate". Its lines are not indented,
+// since the output indents only shell commands.
 func accessSummary(result clusterfiles.Result) string {
 	heading := "Access, once the replicas have read their new files"
-	if len(result.OtherRoles) > 0 {
-		heading += " (not at " + strings.Join(result.OtherRoles, ", ") + ", whose files were edited)"
+	if len(result.ReplicasWithOtherRoles) > 0 {
+		heading += " (not at " + strings.Join(result.ReplicasWithOtherRoles, ", ") + ", whose files were edited)"
 	}
 	lines := []string{heading + ":"}
-	for _, line := range result.Account {
+	for _, line := range result.AccessLines {
 		lines = append(lines, printable("- "+line))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
 
-// replicaSteps bring the folders that have changed into service.
+// replicaSteps returns the steps that copy the changed folders to the replicas' machines, and start,
+// restart or reload the service there.
 func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 	const openToService = "chown -R root:slim-cp /etc/slim-cp && chmod -R g+rX,o= /etc/slim-cp"
 	prepare := []string{openToService}
-	if result.LowPort {
+	if result.UsesLowPort {
 		prepare = append(prepare,
 			"install -D -m 644 -t /etc/systemd/system/slim-cp.service.d /etc/slim-cp/"+clusterfiles.DropInFile, "systemctl daemon-reload")
 	}
@@ -128,23 +133,23 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 			copies = append(copies, "ssh root@"+replica.Host+" mkdir -p /etc/slim-cp")
 		case !result.Changed(replica.Folder()):
 			continue
-		case slices.Contains(result.Restart, replica.Name):
+		case slices.Contains(result.ReplicasToRestart, replica.Name):
 			restarted = append(restarted, replica.Name)
 		default:
 			reloaded = append(reloaded, replica.Name)
 		}
-		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+bracketed(replica.Host)+":/etc/slim-cp/"))
+		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+bracketIPv6(replica.Host)+":/etc/slim-cp/"))
 	}
 	if len(copies) > 0 {
 		steps = append(steps, nextStep{"Copy each replica's folder to its machine", copies})
 	}
 	if len(added) > 0 {
 		text := "Start the service, as root on " + strings.Join(added, ", ")
-		if !result.First && len(result.Retired) > 0 {
+		if !result.IsNewCluster && len(result.Retired) > 0 {
 			text += " (if the machine was a replica under another name, first move its data directory /var/lib/slim-cp aside)"
 		}
 		start := slices.Concat([]string{"systemd-sysusers slim-cp.conf"}, prepare, []string{"systemctl enable --now slim-cp"})
-		if len(result.Moved) > 0 { // A replica that runs takes its new address only at a restart.
+		if len(result.Moved) > 0 { // A running replica uses its new address only after a restart.
 			start = append(start, "systemctl restart slim-cp")
 		}
 		steps = append(steps, nextStep{text, start})
@@ -162,71 +167,77 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 	return steps
 }
 
-// bracketed returns a host as it stands before a colon.
-func bracketed(host string) string {
+// bracketIPv6 puts an IPv6 address in brackets, so that a colon can follow it.
+func bracketIPv6(host string) string {
 	if strings.Contains(host, ":") {
 		return "[" + host + "]"
 	}
 	return host
 }
 
-// contextOf returns the variables that make commands use an operator's folder.
-func contextOf(operator string) string {
+// contextVariables returns the shell assignments that make commands use the context in an operator's folder.
+func contextVariables(operator string) string {
 	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, operator, contextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
 }
 
-// administratorSteps leave the shell with a context that can do the later steps.
+// administratorSteps returns the printed steps that select an administrator's context in the shell,
+// which the later steps need, and then wait until the cluster is up.
 func administratorSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Operators {
 		folder := clusterfiles.OperatorFolder(name)
-		if connects(result, name) && (len(steps) == 0 || result.Changed(folder)) {
+		if stepsUseContextOf(result, name) && (len(steps) == 0 || result.Changed(folder)) {
 			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
-				"export " + contextOf(name), fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
+				"export " + contextVariables(name), fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
 			}})
 		}
 	}
 	return steps
 }
 
-// connects reports whether the steps use an operator's context. The administrators may all lack a folder,
-// as with single sign-on.
-func connects(result clusterfiles.Result, name string) bool {
+// stepsUseContextOf reports whether the printed steps connect as the named operator. That is true for
+// administrators. If no administrator has a folder, as with single sign-on, it is true for every
+// operator that is not a reader.
+func stepsUseContextOf(result clusterfiles.Result, name string) bool {
 	isAdministrator := func(name string) bool { return result.Roles[name] == caller.Admin.String() }
 	return isAdministrator(name) || !slices.ContainsFunc(result.Operators, isAdministrator) && !slices.Contains(result.Readers, name)
 }
 
-// colleagueSteps come last, because any replica that has no roles yet takes a colleague for an administrator.
-func colleagueSteps(result clusterfiles.Result) (steps []nextStep) {
+// nonAdminSteps returns the printed steps that hand out the folders of users who are not
+// administrators. These steps come last, because a replica that has not yet loaded any roles treats
+// such a user as an administrator.
+func nonAdminSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Operators {
 		folder, role := clusterfiles.OperatorFolder(name), result.Roles[name]
-		if role != "" && !connects(result, name) && result.Changed(folder) {
+		if role != "" && !stepsUseContextOf(result, name) && result.Changed(folder) {
 			steps = append(steps, nextStep{
 				fmt.Sprintf(`Give %s the folder %s only when this shows the role %s, and "cluster status" has no warning about roles`, name, folder, role),
-				[]string{contextOf(name) + " slim-cp whoami"},
+				[]string{contextVariables(name) + " slim-cp whoami"},
 			})
 		}
 	}
 	return steps
 }
 
-// retiringSteps take replicas out of the cluster. Dropping one from the files leaves it a member.
+// retiringSteps returns the printed step that removes from the cluster the replicas that this run has
+// dropped from the files. Without that step they would stay members.
 func retiringSteps(result clusterfiles.Result) []nextStep {
 	if len(result.Retired) == 0 {
 		return nil
 	}
 	return []nextStep{{
 		`Take the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
-		mapped(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name }),
+		mapSlice(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name }),
 	}}
 }
 
-// siteSteps lead from running replicas to the first site, or bring a topology with other hubs into service.
+// siteSteps returns the steps that apply the topology, if the cluster is new or its hubs have changed,
+// and that invite sites.
 func siteSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
 	apply := nextStep{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}}
 	invite := nextStep{"To invite a site", []string{"slim-cp group invite NAME > NAME.invitation"}}
 	hubsChanged := len(request.Hubs) > 0 && slices.Contains(result.Written, clusterfiles.TopologyFile)
 	switch {
-	case !result.First && !hubsChanged:
+	case !result.IsNewCluster && !hubsChanged:
 		return []nextStep{invite}
 	case len(result.NewHubs) == 0: // A hub was dropped, or the topology is the user's own.
 		return []nextStep{apply, invite}
@@ -234,7 +245,7 @@ func siteSteps(request clusterfiles.Request, result clusterfiles.Result) []nextS
 	return append([]nextStep{apply}, hubSteps(result)...)
 }
 
-// hubSteps let the new hubs join.
+// hubSteps returns the steps that invite the new hubs and join them.
 func hubSteps(result clusterfiles.Result) []nextStep {
 	hubs := result.NewHubs
 	join := func(hub string) []string {
@@ -245,18 +256,18 @@ func hubSteps(result clusterfiles.Result) []nextStep {
 	}
 	invite := nextStep{
 		"Invite the hubs, and then each other site by its own name",
-		mapped(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
+		mapSlice(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
 	}
 	switch {
-	case !result.First:
+	case !result.IsNewCluster:
 		invite.text = "Invite each new hub"
 	case len(hubs) == 1:
 		invite.text = "Invite the hub, and then each other site by its own name"
 	}
 	switch {
 	case result.Kubernetes != nil:
-		return []nextStep{invite, hubsInKubernetes(hubs, result)}
-	case result.First && len(hubs) == 1:
+		return []nextStep{invite, kubernetesHubStep(hubs, result)}
+	case result.IsNewCluster && len(hubs) == 1:
 		return []nextStep{invite, {"Copy the invitation to the site, and join there; only the hub needs an external endpoint", join(hubs[0])}}
 	}
 	steps := []nextStep{invite}

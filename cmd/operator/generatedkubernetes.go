@@ -13,7 +13,7 @@ func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) [
 	namespace := result.Kubernetes.Namespace
 	chart, missing := findChart("slim-cp")
 	install := nextStep{"Install the cluster", installCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)}
-	if !result.First {
+	if !result.IsNewCluster {
 		install.text = "Bring the cluster up to date with these files"
 		install.commands = install.commands[1:]
 	}
@@ -24,15 +24,16 @@ func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) [
 		`Reach it, for all commands and "slim-cp console"`,
 		[]string{"kubectl port-forward --namespace " + namespace + " statefulset/" + clusterfiles.Workload + " 50051 50052 50054 > /dev/null &"},
 	}
-	if !result.First {
+	if !result.IsNewCluster {
 		forward.text = "Stop the earlier port-forward, which does not outlast a restart of its pod, and start a new one"
 	}
 	before, after := shrinkingSteps(result)
-	return slices.Concat(before, []nextStep{install}, after, []nextStep{forward}, administratorSteps(result), siteSteps(request, result), colleagueSteps(result))
+	return slices.Concat(before, []nextStep{install}, after, []nextStep{forward}, administratorSteps(result), siteSteps(request, result), nonAdminSteps(result))
 }
 
-// shrinkingSteps stand around the upgrade that stops some pods. The chart refuses to cost the quorum, and a
-// volume that stayed would give a later pod the identity of a removed replica.
+// shrinkingSteps returns the steps before and after a Helm upgrade that stops some pods. Their replicas
+// are removed first, since the chart refuses to lose the quorum. Their volumes are deleted afterwards,
+// since a leftover volume would give a later pod the identity of a removed replica.
 func shrinkingSteps(result clusterfiles.Result) (before, after []nextStep) {
 	if len(result.Retired) == 0 {
 		return nil, nil
@@ -46,15 +47,15 @@ func shrinkingSteps(result clusterfiles.Result) (before, after []nextStep) {
 	return []nextStep{remove}, []nextStep{forget}
 }
 
-// hubsInKubernetes is the step by which some hubs join, each in a namespace of its own.
-func hubsInKubernetes(hubs []string, result clusterfiles.Result) nextStep {
+// kubernetesHubStep returns the step that joins the hubs, each in its own namespace.
+func kubernetesHubStep(hubs []string, result clusterfiles.Result) nextStep {
 	step := nextStep{text: "Join each hub, and run the commands that this prints; other sites need no external endpoint"}
 	if result.Published {
 		step.text += ". HOST is a name for the hub's load balancer"
 	}
 	for _, hub := range hubs {
 		host := "HOST"
-		if !result.Published { // All sites are in this Kubernetes then.
+		if !result.Published { // The cluster has no outside address, so all sites are in this Kubernetes cluster.
 			host = "slim-links." + site.Namespace(hub) + ".svc"
 		}
 		step.commands = append(step.commands, fmt.Sprintf(

@@ -14,7 +14,7 @@ func TestAnExpectedHubMustNotBeHeldDown(t *testing.T) {
 	answer := &slimcppb.ConvergenceResponse{Causes: []*slimcppb.Cause{
 		cause(slimcppb.Reason_REASON_HUB_HELD_DOWN, "hub-a"), cause(slimcppb.Reason_REASON_NODE_DRAINED, "hub-b"),
 	}}
-	if got := (&expectation{groups: []string{"hub-a", "hub-b"}}).heldDownGroups(answer); !slices.Equal(got, []string{"group hub-a is held down"}) {
+	if got := (&statusCriteria{expectedGroups: []string{"hub-a", "hub-b"}}).heldDownGroups(answer); !slices.Equal(got, []string{"group hub-a is held down"}) {
 		t.Errorf("missing are %q", got)
 	}
 }

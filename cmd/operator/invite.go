@@ -25,10 +25,11 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxInvitationBytes bounds the line of an invitation. It leaves room for line breaks in a file of the kind input.Token.
+// maxInvitationBytes bounds an encoded invitation. It is below the size limit of input.Token, so that
+// the invitation's file may also have line breaks.
 const maxInvitationBytes = 48 << 10
 
-func (t *tree) inviteCommand() *cobra.Command {
+func (t *commandTree) inviteCommand() *cobra.Command {
 	var addresses []string
 	var caFile string
 	var replace bool
@@ -39,11 +40,11 @@ func (t *tree) inviteCommand() *cobra.Command {
 		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
 			"With a context of \"config generate\" it needs no flag: the addresses and the CA are in the operator's folder. " +
 			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
-		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
+		Args: namedArgs("NAME"), ValidArgsFunction: completeArgs(t.groupNames),
 		RunE: func(command *cobra.Command, args []string) error {
 			line := &slimcppb.InvitationLine{Group: args[0], Code: make([]byte, site.CodeBytes)}
-			_, _ = rand.Read(line.Code) // It never fails.
-			if err := t.addWayToCluster(command, line, addresses, caFile); err != nil {
+			_, _ = rand.Read(line.Code) // crypto/rand.Read never fails.
+			if err := t.addAddressesAndCAs(command, line, addresses, caFile); err != nil {
 				return err
 			}
 			return t.invite(command, line, &slimcppb.InviteRequest{Group: args[0], LifeNanos: int64(life), Replace: replace})
@@ -58,10 +59,11 @@ func (t *tree) inviteCommand() *cobra.Command {
 	return command
 }
 
-// addWayToCluster gives an invitation its addresses and CAs. Without --address both come from the operator's
-// folder. With it the CA does not, since such an address may lead to a proxy with a public certificate.
-func (t *tree) addWayToCluster(command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
-	ctx, cancel := t.reading(command)
+// addAddressesAndCAs fills in the addresses and CAs of an invitation. Without --address, both come from
+// the folder that "config generate" wrote for the operator. With --address, the CA is not taken from
+// there, since such an address may lead to a proxy with a public certificate.
+func (t *commandTree) addAddressesAndCAs(command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
+	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
 	trusted, err := t.trustedCAFile(command)
 	if err != nil {
@@ -76,8 +78,9 @@ func (t *tree) addWayToCluster(command *cobra.Command, line *slimcppb.Invitation
 				"If the replicas' own CA has signed it, invite again with --ca-file "+shellWord(trusted))
 		}
 	default:
-		// The folder of the CA in use is that of the cluster in use, whatever its context is called.
-		generated, err := clusterfiles.ReadInvitations(ctx, filepath.Dir(trusted))
+		// Read the defaults from the folder of the trusted CA file. That folder belongs to the cluster
+		// in use, whatever its context is called.
+		generated, err := clusterfiles.ReadInvitationDefaults(ctx, filepath.Dir(trusted))
 		if errors.Is(err, fs.ErrNotExist) {
 			return usageErrorf(`--address is missing: give HOST:PORT of the southbound port, or run "config generate" again `+
 				"for an operator's folder with %s", clusterfiles.InvitationsFile)
@@ -99,10 +102,10 @@ func (t *tree) addWayToCluster(command *cobra.Command, line *slimcppb.Invitation
 	return nil
 }
 
-// trustedCAFile returns the file by which the command verifies the replicas, "" if it has none.
-func (t *tree) trustedCAFile(command *cobra.Command) (string, error) {
+// trustedCAFile returns the CA file with which the command verifies the replicas, or "" if it has none.
+func (t *commandTree) trustedCAFile(command *cobra.Command) (string, error) {
 	given := t.connection
-	given.contexts = readContexts
+	given.loadContexts = readContexts
 	if err := given.applyEnvironment(command.Flags(), t.vocabulary); err != nil {
 		return "", err
 	}
@@ -112,7 +115,8 @@ func (t *tree) trustedCAFile(command *cobra.Command) (string, error) {
 	return given.caFile, nil
 }
 
-// tlsAddresses returns at least one HOST:PORT.
+// tlsAddresses parses addresses into HOST:PORT form. It fails if there are none, or if one is invalid,
+// plain-text or a Unix socket.
 func tlsAddresses(texts []string) (addresses []string, err error) {
 	for _, text := range texts {
 		if address, scheme, err := dial.Parse(text); err == nil && scheme != dial.SchemePlain && !dial.IsUnix(address) {
@@ -125,16 +129,16 @@ func tlsAddresses(texts []string) (addresses []string, err error) {
 	return addresses, nil
 }
 
-// readAuthorities returns the certificates of a file in DER, and so never a key that lies beside them.
+// readAuthorities returns the certificates of a file in DER, and never a private key that is in the same file.
 func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 	if path == "" {
 		return nil, nil
 	}
 	certificates, err := input.ReadCertificates(ctx, path)
-	return mapped(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
+	return mapSlice(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
 }
 
-func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+func (t *commandTree) invite(command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
 		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
@@ -163,28 +167,28 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 		if len(peers) == 0 {
 			peers = []string{"OTHER_GROUP"}
 		}
-		links = mapped(peers, func(peer string) string {
+		links = mapSlice(peers, func(peer string) string {
 			return "slim-cp link add " + shellWord(line.GetGroup()) + " " + shellWord(peer)
 		})
 	}
-	if t.format.forPeople() { // Standard output has the line alone, for a pipe.
+	if t.format.isHumanReadable() { // Remarks go to standard error, so that a pipe gets only the invitation.
 		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
-		fmt.Fprint(command.ErrOrStderr(), t.report(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
+		fmt.Fprint(command.ErrOrStderr(), t.displayText(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
 	}
 	return Print(command, text+"\n", map[string]any{"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links}, id)
 }
 
-var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+var shellSafeWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
 
 // shellWord quotes a text for a command that people paste into a shell.
 func shellWord(text string) string {
-	if plainWord.MatchString(text) {
+	if shellSafeWord.MatchString(text) {
 		return text
 	}
 	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-func (t *tree) invitationCommand() *cobra.Command {
+func (t *commandTree) invitationCommand() *cobra.Command {
 	invitations := func(command *cobra.Command) ([]*slimcppb.Invitation, error) {
 		answer, err := fetch(t, command, "list invitations", &slimcppb.ListInvitationsRequest{}, client.ListInvitations)
 		return answer.GetInvitations(), err
@@ -194,7 +198,7 @@ func (t *tree) invitationCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list := listing{key: "invitations", columns: "ID GROUP STATE EXPIRES REPLACES", heading: counted(len(all), "invitation")}
+		list := listing{documentKey: "invitations", columns: "ID GROUP STATE EXPIRES REPLACES", heading: countText(len(all), "invitation")}
 		for _, i := range all {
 			list.add(i, i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
 		}
@@ -202,15 +206,15 @@ func (t *tree) invitationCommand() *cobra.Command {
 	})
 	open := func(command *cobra.Command, _ string) []string {
 		all, _ := invitations(command)
-		return mapped(keep(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
+		return mapSlice(filterSlice(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
 	}
 	return nounCommand(&cobra.Command{Use: "invitation", Short: "The invitations that \"group invite\" has made"}, list, &cobra.Command{
-		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: exactly("ID"), ValidArgsFunction: positions(open),
+		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: namedArgs("ID"), ValidArgsFunction: completeArgs(open),
 		RunE: func(command *cobra.Command, args []string) error {
-			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The line itself must not reach a log.
+			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The argument may be the secret invitation itself, which must not reach a log.
 				return usageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
-			return commit(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
+			return submitAndPrint(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
 		},
 	})
 }

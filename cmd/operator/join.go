@@ -26,21 +26,21 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// joining is one run of "group join".
-type joining struct {
+// groupJoin has the flags and the results of one run of "group join".
+type groupJoin struct {
 	site.Site
 	linkCAFile       string
 	namespace        string
 	noSidecar, force bool
-	// redeemed is the cluster's answer.
-	redeemed *slimcppb.RedeemResponse
-	// route says how the cluster was reached.
-	route           string
+	// response is the cluster's answer to the redemption of the invitation.
+	response *slimcppb.RedeemResponse
+	// dialRoute describes how the cluster was reached: directly or through a proxy.
+	dialRoute       string
 	warnings, notes []string
 }
 
-func (t *tree) joinGroupCommand() *cobra.Command {
-	var j joining
+func (t *commandTree) joinGroupCommand() *cobra.Command {
+	var j groupJoin
 	command := &cobra.Command{
 		Use:   "join INVITATION",
 		Short: "Redeem an invitation at the site, and write the files of its node",
@@ -49,14 +49,14 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			"The command asks the address in the invitation, and needs no other credentials.\n\n" +
 			"As root and with --dir " + site.ServiceDir + ", it sets the files up for the systemd units of the package.\n\n" +
 			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir. That undoes no edit.",
-		Args: exactly("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
-		Annotations: map[string]string{ownAddress: ""},
+		Args: namedArgs("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations: map[string]string{ownAddressAnnotation: ""},
 		RunE: func(command *cobra.Command, args []string) error {
-			ctx, cancel := t.reading(command)
+			ctx, cancel := t.fileReadContext(command)
 			defer cancel()
 			line, err := readInvitation(ctx, args[0])
 			if err == nil {
-				err = j.prepare(ctx, line)
+				err = j.checkInput(ctx, line)
 			}
 			if err == nil {
 				err = j.run(ctx, line)
@@ -64,7 +64,7 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			j.sayRoute(command)
+			j.printProxyNote(command)
 			return j.print(command)
 		},
 	}
@@ -91,11 +91,12 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	return command
 }
 
-// readInvitation takes the line itself, the name of a file, or "-".
+// readInvitation decodes an invitation. The argument is the invitation itself, the name of a file, or
+// "-" for standard input.
 func readInvitation(ctx context.Context, argument string) (*slimcppb.InvitationLine, error) {
 	if _, err := os.Stat(argument); err != nil && argument != input.Stdin {
 		line, err := site.Decode(argument)
-		if errors.Is(err, site.ErrNoInvitation) { // The argument may be most of a line, so it is not shown.
+		if errors.Is(err, site.ErrNoInvitation) { // The argument may be most of a secret invitation, so it is not shown.
 			err = fmt.Errorf("the argument names no file that can be read, and %w", err)
 		}
 		return line, err
@@ -107,8 +108,9 @@ func readInvitation(ctx context.Context, argument string) (*slimcppb.InvitationL
 	return site.Decode(string(content))
 }
 
-// prepare does all that can fail for the caller's input, while the invitation is still unused.
-func (j *joining) prepare(ctx context.Context, line *slimcppb.InvitationLine) (err error) {
+// checkInput validates the flags and reads the user's files, so that bad input fails before the invitation
+// is used up.
+func (j *groupJoin) checkInput(ctx context.Context, line *slimcppb.InvitationLine) (err error) {
 	j.Group, j.Authorities, j.LinkAuthorities = line.GetGroup(), line.GetAuthorities(), line.GetAuthorities()
 	if j.Addresses, err = tlsAddresses(line.GetAddresses()); err != nil {
 		return errors.New("the invitation has a wrong address")
@@ -126,7 +128,7 @@ func (j *joining) prepare(ctx context.Context, line *slimcppb.InvitationLine) (e
 			return fmt.Errorf("--cert-file and --key-file: %w", err)
 		}
 	}
-	if j.MTLSOnly { // The certificate above is judged by the CAs that other sites are likely to have.
+	if j.MTLSOnly { // Clear the CAs only now: readCertificate needs them, to check the certificate as other sites probably will.
 		j.LinkAuthorities = nil
 	}
 	if j.Dir, err = filepath.Abs(j.Dir); err != nil {
@@ -137,8 +139,9 @@ func (j *joining) prepare(ctx context.Context, line *slimcppb.InvitationLine) (e
 	return err
 }
 
-// readCertificate leaves the files where they are, so that whatever renews them goes on doing so.
-func (j *joining) readCertificate(ctx context.Context) error {
+// readCertificate reads and checks --cert-file and --key-file. The files are not moved, so that
+// whatever renews them keeps working.
+func (j *groupJoin) readCertificate(ctx context.Context) error {
 	var problems [4]error
 	j.Cert, problems[0] = input.ReadText(ctx, j.CertFile, input.Keys)
 	j.Key, problems[1] = input.ReadText(ctx, j.KeyFile, input.Keys)
@@ -151,12 +154,13 @@ func (j *joining) readCertificate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	j.warnings, err = j.JudgeCertificate(pair, time.Now())
+	j.warnings, err = j.ValidateCertificate(pair, time.Now())
 	return err
 }
 
-// run saves the secret as a draft, redeems, and only then touches the files of a node that may run.
-func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error {
+// run saves the group's secret in a draft file, redeems the invitation, and only then writes the files
+// of the node, which may be running.
+func (j *groupJoin) run(ctx context.Context, line *slimcppb.InvitationLine) error {
 	hash := sha256.Sum256(line.GetCode())
 	draft := filepath.Join(j.Dir, site.DraftPrefix+fsm.InvitationID(hash[:]))
 	unlock, err := lockFolderOf(ctx, draft)
@@ -171,7 +175,7 @@ func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error 
 	if err != nil {
 		return err
 	}
-	isNew, err := j.draftSecret(draft)
+	isNew, err := j.loadOrCreateSecret(draft)
 	if err != nil {
 		unignore()
 		return err
@@ -179,27 +183,28 @@ func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error 
 	if refused, err := j.redeem(ctx, line); err != nil {
 		if refused && isNew {
 			unignore()
-			_, _ = os.Remove(draft), os.Remove(j.Dir) // The second fails unless the directory is empty.
+			_, _ = os.Remove(draft), os.Remove(j.Dir) // Removing the directory fails unless it is empty.
 		} else if refused {
 			err = fmt.Errorf("%w (the files of an earlier run in %s are unchanged)", err, j.Dir)
 		}
 		return err
 	}
-	if err := j.write(); err != nil {
+	if err := j.writeSiteFiles(); err != nil {
 		return fmt.Errorf("%w (the invitation is redeemed: run the same command again)", err)
 	}
 	return nil
 }
 
-// draftSecret takes the secret of an earlier run with this invitation, or saves a new one. Another
-// invitation never gets the same: it may be meant to replace a secret that has leaked.
-func (j *joining) draftSecret(path string) (isNew bool, err error) {
+// loadOrCreateSecret loads the group's secret that an earlier run with this invitation saved at path,
+// or saves a new secret there. Each invitation gets a new secret, since it may have been issued to
+// replace a leaked secret.
+func (j *groupJoin) loadOrCreateSecret(path string) (isNew bool, err error) {
 	secret, err := input.ReadFound(context.Background(), path, input.Secret)
 	if j.Secret = string(secret); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	j.Secret = rand.Text() + rand.Text()
-	files, _ := j.Files() // prepare has seen any error.
+	files, _ := j.Files() // checkInput has already returned any error of Files.
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		if _, err := os.Lstat(filepath.Join(j.Dir, name)); err == nil && !j.force {
 			return false, fmt.Errorf("%s has %s already: give another --dir, or --force", j.Dir, name)
@@ -208,7 +213,7 @@ func (j *joining) draftSecret(path string) (isNew bool, err error) {
 	return true, durable.WriteFile(path, []byte(j.Secret))
 }
 
-func (j *joining) write() error {
+func (j *groupJoin) writeSiteFiles() error {
 	outcome, err := j.Save(j.force)
 	if err != nil {
 		return err
@@ -223,12 +228,13 @@ func (j *joining) write() error {
 	if j.Kubernetes || j.noSidecar {
 		return nil
 	}
-	// The node ends at its start if it lacks the certificates for its sidecar, and it may be the faster.
+	// Create the certificates of node and sidecar in advance. The node exits at startup if they are
+	// missing, and it may start before the sidecar.
 	listen := netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice()
 	if j.Service == nil {
 		return process.PrepareCertificates(filepath.Join(j.Dir, site.SidecarDir), listen)
 	}
-	if len(outcome.Edited) > 0 { // Such files may name another directory.
+	if len(outcome.Edited) > 0 { // Edited files may name another state directory, so create no certificates in the default one.
 		return nil
 	}
 	if err := process.PrepareForSystemdUnit(site.StateDir, listen, j.Service.UID, j.Service.GID); err != nil {

@@ -11,15 +11,16 @@ import (
 	"github.com/slim-cp/slim-cp/internal/site"
 )
 
-// print says what keeps the site from working, and how to start it.
-func (j *joining) print(command *cobra.Command) error {
+// print writes the result of the join: warnings about what keeps the site from working, and the
+// commands that start it.
+func (j *groupJoin) print(command *cobra.Command) error {
 	j.warnOfObstacles()
 	j.warnOfExposure()
 	warn(command, j.warnings...)
 	for _, note := range j.notes {
 		fmt.Fprintln(command.ErrOrStderr(), note)
 	}
-	commands := j.commands()
+	commands := j.startCommands()
 	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
 	if j.Kubernetes {
 		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
@@ -29,15 +30,15 @@ func (j *joining) print(command *cobra.Command) error {
 		heading = "Start its node, as root:"
 	}
 	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}
-	if j.FitsChart() { // Scripts that run the commands of the JSON go on deploying upstream's chart.
+	if j.FitsChart() { // Print the commands for the chart slim-site. The JSON key "commands" keeps those for upstream's chart, since scripts run them.
 		heading, commands = j.chartCommands()
 		document["chart_commands"] = commands
 	}
 	return Print(command, text+j.serviceHint()+indented(heading, commands), document, j.Group)
 }
 
-// chartCommands install the site by the chart slim-site.
-func (j *joining) chartCommands() (heading string, commands []string) {
+// chartCommands returns the commands that install the site with the Helm chart slim-site, and their heading.
+func (j *groupJoin) chartCommands() (heading string, commands []string) {
 	chart, missing := findChart("slim-site")
 	namespace := cmp.Or(j.namespace, site.Namespace(j.Group))
 	path := func(name string) string { return filepath.Join(j.Dir, name) }
@@ -45,8 +46,9 @@ func (j *joining) chartCommands() (heading string, commands []string) {
 		installCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
 }
 
-// serviceHint says how the site can run under systemd, unless it is set up for that.
-func (j *joining) serviceHint() string {
+// serviceHint explains how to run the site under systemd. It returns "" if the site is already set up
+// for that, runs in Kubernetes or has no sidecar.
+func (j *groupJoin) serviceHint() string {
 	const install = "To run it under systemd, install the package of slim-cp"
 	switch {
 	case j.Service != nil || j.Kubernetes || j.noSidecar:
@@ -57,8 +59,8 @@ func (j *joining) serviceHint() string {
 	return fmt.Sprintf("%s, rename that directory to %s,\nand repeat this command as root with --dir %[2]s.\n", install, site.ServiceDir)
 }
 
-// commands start the node.
-func (j *joining) commands() []string {
+// startCommands returns the shell commands that start the site's node.
+func (j *groupJoin) startCommands() []string {
 	path := func(name string) string { return shellWord(filepath.Join(j.Dir, name)) }
 	switch node := "slim --config " + path("node.yaml"); {
 	case j.Kubernetes:

@@ -17,18 +17,19 @@ import (
 )
 
 const (
-	// The sidecar of a pod listens where its patch says.
+	// defaultSidecar is the address at which a node reaches its sidecar. In Kubernetes it cannot be
+	// overridden, since the patch that adds the sidecar to the pod fixes the address.
 	defaultSidecar    = "127.0.0.1:46360"
 	defaultLinkListen = "127.0.0.1:46358"
 )
 
-// checkFlags completes the flags, and refuses those with which the node would not start.
-func (j *joining) checkFlags() error {
-	host, _ := os.Hostname() // Without one, the id is refused below.
+// checkFlags fills in the defaults of the flags, and rejects values with which the node would not start.
+func (j *groupJoin) checkFlags() error {
+	host, _ := os.Hostname() // Without a host name, the empty default id is rejected below.
 	host, _, _ = strings.Cut(host, ".")
 	listen := "127.0.0.1:46357"
 	if j.Kubernetes {
-		listen = "0.0.0.0:46357" // The chart probes the pod's address, and applications are in other pods.
+		listen = "0.0.0.0:46357" // Listen on all addresses: the chart probes the pod's address, and applications are in other pods.
 	}
 	given := j.NodeID
 	j.NodeID, j.Listen = cmp.Or(j.NodeID, host), cmp.Or(j.Listen, listen)
@@ -67,8 +68,8 @@ func (j *joining) checkFlags() error {
 	return nil
 }
 
-// checkHubFlags is checkFlags for the flags of a site that accepts links.
-func (j *joining) checkHubFlags(applications, sidecar netip.AddrPort) error {
+// checkHubFlags checks the flags of a site that accepts links, and fills in the default of --link-listen.
+func (j *groupJoin) checkHubFlags(applications, sidecar netip.AddrPort) error {
 	switch {
 	case dial.CheckAddress(j.External) != nil:
 		return usageErrorf("--external-endpoint: accepted is HOST:PORT, with an IPv6 address in brackets")
@@ -89,8 +90,8 @@ func (j *joining) checkHubFlags(applications, sidecar netip.AddrPort) error {
 		return address == sidecar || address.Port() == applications.Port() || address.Port() == j.LinkPort()
 	}
 	defaultFits := j.Sidecar == defaultSidecar && !taken(netip.MustParseAddrPort(defaultLinkListen))
-	if !defaultFits && runtime.GOOS == "linux" { // Other systems have only one loopback address.
-		j.LinkListen = cmp.Or(j.LinkListen, besideSidecar(sidecar).String())
+	if !defaultFits && runtime.GOOS == "linux" { // Only Linux has further loopback addresses to choose from.
+		j.LinkListen = cmp.Or(j.LinkListen, deriveLinkListen(sidecar).String())
 	}
 	j.LinkListen = cmp.Or(j.LinkListen, defaultLinkListen)
 	if node, _ := netip.ParseAddrPort(j.LinkListen); node.Port() == 0 || !node.Addr().IsLoopback() || taken(node) {
@@ -99,9 +100,10 @@ func (j *joining) checkHubFlags(applications, sidecar netip.AddrPort) error {
 	return nil
 }
 
-// besideSidecar returns the sidecar's port at another loopback address: 127.1.0.1 for 127.0.0.1. Hubs
-// on one machine differ in their sidecars' addresses, so they differ in this one too.
-func besideSidecar(sidecar netip.AddrPort) netip.AddrPort {
+// deriveLinkListen returns an address for the node's link listener: the sidecar's port on another
+// loopback address, such as 127.1.0.1 for 127.0.0.1. Hubs on one machine have different sidecar
+// addresses, so their results differ too.
+func deriveLinkListen(sidecar netip.AddrPort) netip.AddrPort {
 	address := [4]byte{127, 0, 0, 1}
 	if sidecar.Addr().Is4() {
 		address = sidecar.Addr().As4()
@@ -110,7 +112,8 @@ func besideSidecar(sidecar netip.AddrPort) netip.AddrPort {
 	return netip.AddrPortFrom(netip.AddrFrom4(address), sidecar.Port())
 }
 
-// isDiallable reports whether another machine could dial an endpoint, and a link key be trusted for its host.
+// isDiallable reports whether another machine could dial an endpoint, and whether the certificate that
+// secures links could name the endpoint's host.
 func isDiallable(endpoint string) bool {
 	host, _, _ := net.SplitHostPort(endpoint)
 	if address, err := netip.ParseAddr(host); err == nil {

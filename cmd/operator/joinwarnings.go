@@ -7,18 +7,18 @@ import (
 	"github.com/slim-cp/slim-cp/internal/site"
 )
 
-func (j *joining) warnf(format string, args ...any) {
+func (j *groupJoin) warnf(format string, args ...any) {
 	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
 }
 
-// notef is warnf for what is usual, and still worth knowing.
-func (j *joining) notef(format string, args ...any) {
+// notef adds a message to print after the join, about something that is normal but worth knowing.
+func (j *groupJoin) notef(format string, args ...any) {
 	j.notes = append(j.notes, fmt.Sprintf(format, args...))
 }
 
-// warnOfObstacles says what keeps the site from working.
-func (j *joining) warnOfObstacles() {
-	if j.LinkListen != "" && !j.redeemed.GetListsNeighbours() {
+// warnOfObstacles adds warnings and notes about what may keep the site from working.
+func (j *groupJoin) warnOfObstacles() {
+	if j.LinkListen != "" && !j.response.GetListsNeighbours() {
 		j.warnf("no site can link to this one yet, since the cluster is too old for links with mTLS: upgrade all replicas " +
 			`to 0.4.0 or later and run "slim-cp cluster finalize-upgrade", or repeat this command with --cert-file and --key-file`)
 	}
@@ -28,8 +28,8 @@ func (j *joining) warnOfObstacles() {
 	if j.Service == nil && j.HasPrivilegedPort() {
 		j.warnf("listening on port %d needs root or CAP_NET_BIND_SERVICE", j.LinkPort())
 	}
-	if place := j.LacksNodeProgram(); place != "" {
-		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked %s", and install it in /usr/local/bin.`, place, site.NodeCrate)
+	if searchPath := j.MissingNodeProgramPath(); searchPath != "" {
+		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked %s", and install it in /usr/local/bin.`, searchPath, site.NodeCrate)
 	}
 	if j.Tunnel {
 		j.notef("A node would misread the login in HTTPS_PROXY or an entry of NO_PROXY, so its sidecar dials the links. " +
@@ -43,13 +43,13 @@ func (j *joining) warnOfObstacles() {
 	}
 }
 
-func (j *joining) warnOfImage() {
+func (j *groupJoin) warnOfImage() {
 	const repeat = "repeat this command with an image of 0.4.0 or later"
 	switch kind := j.ImageKind(); {
 	case kind == site.ImageCurrent:
 	case kind == site.ImageWithoutHooks:
 		j.notef("With an image of 0.4.0, a rollout of pods that the cluster refuses does not stall, and each replaced pod leaves a warning.")
-	case kind == site.ImageUntold:
+	case kind == site.ImageUnknown:
 		j.notef("The image must be of 0.4.0 or later, and its tag does not tell. A tag such as 0.3.0 gives the files for an older one.")
 	case j.HasOldLayout():
 		j.warnf("the image is older than 0.4.0, so the site gets the files of 0.3.0 and cannot dial a hub with mTLS: to change that, " + repeat)
@@ -58,8 +58,9 @@ func (j *joining) warnOfImage() {
 	}
 }
 
-// warnOfExposure says who else gets in, or can pass for a hub.
-func (j *joining) warnOfExposure() {
+// warnOfExposure adds warnings if others can connect to the node without authentication, or can
+// impersonate a hub.
+func (j *groupJoin) warnOfExposure() {
 	switch {
 	case netip.MustParseAddrPort(j.Listen).Addr().IsLoopback():
 	case j.Kubernetes:

@@ -12,15 +12,16 @@ import (
 	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
-// notFound says that there is no such node or group, and what may have been meant.
+// notFound returns the error for an unknown node or group, with a suggestion from the known names.
 func notFound(noun, name string, known iter.Seq[string]) error {
 	return fmt.Errorf("%s %s not found%s", noun, name, cmp.Or(nearest.Hint(name, known), `: see "`+noun+` list"`))
 }
 
-// checkFilter says whether a list is empty because a filter names what nobody knows. It
-// is an error, for a script must not take a misspelled name for a node without links;
-// slimctl warns, since upstream's answers such a list as any other.
-func (t *tree) checkFilter(command *cobra.Command, action string, filter filterFlags) error {
+// checkFilter is called for an empty list, and checks that the origin and target filters name known
+// nodes or groups. In slim-cp an unknown name is an error, since a script must not mistake a misspelled
+// name for a node without links. slimctl only warns, since upstream's tool prints such a list like any
+// other.
+func (t *commandTree) checkFilter(command *cobra.Command, action string, filter filterFlags) error {
 	if filter.origin == "" && filter.target == "" {
 		return nil
 	}
@@ -28,7 +29,7 @@ func (t *tree) checkFilter(command *cobra.Command, action string, filter filterF
 	if err != nil {
 		return err
 	}
-	// Pairs of groups without a link are found by their names.
+	// Group names are valid filters too: a list shows two groups that have no link yet as a row with their names.
 	known := map[string]bool{"": true, everyNode: true}
 	for _, node := range nodes {
 		known[node.GetId()], known[node.GetDomain()] = true, true
@@ -38,7 +39,7 @@ func (t *tree) checkFilter(command *cobra.Command, action string, filter filterF
 			continue
 		}
 		unknown := fmt.Errorf("%s: %w", action, notFound("node", id, slices.Values(slices.Sorted(maps.Keys(known)))))
-		if t.vocabulary.ownTables {
+		if t.vocabulary.isSlimCP {
 			return unknown
 		}
 		warn(command, unknown.Error())

@@ -12,7 +12,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-func (t *tree) linkCommand() *cobra.Command {
+func (t *commandTree) linkCommand() *cobra.Command {
 	var filter filterFlags
 	list := listCommand("List the links of the control plane", func(command *cobra.Command) error {
 		return t.listLinks(command, filter)
@@ -20,7 +20,7 @@ func (t *tree) linkCommand() *cobra.Command {
 	filter.define(list, t)
 	t.addGroupFlag(list, "only the links from or to this `group`")
 	t.addSortFlag(list, linkListing(true))
-	word := t.vocabulary.membership.singular
+	word := t.vocabulary.groupNoun.singular
 	var segment string
 	add := verbCommand("add A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
 		return t.addLink(command, args[0], args[1], segment)
@@ -30,8 +30,8 @@ func (t *tree) linkCommand() *cobra.Command {
 	})
 	for _, command := range []*cobra.Command{add, remove} {
 		command.Flags().StringVarP(&segment, "segment", "s", defaultSegment, "segment of the topology")
-		completeFlag(command, "segment", offer(t.segmentNames))
-		command.ValidArgsFunction = positions(t.groupNames, t.groupNames)
+		completeFlag(command, "segment", completeWith(t.segmentNames))
+		command.ValidArgsFunction = completeArgs(t.groupNames, t.groupNames)
 	}
 	return nounCommand(&cobra.Command{
 		Use:   "link",
@@ -42,7 +42,7 @@ func (t *tree) linkCommand() *cobra.Command {
 // defaultSegment is the segment of a link where none is named.
 const defaultSegment = "default"
 
-func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
+func (t *commandTree) addLink(command *cobra.Command, a, b, segment string) error {
 	answer, err := submit(t, command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.AddTopologyLink)
 	if err != nil {
 		return err
@@ -52,18 +52,18 @@ func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
 		text += fmt.Sprintf(" in segment '%s'", segment)
 	}
 	for _, warning := range answer.GetWarnings() {
-		text += "\n  Warning: " + printable(t.vocabulary.say(warning))
+		text += "\n  Warning: " + printable(t.vocabulary.translate(warning))
 	}
 	return t.printMessage(command, text+"\n", answer, pairText(a, b))
 }
 
-func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
+func (t *commandTree) removeLink(command *cobra.Command, a, b, segment string) error {
 	text := fmt.Sprintf("Link %s removed", pairText(a, b))
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)
 	}
 	request := &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}
-	return commit(t, command, "remove link "+pairText(a, b), request, client.RemoveTopologyLink, text, pairText(a, b))
+	return submitAndPrint(t, command, "remove link "+pairText(a, b), request, client.RemoveTopologyLink, text, pairText(a, b))
 }
 
 func linkListing(withTraffic bool) listing {
@@ -72,12 +72,12 @@ func linkListing(withTraffic bool) listing {
 		traffic = trafficColumns
 	}
 	return listing{
-		key: "links", columns: "LINK_ID SOURCE DEST_NODE DEST_ENDPOINT STATUS UPDATED " + traffic + " MESSAGE",
-		wide: "LINK_ID DEST_ENDPOINT MESSAGE " + traffic, upstreamWide: "UPDATED MESSAGE",
+		documentKey: "links", columns: "LINK_ID SOURCE DEST_NODE DEST_ENDPOINT STATUS UPDATED " + traffic + " MESSAGE",
+		wideColumns: "LINK_ID DEST_ENDPOINT MESSAGE " + traffic, upstreamWideColumns: "UPDATED MESSAGE",
 	}
 }
 
-func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
+func (t *commandTree) listLinks(command *cobra.Command, filter filterFlags) error {
 	fetched, err := t.fetchLinkList(command, &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
 	links := fetched.links
 	if err == nil && len(links) == 0 {
@@ -89,12 +89,12 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 	if links, err = t.linksOfGroup(command, links); err != nil {
 		return err
 	}
-	links, hidden := shownOf(links, filter, t.linkStatus)
+	links, hidden := filterByStatus(links, filter, t.linkStatus)
 	list := linkListing(t.showsTraffic())
 	list.heading = t.linksHeading(links, filter, hidden)
 	for _, link := range links {
 		dest := link.GetDestNodeId()
-		if t.vocabulary.ownTables && t.format == formatTable { // Until a node claims a link, only its endpoint says where it leads.
+		if t.vocabulary.isSlimCP && t.format == formatTable { // A link has no destination node until a node claims it, so show the endpoint that it dials.
 			dest = cmp.Or(dest, link.GetDestEndpoint())
 		}
 		cells := []string{
@@ -109,8 +109,9 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 	return t.print(command, list)
 }
 
-// shownOf applies --all, and counts by status what is left out, as in "1 failed, 2 pending".
-func shownOf[T any](entries []T, filter filterFlags, status func(T) string) (shown []T, hidden string) {
+// filterByStatus keeps the applied entries, or all entries with --all. hidden counts the omitted
+// entries by status, as in "1 failed, 2 pending".
+func filterByStatus[T any](entries []T, filter filterFlags, status func(T) string) (shown []T, hidden string) {
 	counts := map[string]int{}
 	for _, entry := range entries {
 		if word := status(entry); filter.all || word == "APPLIED" {
@@ -119,15 +120,15 @@ func shownOf[T any](entries []T, filter filterFlags, status func(T) string) (sho
 			counts[word]++
 		}
 	}
-	return shown, strings.Join(mapped(slices.Sorted(maps.Keys(counts)), func(word string) string {
+	return shown, strings.Join(mapSlice(slices.Sorted(maps.Keys(counts)), func(word string) string {
 		return fmt.Sprintf("%d %s", counts[word], strings.ToLower(word))
 	}), ", ")
 }
 
-// linksOfGroup applies --group. A link that no node has claimed shows its destination only
-// by the endpoint that it dials.
-func (t *tree) linksOfGroup(command *cobra.Command, links []*controlplanepb.LinkEntry) ([]*controlplanepb.LinkEntry, error) {
-	if t.group == "" {
+// linksOfGroup keeps the links from or to the group of --group. A link that no node has claimed has no
+// destination node, so it is matched by the endpoint that it dials.
+func (t *commandTree) linksOfGroup(command *cobra.Command, links []*controlplanepb.LinkEntry) ([]*controlplanepb.LinkEntry, error) {
+	if t.groupFilter == "" {
 		return links, nil
 	}
 	nodes, _, err := t.fetchNodes(command, "list links")
@@ -143,38 +144,39 @@ func (t *tree) linksOfGroup(command *cobra.Command, links []*controlplanepb.Link
 			}
 		}
 	}
-	return keep(links, func(link *controlplanepb.LinkEntry) bool {
+	return filterSlice(links, func(link *controlplanepb.LinkEntry) bool {
 		source, dest := link.GetSourceNodeId(), link.GetDestNodeId()
-		if link.GetLinkId() == absent { // a pair of groups
-			return source == t.group || dest == t.group
+		if link.GetLinkId() == absent { // This row is a pair of groups without a link.
+			return source == t.groupFilter || dest == t.groupFilter
 		}
 		return t.inGroup(source) || t.inGroup(dest) || dest == "" && offered[bare(link.GetDestEndpoint())]
 	}), nil
 }
 
-// linksHeading counts links as status does. Upstream's counts rows.
-func (t *tree) linksHeading(links []*controlplanepb.LinkEntry, filter filterFlags, hidden string) string {
-	if t.vocabulary.ownTables && hidden != "" {
+// linksHeading returns the heading of the list of links. slim-cp counts links as "status" does; slimctl
+// counts rows, as upstream does.
+func (t *commandTree) linksHeading(links []*controlplanepb.LinkEntry, filter filterFlags, hidden string) string {
+	if t.vocabulary.isSlimCP && hidden != "" {
 		return fmt.Sprintf("Links: %d applied; --all also shows %s", len(links), hidden)
 	}
 	deleted, pairs := 0, 0
 	for _, link := range links {
 		switch {
-		case !t.vocabulary.ownTables:
+		case !t.vocabulary.isSlimCP:
 		case link.GetDeleted():
 			deleted++
 		case link.GetLinkId() == absent:
 			pairs++
 		}
 	}
-	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, filter.statuses()) +
-		ifAny(", deleted: %d", deleted) + ifAny(", pairs of groups without a link: %d", pairs)
+	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, filter.statusesText()) +
+		formatNonZero(", deleted: %d", deleted) + formatNonZero(", pairs of groups without a link: %d", pairs)
 }
 
-// linkStatus is a link's status. On the wire a deleted link has none of its own, and
-// upstream's tool calls that unknown.
-func (t *tree) linkStatus(link *controlplanepb.LinkEntry) string {
-	if link.GetDeleted() && t.vocabulary.ownTables {
+// linkStatus returns the status column of a link. On the wire there is no status for a deleted link:
+// slim-cp shows DELETED, and slimctl shows UNKNOWN as upstream's tool does.
+func (t *commandTree) linkStatus(link *controlplanepb.LinkEntry) string {
+	if link.GetDeleted() && t.vocabulary.isSlimCP {
 		return "DELETED"
 	}
 	return statusText(link.GetStatus())

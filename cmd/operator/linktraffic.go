@@ -12,30 +12,33 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// trafficColumns count from a link's source: what it sends is out, and what it receives is in.
+// trafficColumns are the rate columns of the list of links. OUT is what a link's source sends, and IN
+// is what it receives.
 const trafficColumns = "MSGS_OUT/S MSGS_IN/S BYTES_OUT/S BYTES_IN/S"
 
 const unknownCell = "unknown"
 
-// linkList is what one replica says of some links.
+// linkList has the links and their traffic, as one replica reports them.
 type linkList struct {
 	links   []*controlplanepb.LinkEntry
 	traffic map[string]*slimcppb.LinkTraffic // by the link's id
 }
 
-// showsTraffic reports whether the list of links has the columns of traffic. slimctl keeps upstream's
-// columns, and a watch would print every row whenever a rate changes.
-func (t *tree) showsTraffic() bool { return t.vocabulary.ownTables && !t.watch }
+// showsTraffic reports whether the list of links has the traffic columns. It has none in slimctl, which
+// keeps upstream's columns, and none with --watch, which would reprint every row whenever a rate
+// changes.
+func (t *commandTree) showsTraffic() bool { return t.vocabulary.isSlimCP && !t.watch }
 
-// fetchLinkList asks for the traffic only if its columns are needed. A replica of 0.5.0 knows none.
-func (t *tree) fetchLinkList(command *cobra.Command, request *controlplanepb.LinkListRequest) (list linkList, err error) {
+// fetchLinkList fetches the links, and their traffic only if its columns are needed. A replica of 0.5.0
+// reports no traffic.
+func (t *commandTree) fetchLinkList(command *cobra.Command, request *controlplanepb.LinkListRequest) (list linkList, err error) {
 	err = t.connect(command, 0, "list links", func(ctx context.Context, c client) (err error) {
 		list = linkList{traffic: map[string]*slimcppb.LinkTraffic{}}
-		list.links, err = collect(c.ListLinks(ctx, request))
-		if err != nil || !t.showsTraffic() || t.format != formatWide && t.sort == "" {
+		list.links, err = receiveAll(c.ListLinks(ctx, request))
+		if err != nil || !t.showsTraffic() || t.format != formatWide && t.sortBy == "" {
 			return err
 		}
-		entries, err := collect(c.ListTraffic(ctx, &slimcppb.ListTrafficRequest{}))
+		entries, err := receiveAll(c.ListTraffic(ctx, &slimcppb.ListTrafficRequest{}))
 		if status.Code(err) == codes.Unimplemented {
 			return nil
 		}
@@ -47,7 +50,7 @@ func (t *tree) fetchLinkList(command *cobra.Command, request *controlplanepb.Lin
 	return list, err
 }
 
-// trafficCells are plain numbers, so that they sort and add up.
+// trafficCells formats a link's rates as plain numbers without units, so that they can be sorted and summed.
 func trafficCells(traffic *slimcppb.LinkTraffic) []string {
 	if traffic == nil {
 		return []string{unknownCell, unknownCell, unknownCell, unknownCell}

@@ -14,14 +14,15 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// lockFolderOf keeps other commands from changing a file until unlock is called. It locks the
-// folder, since each change replaces the file. If that cannot be locked, the change goes on without.
+// lockFolderOf keeps other commands from changing a file until unlock is called. It locks the file's
+// folder, since each change replaces the file. If the folder cannot be opened or does not support
+// locks, the change proceeds without a lock.
 func lockFolderOf(ctx context.Context, path string) (unlock func(), err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
-	_ = os.MkdirAll(filepath.Dir(path), 0o700)                                         // Writing the file reports the error.
-	folder, err := os.OpenFile(filepath.Dir(path), os.O_RDONLY|syscall.O_DIRECTORY, 0) // A pipe in its place would block.
+	_ = os.MkdirAll(filepath.Dir(path), 0o700)                                         // A failure shows later, when the file is written.
+	folder, err := os.OpenFile(filepath.Dir(path), os.O_RDONLY|syscall.O_DIRECTORY, 0) // Without O_DIRECTORY, a FIFO at that path would block.
 	if err != nil {
 		return func() {}, nil
 	}

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// loginTerminal opens the terminal at which a login program can ask its questions, or returns nil.
-// Any other standard input is kept from it, since that may hold the file of "topology apply".
+// loginTerminal opens the terminal on which a login program can prompt the user, or returns nil. The
+// program gets no other standard input, since that may carry the file of "topology apply".
 func loginTerminal() *os.File {
 	terminal, err := os.OpenFile("/dev/tty", os.O_RDWR, 0)
 	if err != nil && isatty.IsTerminal(os.Stdin.Fd()) {
@@ -19,7 +19,8 @@ func loginTerminal() *os.File {
 	if err != nil {
 		return nil
 	}
-	// A job in the background would be stopped by a program that reads, as ssh always does.
+	// Return no terminal to a background job: it would be stopped as soon as the program reads, as ssh
+	// always does.
 	foreground, err := unix.IoctlGetInt(int(terminal.Fd()), unix.TIOCGPGRP)
 	if own, _ := unix.Getpgid(0); err == nil && foreground != own {
 		_ = terminal.Close()

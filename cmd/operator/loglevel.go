@@ -19,7 +19,7 @@ func checkLevel(level string) error {
 	return nil
 }
 
-func (t *tree) logLevelCommand() *cobra.Command {
+func (t *commandTree) logLevelCommand() *cobra.Command {
 	request := &slimcppb.LogLevelRequest{}
 	command := &cobra.Command{
 		Use:   "log-level [LEVEL]",
@@ -43,6 +43,6 @@ func (t *tree) logLevelCommand() *cobra.Command {
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")
-	completeFlag(command, "replica", offer(t.replicaNames))
+	completeFlag(command, "replica", completeWith(t.replicaNames))
 	return command
 }

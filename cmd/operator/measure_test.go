@@ -10,7 +10,7 @@ import (
 
 func TestWidthsOfColumns(t *testing.T) {
 	word := func(length int) string { return strings.Repeat("x", length) }
-	fit := tableStyle{fitted: true}
+	fit := tableStyle{fitToWidth: true}
 	for name, c := range map[string]struct {
 		list  listing
 		style tableStyle
@@ -21,10 +21,10 @@ func TestWidthsOfColumns(t *testing.T) {
 		"a full line stays":               {listing{}, fit, []string{word(48), word(48)}, []int{48, 48}, false},
 		"a sentence yields before a name": {listing{}, fit, []string{word(60), strings.Repeat("word ", 12)}, []int{60, 36}, false},
 		"a word that just fits is whole":  {listing{}, fit, []string{word(66), word(30) + " " + word(30)}, []int{66, 30}, false},
-		"the subject keeps more":          {listing{subject: "A"}, fit, []string{word(80), word(80)}, []int{64, 32}, true},
-		"a wide list cuts no word":        {listing{lists: "A"}, tableStyle{wide: true}, []string{word(50) + " y", "z"}, []int{50, 1}, false},
+		"the subject keeps more":          {listing{subjectColumn: "A"}, fit, []string{word(80), word(80)}, []int{64, 32}, true},
+		"a wide list cuts no word":        {listing{listColumns: "A"}, tableStyle{wide: true}, []string{word(50) + " y", "z"}, []int{50, 1}, false},
 	} {
-		if got, cut := c.list.measure([][]string{{"A", "B"}, c.cells}, c.style); !slices.Equal(got, c.want) || cut != c.cut {
+		if got, cut := c.list.columnWidths([][]string{{"A", "B"}, c.cells}, c.style); !slices.Equal(got, c.want) || cut != c.cut {
 			t.Errorf("%s: got %v, cut %v; want %v, cut %v", name, got, cut, c.want, c.cut)
 		}
 	}
@@ -36,7 +36,7 @@ func TestOnlyAWatchedTableHasWholeTimes(t *testing.T) {
 	list := listing{heading: "kept since " + at, columns: "TIME"}
 	list.add(nil, at)
 	for watch, want := range map[bool]int{false: 0, true: 2} {
-		commands := &tree{vocabulary: SlimCP.vocabulary(), format: formatTable, watch: watch}
+		commands := &commandTree{vocabulary: SlimCP.vocabulary(), format: formatTable, watch: watch}
 		if got := list.table(commands.tableStyle(&cobra.Command{})); strings.Count(got, at) != want {
 			t.Errorf("with watch %v:\n%s", watch, got)
 		}
@@ -45,7 +45,7 @@ func TestOnlyAWatchedTableHasWholeTimes(t *testing.T) {
 
 func TestASummaryNamesOneWordAtLeast(t *testing.T) {
 	long := strings.Repeat("x", 2*listWidth)
-	commands := &tree{vocabulary: SlimCP.vocabulary(), format: formatTable}
+	commands := &commandTree{vocabulary: SlimCP.vocabulary(), format: formatTable}
 	if got := commands.wordsCell([]string{long, "b"}, absent); got != long+" and 1 more" {
 		t.Errorf("got %q", got)
 	}

@@ -18,14 +18,14 @@ import (
 
 // monitor prints events and log lines.
 type monitor struct {
-	follower
-	logs             slimcppb.LogsRequest
+	streamFollower
+	logsRequest      slimcppb.LogsRequest
 	noLogs, noEvents bool
-	position         *slimcppb.WatchResponse // the last one; nil: start now
+	resumeFrom       *slimcppb.WatchResponse // the last response, to resume from; nil starts at the current index
 }
 
-func (t *tree) monitorCommand() *cobra.Command {
-	m := &monitor{follower: follower{tree: t}}
+func (t *commandTree) monitorCommand() *cobra.Command {
+	m := &monitor{streamFollower: streamFollower{tree: t}}
 	m.command = &cobra.Command{
 		Use:   "monitor",
 		Short: "Follow the events of the fleet and the log of a replica",
@@ -36,19 +36,19 @@ func (t *tree) monitorCommand() *cobra.Command {
 		RunE: func(*cobra.Command, []string) error { return m.run() },
 	}
 	flags := m.command.Flags()
-	flags.StringVar(&m.logs.Replica, "replica", "", "show the log of this member instead of the replica asked")
-	flags.StringVar(&m.logs.Level, "level", "info", "lowest level of log lines: trace, debug, info, warn or error")
-	flags.StringVar(&m.logs.Filter, "filter", "", "show only what contains this text")
+	flags.StringVar(&m.logsRequest.Replica, "replica", "", "show the log of this member instead of the replica asked")
+	flags.StringVar(&m.logsRequest.Level, "level", "info", "lowest level of log lines: trace, debug, info, warn or error")
+	flags.StringVar(&m.logsRequest.Filter, "filter", "", "show only what contains this text")
 	flags.BoolVar(&m.noLogs, "no-logs", false, "show only events")
 	flags.BoolVar(&m.noEvents, "no-events", false, "show only log lines")
 	m.command.MarkFlagsMutuallyExclusive("no-logs", "no-events")
-	completeFlag(m.command, "replica", offer(t.replicaNames))
+	completeFlag(m.command, "replica", completeWith(t.replicaNames))
 	completeFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
 	return m.command
 }
 
 func (m *monitor) run() error {
-	if err := checkLevel(m.logs.GetLevel()); err != nil {
+	if err := checkLevel(m.logsRequest.GetLevel()); err != nil {
 		return err
 	}
 	streams, ctx := errgroup.WithContext(m.command.Context())
@@ -68,19 +68,19 @@ func (m *monitor) run() error {
 	return streams.Wait()
 }
 
-// readEvents is a streamReader.
+// readEvents is the streamReader that prints events, resuming after the last response.
 func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{Index: m.position.GetIndex(), Generation: m.position.GetGeneration()})
+	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{Index: m.resumeFrom.GetIndex(), Generation: m.resumeFrom.GetGeneration()})
 	if err != nil {
 		return err
 	}
 	err = receive(stream, func(response *slimcppb.WatchResponse) error {
 		opened()
-		m.position = response
+		m.resumeFrom = response
 		for _, event := range response.GetEvents() {
 			at := time.Unix(0, event.GetTimeUnixNanos()).UTC().Format(time.RFC3339Nano)
 			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, strings.ToLower(enumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail())
-			if !strings.Contains(text, m.logs.GetFilter()) {
+			if !strings.Contains(text, m.logsRequest.GetFilter()) {
 				continue
 			}
 			if err := m.print(printable(strings.TrimSpace(text)), event, event.GetId()); err != nil {
@@ -90,16 +90,16 @@ func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorService
 		return nil
 	})
 	if status.Code(err) == codes.OutOfRange {
-		m.warn("some events are missing: the replica no longer has those after index %d", m.position.GetIndex())
-		m.position = nil
+		m.warn("some events are missing: the replica no longer has those after index %d", m.resumeFrom.GetIndex())
+		m.resumeFrom = nil
 		return nil
 	}
 	return err
 }
 
-// readLogs is a streamReader.
+// readLogs is the streamReader that prints a replica's log lines.
 func (m *monitor) readLogs(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	stream, err := client.Logs(ctx, &m.logs)
+	stream, err := client.Logs(ctx, &m.logsRequest)
 	if err != nil {
 		return err
 	}

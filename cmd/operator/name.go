@@ -15,15 +15,15 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (t *tree) nameCommand() *cobra.Command {
+func (t *commandTree) nameCommand() *cobra.Command {
 	var prefix, nodeID string
 	list := listCommand("List the names that applications announce", func(command *cobra.Command) error {
-		return t.listNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Group: t.group, NodeId: nodeID})
+		return t.listNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Group: t.groupFilter, NodeId: nodeID})
 	})
 	list.Flags().StringVarP(&prefix, "prefix", "p", "", "only names that begin with this `text`, such as acme/shop/")
 	list.Flags().StringVarP(&nodeID, "node", "n", "", "only names that this `node` announces")
-	completeFlag(list, "prefix", offer(t.serviceNames))
-	completeFlag(list, "node", offer(t.nodeNames))
+	completeFlag(list, "prefix", completeWith(t.serviceNames))
+	completeFlag(list, "node", completeWith(t.nodeNames))
 	t.addGroupFlag(list, "only names that a node of this `group` announces")
 	t.addSortFlag(list, nameListing())
 	t.addVerboseFlag(list, "list all nodes of each name")
@@ -32,13 +32,13 @@ func (t *tree) nameCommand() *cobra.Command {
 
 func nameListing() listing {
 	return listing{
-		key: "names", columns: "NAME GROUPS NODES CHANGED RULE REFUSAL NODE_COUNT",
-		wide: "GROUPS REFUSAL NODE_COUNT", sparse: "RULE", lists: "GROUPS NODES", subject: "NAME",
+		documentKey: "names", columns: "NAME GROUPS NODES CHANGED RULE REFUSAL NODE_COUNT",
+		wideColumns: "GROUPS REFUSAL NODE_COUNT", sparseColumns: "RULE", listColumns: "GROUPS NODES", subjectColumn: "NAME",
 	}
 }
 
-// fetchNames returns all pages, or with a limit the first.
-func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
+// fetchNames fetches all pages of the list of names, or only the first page if the request has a limit.
+func (t *commandTree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
 	err = t.connect(command, 0, "list names", func(ctx context.Context, c client) error {
 		for {
 			page, err := c.ListNames(ctx, request)
@@ -54,13 +54,13 @@ func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesReq
 	return names, err
 }
 
-func (t *tree) listNames(command *cobra.Command, request *slimcppb.ListNamesRequest) error {
+func (t *commandTree) listNames(command *cobra.Command, request *slimcppb.ListNamesRequest) error {
 	names, err := t.fetchNames(command, request)
-	if err != nil && (!t.watch || status.Code(err) != codes.NotFound) { // what is watched may come later
+	if err != nil && (!t.watch || status.Code(err) != codes.NotFound) { // A watched group or node may appear later.
 		return err
 	}
 	list := nameListing()
-	list.heading = counted(len(names), "name")
+	list.heading = countText(len(names), "name")
 	for _, name := range names {
 		list.add(name, name.GetName(), t.wordsCell(name.GetGroups(), absent), t.wordsCell(name.GetNodes(), absent),
 			nanosText(name.GetChangedUnixNanos()), orAbsent(name.GetRule()), orAbsent(name.GetRefusal()), strconv.FormatUint(name.GetNodeCount(), 10))

@@ -16,15 +16,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// duplicateKey is in the trailer of a list of nodes with each id that two processes use.
+// duplicateKey is a key in the gRPC trailer of ListNodes. Its values are the node ids that two
+// processes use at once.
 const duplicateKey = "slimcp-duplicate-bin"
 
-func (t *tree) nodeCommand() *cobra.Command {
+func (t *commandTree) nodeCommand() *cobra.Command {
 	list := listCommand("List the nodes", t.listNodes)
 	t.addGroupFlag(list, "only the nodes of this `group`")
 	t.addSortFlag(list, t.nodeListing())
 	verbs := []*cobra.Command{list}
-	if t.vocabulary.ownTables {
+	if t.vocabulary.isSlimCP {
 		verbs = append(verbs, t.showNodeCommand(), t.drainCommand(), t.undrainCommand(), t.forgetNodeCommand())
 		verbs = append(verbs, t.evictionCommands("Node", "ID", t.nodeNames)...)
 	}
@@ -35,33 +36,33 @@ func (t *tree) nodeCommand() *cobra.Command {
 	}, verbs...)
 }
 
-func (t *tree) nodeListing() listing {
+func (t *commandTree) nodeListing() listing {
 	list := listing{
-		key: "nodes", columns: "NODE_ID " + t.vocabulary.membership.heading + " STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH",
-		wide: "GROUP ENDPOINT TLS AUTH", upstreamWide: "TLS AUTH", subject: "NODE_ID",
+		documentKey: "nodes", columns: "NODE_ID " + t.vocabulary.groupNoun.columnHeading + " STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH",
+		wideColumns: "GROUP ENDPOINT TLS AUTH", upstreamWideColumns: "TLS AUTH", subjectColumn: "NODE_ID",
 	}
-	if t.vocabulary.ownTables {
-		list.columns, list.wide = list.columns+" SIDECAR", list.wide+" SIDECAR"
+	if t.vocabulary.isSlimCP {
+		list.columns, list.wideColumns = list.columns+" SIDECAR", list.wideColumns+" SIDECAR"
 	}
 	return list
 }
 
-// fetchNodes returns all nodes, and the trailer, which says more of them.
-func (t *tree) fetchNodes(command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, metadata.MD, error) {
+// fetchNodes returns all nodes, and the gRPC trailer, which has further facts about them.
+func (t *commandTree) fetchNodes(command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, metadata.MD, error) {
 	return fetchAll(t, command, action, &controlplanepb.NodeListRequest{}, client.ListNodes)
 }
 
-func (t *tree) listNodes(command *cobra.Command) error {
+func (t *commandTree) listNodes(command *cobra.Command) error {
 	fetched, err := t.fetchNodeList(command)
 	if err != nil {
 		return err
 	}
 	nodes, trailer := fetched.nodes, fetched.trailer
-	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
+	for _, id := range filterSlice(trailer.Get(duplicateKey), t.inGroup) {
 		warn(command, "two processes use the id "+printable(id)+`; "slim-cp status" shows their addresses`)
 	}
-	list, connected, stateOf := t.nodeListing(), 0, t.nodeStates(command, trailer)
-	mtls, held := marksIn(trailer, "slimcp-mtls-bin"), marksIn(trailer, "slimcp-held-bin")
+	list, connected, stateOf := t.nodeListing(), 0, t.nodeStateFormatter(command, trailer)
+	mtls, hasSidecar := trailerBitmap(trailer, "slimcp-mtls-bin"), trailerBitmap(trailer, "slimcp-held-bin")
 	for i, node := range nodes {
 		if !t.inGroup(node.GetId()) {
 			continue
@@ -72,31 +73,31 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		endpoint, public, tls, auth := absent, absent, absent, absent
 		if details := node.GetConnections(); len(details) > 0 {
 			first := details[0]
-			if at := slices.IndexFunc(details, func(d *controllerpb.ConnectionDetails) bool { return d.GetExternalEndpoint() != "" }); at >= 0 && t.vocabulary.ownTables {
+			if at := slices.IndexFunc(details, func(d *controllerpb.ConnectionDetails) bool { return d.GetExternalEndpoint() != "" }); at >= 0 && t.vocabulary.isSlimCP {
 				first = details[at]
 			}
-			endpoint, public = first.GetEndpoint(), optional(first.ExternalEndpoint)
+			endpoint, public = first.GetEndpoint(), optionalText(first.ExternalEndpoint)
 			tls, auth = strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod())
-			if mtls.Bit(i) == 1 && t.vocabulary.ownTables {
-				auth = withMTLS(first)
+			if mtls.Bit(i) == 1 && t.vocabulary.isSlimCP {
+				auth = mtlsAuthText(first)
 			}
 		}
 		cells := []string{node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
-		if t.vocabulary.ownTables {
-			cells = append(cells, t.orAbsent(diagnose.SidecarVersion(held.Bit(i) == 1, fetched.sidecars[node.GetId()])))
+		if t.vocabulary.isSlimCP {
+			cells = append(cells, t.orAbsent(diagnose.SidecarVersion(hasSidecar.Bit(i) == 1, fetched.sidecars[node.GetId()])))
 		}
 		list.add(node, cells...)
 	}
-	list.heading = counted(len(list.items), "node") + " registered"
-	if t.vocabulary.ownTables && connected < len(list.items) {
+	list.heading = countText(len(list.items), "node") + " registered"
+	if t.vocabulary.isSlimCP && connected < len(list.items) {
 		list.heading += fmt.Sprintf(", %d connected", connected)
 	}
 	return t.print(command, list)
 }
 
-// withMTLS is the column AUTH of a node whose links have mTLS by its sidecar. If no other group dials the
-// listener, mTLS does not protect that.
-func withMTLS(listener *controllerpb.ConnectionDetails) string {
+// mtlsAuthText returns the AUTH cell of a node whose sidecar secures its links with mTLS. If no other
+// group dials the listener, mTLS protects only the links that the node dials.
+func mtlsAuthText(listener *controllerpb.ConnectionDetails) string {
 	text := "MTLS"
 	if listener.GetExternalEndpoint() == "" {
 		text += " (dials only)"
@@ -107,17 +108,17 @@ func withMTLS(listener *controllerpb.ConnectionDetails) string {
 	return text
 }
 
-// marksIn returns a number of the trailer, whose bit N says something of the Nth node.
-func marksIn(trailer metadata.MD, key string) *big.Int {
+// trailerBitmap returns the bitmap under a key of the trailer. Bit N applies to the Nth node of the list.
+func trailerBitmap(trailer metadata.MD, key string) *big.Int {
 	return new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), "")))
 }
 
-// nodeStates returns what names the state of the Nth node of a list. slim-cp has the words of its
-// events and its console. Upstream's entries only say that a node is not connected, so the trailer
-// has numbers whose bit N says more.
-func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
-	bits := func(key string) *big.Int { return marksIn(trailer, key) }
-	departed, drained, held := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
+// nodeStateFormatter returns a function that formats the state of the Nth node of a list. slim-cp uses the same
+// states as its events and its console. Upstream's entries only show whether a node is connected, so
+// the details come from bitmaps in the trailer.
+func (t *commandTree) nodeStateFormatter(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
+	bits := func(key string) *big.Int { return trailerBitmap(trailer, key) }
+	departed, drained, hasSidecar := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
 	silent, asked := bits("slimcp-silent-bin"), 0
 	return func(n int, node *controlplanepb.NodeEntry) string {
 		upstream, state := "Unknown", "UNKNOWN"
@@ -127,16 +128,16 @@ func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int,
 		case controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED:
 			upstream, state = "NotConnected", "DISCONNECTED"
 		}
-		if !t.vocabulary.ownTables {
+		if !t.vocabulary.isSlimCP {
 			return upstream
 		}
-		var marks []string
+		var qualifiers []string
 		switch connected := state == "CONNECTED"; {
-		case held.Bit(n) == 1 && connected:
-			marks = []string{"sidecar"}
-		case held.Bit(n) == 1:
+		case hasSidecar.Bit(n) == 1 && connected:
+			qualifiers = []string{"sidecar"}
+		case hasSidecar.Bit(n) == 1:
 			asked++
-			marks = []string{t.cutOffText(command, node.GetId(), asked <= briefItems)}
+			qualifiers = []string{t.cutOffText(command, node.GetId(), asked <= briefItems)}
 		case departed.Bit(n) == 1 && !connected:
 			state = "DEPARTED"
 		}
@@ -144,18 +145,19 @@ func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int,
 			state = "SILENT"
 		}
 		if drained.Bit(n) == 1 {
-			marks = append(marks, "drained")
+			qualifiers = append(qualifiers, "drained")
 		}
-		if marks == nil {
+		if qualifiers == nil {
 			return state
 		}
-		return state + " (" + strings.Join(marks, ", ") + ")"
+		return state + " (" + strings.Join(qualifiers, ", ") + ")"
 	}
 }
 
-// cutOffText marks a node whose sidecar keeps its links. The list does not say since when, so the
-// first few of those are asked for.
-func (t *tree) cutOffText(command *cobra.Command, id string, ask bool) string {
+// cutOffText returns the qualifier "cut off" for a disconnected node whose sidecar keeps its links. If
+// ask is true, it also shows since when. That costs an extra call, so the caller sets ask only for the
+// first few such nodes.
+func (t *commandTree) cutOffText(command *cobra.Command, id string, ask bool) string {
 	if ask {
 		if info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.GetNode); err == nil {
 			return "cut off since " + nanosText(info.GetSinceUnixNanos())

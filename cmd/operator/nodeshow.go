@@ -15,13 +15,13 @@ import (
 // briefItems is how many links and names of a node are shown without --verbose.
 const briefItems = 20
 
-// nodeVerb makes a command that takes the id of a node.
-func (t *tree) nodeVerb(verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
+// nodeIDCommand makes a command that takes the id of a node.
+func (t *commandTree) nodeIDCommand(verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
 	return verbCommand(verb+" ID", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, t.nodeNames)
 }
 
-func (t *tree) showNodeCommand() *cobra.Command {
-	command := t.nodeVerb("show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
+func (t *commandTree) showNodeCommand() *cobra.Command {
+	command := t.nodeIDCommand("show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
 		info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.GetNode)
 		if err != nil {
 			return err
@@ -33,7 +33,7 @@ func (t *tree) showNodeCommand() *cobra.Command {
 	return command
 }
 
-func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
+func (t *commandTree) nodeText(info *slimcppb.NodeInfo) string {
 	var facts []string
 	fact := func(label, value string) {
 		if value != "" {
@@ -60,7 +60,7 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 		fact("First seen", agoText(first))
 	}
 	if drain := info.GetDrain(); drain != nil {
-		progress := fmt.Sprintf("%s to move, %d must stay", counted(int(drain.GetMoving()), "link"), drain.GetStaying())
+		progress := fmt.Sprintf("%s to move, %d must stay", countText(int(drain.GetMoving()), "link"), drain.GetStaying())
 		if drain.GetBypassed() {
 			progress = "it keeps its links, and routes lead around it"
 		}
@@ -73,18 +73,20 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	}
 	refusals := ""
 	if info.GetRefusalCount() > 0 {
-		refusals = t.section("Refusals", info.GetRefusals(), info.GetRefusalCount())
+		refusals = t.formatSection("Refusals", info.GetRefusals(), info.GetRefusalCount())
 	}
 	return indented("Node "+info.GetNodeId(), facts) + findings +
-		t.section("Endpoints", mapped(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
-		t.section("Links", mapped(info.GetLinks(), t.nodeLinkText), info.GetLinkCount()) +
-		t.section("Names", info.GetNames(), info.GetNameCount()) + refusals +
-		t.section("Last events", mapped(info.GetEvents(), t.eventText), uint64(len(info.GetEvents())))
+		t.formatSection("Endpoints", mapSlice(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
+		t.formatSection("Links", mapSlice(info.GetLinks(), t.nodeLinkText), info.GetLinkCount()) +
+		t.formatSection("Names", info.GetNames(), info.GetNameCount()) + refusals +
+		t.formatSection("Last events", mapSlice(info.GetEvents(), t.eventText), uint64(len(info.GetEvents())))
 }
 
-// section lists some of a number of things under a heading.
-func (t *tree) section(heading string, lines []string, total uint64) string {
-	if !t.showsAll() {
+// formatSection formats one section of "node show": a heading with the total number of items, and their
+// lines. Without verbose output it shows at most briefItems lines. Omitted items are summarised as "and
+// N more".
+func (t *commandTree) formatSection(heading string, lines []string, total uint64) string {
+	if !t.isVerbose() {
 		lines = lines[:min(len(lines), briefItems)]
 	}
 	if shown := uint64(len(lines)); total > shown {
@@ -109,13 +111,13 @@ func endpointText(detail *slimcppb.ConnectionDetail) string {
 	return strings.Join(words, ", ")
 }
 
-func (t *tree) nodeLinkText(link *slimcppb.NodeLink) string {
+func (t *commandTree) nodeLinkText(link *slimcppb.NodeLink) string {
 	peer := cmp.Or(link.GetPeerNodeId(), "group "+link.GetPeerGroup())
-	way := "from " + peer
+	direction := "from " + peer
 	if link.GetOutgoing() {
-		way = "to " + peer + " at " + link.GetEndpoint()
+		direction = "to " + peer + " at " + link.GetEndpoint()
 	}
-	text := t.onlyWide("%s ", link.GetLinkId()) + link.GetStatus() + " " + way
+	text := t.onlyWide("%s ", link.GetLinkId()) + link.GetStatus() + " " + direction
 	if detail := link.GetDetail(); detail != "" {
 		text += ": " + detail
 	}
@@ -125,7 +127,7 @@ func (t *tree) nodeLinkText(link *slimcppb.NodeLink) string {
 	return text
 }
 
-// agoText is a time with its age.
+// agoText formats a Unix time in nanoseconds, followed by its age.
 func agoText(nanos int64) string {
 	if nanos == 0 {
 		return "an unknown time"

@@ -13,22 +13,23 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// nodeList is what one replica says of all nodes.
+// nodeList has all nodes and their sidecars, as one replica reports them.
 type nodeList struct {
 	nodes    []*controlplanepb.NodeEntry
 	trailer  metadata.MD
 	sidecars map[string]*slimcppb.SidecarReport // by the node's id
 }
 
-// fetchNodeList asks for the sidecars only if their column is needed. A replica of 0.4.0 knows none.
-func (t *tree) fetchNodeList(command *cobra.Command) (list nodeList, err error) {
+// fetchNodeList fetches the nodes, and their sidecars only if that column is needed. A replica of 0.4.0
+// reports no sidecars.
+func (t *commandTree) fetchNodeList(command *cobra.Command) (list nodeList, err error) {
 	err = t.connect(command, 0, "list nodes", func(ctx context.Context, c client) (err error) {
 		list = nodeList{sidecars: map[string]*slimcppb.SidecarReport{}}
-		list.nodes, err = collect(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&list.trailer)))
-		if err != nil || !t.vocabulary.ownTables || t.format != formatWide && t.sort == "" {
+		list.nodes, err = receiveAll(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&list.trailer)))
+		if err != nil || !t.vocabulary.isSlimCP || t.format != formatWide && t.sortBy == "" {
 			return err
 		}
-		entries, err := collect(c.ListSidecars(ctx, &slimcppb.ListSidecarsRequest{}))
+		entries, err := receiveAll(c.ListSidecars(ctx, &slimcppb.ListSidecarsRequest{}))
 		if status.Code(err) == codes.Unimplemented {
 			return nil
 		}

@@ -13,23 +13,22 @@ import (
 	"google.golang.org/grpc"
 )
 
-// DefaultServer is the northbound address that is asked when none is given.
+// DefaultServer is the northbound address that commands use when no server is given.
 const DefaultServer = "127.0.0.1:50051"
 
-// Options says for which program the tree is built.
+// Options configures the command tree for one program.
 type Options struct {
 	Dialect Dialect
 
-	// Server is the endpoint asked when neither flag, environment nor file names
-	// one. Empty means DefaultServer.
+	// Server is the endpoint to use when no flag, environment variable or file names one. Empty means
+	// DefaultServer.
 	Server string
 
-	// Offline are further commands about the cluster, which ask no control plane.
+	// Offline are further subcommands of "cluster", which contact no control plane.
 	Offline []*cobra.Command
 
-	// ConnectionFlags receives the flags that say which control plane to ask and
-	// how (--server, --timeout, --tls.*, …). Nil means that each command carries
-	// them as persistent flags of its own.
+	// ConnectionFlags receives the flags that select the control plane and how to reach it (--server,
+	// --timeout, --tls.*, …). Nil means that each command has them as its own persistent flags.
 	ConnectionFlags *pflag.FlagSet
 }
 
@@ -37,7 +36,7 @@ type Options struct {
 // program's root or below a command like "controller".
 func NewCommands(options Options) []*cobra.Command {
 	options.Server = cmp.Or(options.Server, DefaultServer)
-	t := &tree{
+	t := &commandTree{
 		vocabulary:    options.Dialect.vocabulary(),
 		defaultServer: options.Server,
 		format:        formatTable,
@@ -52,7 +51,7 @@ func NewCommands(options Options) []*cobra.Command {
 		t.linkCommand(),
 		t.segmentCommand(),
 	}
-	commands = append(commands, t.membershipCommands()...)
+	commands = append(commands, t.groupCommands()...)
 	if options.Dialect == SlimCP {
 		commands = append(commands, t.invitationCommand(), t.evictionCommand(), t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
 			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
@@ -62,25 +61,26 @@ func NewCommands(options Options) []*cobra.Command {
 	for _, command := range commands {
 		if options.ConnectionFlags == nil {
 			t.connection.define(command.PersistentFlags(), t.vocabulary, options.Server)
-			completeFlag(command, contextFlag, offer(contextNames))
+			completeFlag(command, contextFlag, completeWith(contextNames))
 			hideUnusedConnectionFlags(command)
 		}
 	}
-	if options.Dialect == SlimCP { // these ask no control plane
+	if options.Dialect == SlimCP { // These commands contact no control plane, so they get no connection flags.
 		commands = append(commands, t.contextCommand(), t.replicaConfigCommand(), troubleshootCommand())
 	}
 	for _, command := range commands {
 		t.format.define(command, t.vocabulary.outputShorthand)
 		addExamples(command, options.Dialect.examples())
-		t.neverBlock(command, options.Offline)
+		t.makeInterruptible(command, options.Offline)
 	}
 	return commands
 }
 
-// addListFlags adds --watch to every list of a control plane, and --stale to every list of its state.
-func (t *tree) addListFlags(nouns []*cobra.Command) {
+// addListFlags adds --watch to each noun's "list" command. It also adds --stale, except to "connection
+// list", which queries a node and not the replicated state.
+func (t *commandTree) addListFlags(nouns []*cobra.Command) {
 	for _, noun := range nouns {
-		for _, list := range keep(noun.Commands(), func(command *cobra.Command) bool { return command.Name() == "list" }) {
+		for _, list := range filterSlice(noun.Commands(), func(command *cobra.Command) bool { return command.Name() == "list" }) {
 			if t.addWatchFlag(list); noun.Name() != "connection" {
 				t.addStaleFlag(list)
 			}
@@ -88,37 +88,38 @@ func (t *tree) addListFlags(nouns []*cobra.Command) {
 	}
 }
 
-// tree holds what the commands of one program share.
-type tree struct {
-	vocabulary    vocabulary
-	defaultServer string
-	connection    connectionFlags
-	dev           devFallback
-	format        format
-	stale         bool
-	watch         bool
-	verbose       bool
-	warned        bool // about the client's files
-	group, sort   string
+// commandTree has the dialect and the flag values that all commands of one program share.
+type commandTree struct {
+	vocabulary          vocabulary
+	defaultServer       string
+	connection          connectionFlags
+	dev                 devFallback
+	format              format
+	allowStale          bool
+	watch               bool
+	verbose             bool
+	warnedOfFiles       bool // true once the warnings about the client's files are printed
+	groupFilter, sortBy string
 }
 
-// connect connects to the control plane, runs call against it and closes the connection. Of
-// several control planes one after the other is asked while they are not available.
+// connect connects to the control plane, runs call against it and closes the connection. With several
+// servers, it tries one after the other until one is available.
 //
-// It blocks no longer than the timeout, which covers connecting and the whole answer. A call
-// that takes long gives a limit, which holds where no timeout is given. action says in an
-// error what was attempted.
-func (t *tree) connect(command *cobra.Command, limit time.Duration, action string, call func(context.Context, client) error, options ...grpc.DialOption) error {
-	return t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) error { return servers.call(ctx, call) }, options...)
+// It blocks no longer than the timeout, which covers connecting and the whole answer. A slow call
+// passes a nonzero limit, which applies unless the user gave a timeout. action describes the attempt in
+// errors.
+func (t *commandTree) connect(command *cobra.Command, limit time.Duration, action string, call func(context.Context, client) error, options ...grpc.DialOption) error {
+	return t.connectServers(command, limit, action, func(ctx context.Context, servers *serverPool) error { return servers.call(ctx, call) }, options...)
 }
 
-// connectServers is connect for what may call more than once.
-func (t *tree) connectServers(command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *servers) error, options ...grpc.DialOption) error {
+// connectServers is like connect, but hands the whole serverPool to the function ask, which may make
+// several calls.
+func (t *commandTree) connectServers(command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *serverPool) error, options ...grpc.DialOption) error {
 	endpoints, err := t.endpoints(command)
 	if err != nil {
 		return err
 	}
-	if err := checkOne(command, endpoints); err != nil {
+	if err := checkSingleServer(command, endpoints); err != nil {
 		return err
 	}
 	if limit == 0 || endpoints[0].timeoutGiven {
@@ -126,22 +127,22 @@ func (t *tree) connectServers(command *cobra.Command, limit time.Duration, actio
 	}
 	ctx, cancel := context.WithTimeout(command.Context(), limit)
 	defer cancel()
-	var fresh freshness
-	if t.stale {
-		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(observer(fresh.note)))
+	var fresh staleReadInfo
+	if t.allowStale {
+		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(statsObserver(fresh.record)))
 	}
-	servers := newServers(endpoints, limit, options...)
+	servers := newServerPool(endpoints, limit, options...)
 	defer servers.close()
-	if err := unlessBlocked(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
+	if err := runOrAbandon(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
 		return fmt.Errorf("%s: %w", action, err)
 	} else if err != nil {
 		return t.newCallError(action, servers, err)
 	}
-	fresh.say(command.ErrOrStderr())
+	fresh.printAge(command.ErrOrStderr())
 	return nil
 }
 
-// nounCommand makes the command of one noun, which only holds others.
+// nounCommand adds subcommands to the command of a noun, such as "node", which only groups them.
 func nounCommand(command *cobra.Command, children ...*cobra.Command) *cobra.Command {
 	command.AddCommand(children...)
 	return command
@@ -154,22 +155,22 @@ func listCommand(short string, run func(*cobra.Command) error) *cobra.Command {
 	return command
 }
 
-// verbCommand makes a command that takes the arguments which its usage names. Each of them may
-// have a completion.
-func verbCommand(use, short string, run func(*cobra.Command, []string) error, complete ...candidates) *cobra.Command {
+// verbCommand builds a command that takes the arguments named in use. complete optionally has the shell
+// completion of each argument.
+func verbCommand(use, short string, run func(*cobra.Command, []string) error, complete ...candidateFunc) *cobra.Command {
 	_, arguments, _ := strings.Cut(use, " ")
 	command := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
 	if arguments != "" {
-		command.Args = exactly(arguments)
+		command.Args = namedArgs(arguments)
 	}
 	if complete != nil {
-		command.ValidArgsFunction = positions(complete...)
+		command.ValidArgsFunction = completeArgs(complete...)
 	}
 	return command
 }
 
 // removeCommand makes the "remove" command of a noun.
-func removeCommand(arguments, short string, run func(*cobra.Command, []string) error, complete ...candidates) *cobra.Command {
+func removeCommand(arguments, short string, run func(*cobra.Command, []string) error, complete ...candidateFunc) *cobra.Command {
 	command := verbCommand("remove "+arguments, short, run, complete...)
 	command.Aliases = []string{"rm"}
 	return command
@@ -181,28 +182,28 @@ type filterFlags struct {
 	all            bool
 }
 
-func (f *filterFlags) define(command *cobra.Command, t *tree) {
+func (f *filterFlags) define(command *cobra.Command, t *commandTree) {
 	flags, v := command.Flags(), t.vocabulary
 	flags.StringVarP(&f.origin, v.originFlag, v.originShorthand, "", "only those whose source is this node")
 	flags.StringVarP(&f.target, v.targetFlag, "t", "", "only those whose destination is this node")
 	flags.BoolVarP(&f.all, "all", "a", false, "show every status, not only applied")
-	completeFlag(command, v.originFlag, offer(t.nodeNames))
-	completeFlag(command, v.targetFlag, offer(t.nodeNames))
+	completeFlag(command, v.originFlag, completeWith(t.nodeNames))
+	completeFlag(command, v.targetFlag, completeWith(t.nodeNames))
 }
 
-// statuses says in a heading which entries are shown.
-func (f *filterFlags) statuses() string {
+// statusesText returns "all statuses" with --all, and otherwise "applied only", for the heading of a list.
+func (f *filterFlags) statusesText() string {
 	if f.all {
 		return "all statuses"
 	}
 	return "applied only"
 }
 
-// counted returns a heading like "3 node(s)".
-func counted(n int, noun string) string { return fmt.Sprintf("%d %s(s)", n, noun) }
+// countText returns a heading like "3 node(s)".
+func countText(n int, noun string) string { return fmt.Sprintf("%d %s(s)", n, noun) }
 
-// ifAny returns a part of a heading that has a number, and nothing if that is 0.
-func ifAny[Number int | uint64](part string, n Number) string {
+// formatNonZero formats n with the format string part, or returns "" if n is 0.
+func formatNonZero[Number int | uint64](part string, n Number) string {
 	if n == 0 {
 		return ""
 	}

@@ -144,7 +144,7 @@ func TestListsAreSummarised(t *testing.T) {
 }
 
 func widestLine(text string) int {
-	return slices.Max(mapped(strings.Split(text, "\n"), utf8.RuneCountInString))
+	return slices.Max(mapSlice(strings.Split(text, "\n"), utf8.RuneCountInString))
 }
 
 func TestLongValuesAreShortened(t *testing.T) {

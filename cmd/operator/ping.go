@@ -12,10 +12,11 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// pingTimeout covers the wait for routes, and a hundred messages that are all lost.
+// pingTimeout is the default timeout of "ping". It covers the wait for routes, and a hundred messages
+// that are all lost.
 const pingTimeout = 30 * time.Second
 
-func (t *tree) pingCommand() *cobra.Command {
+func (t *commandTree) pingCommand() *cobra.Command {
 	var names []string
 	request := &slimcppb.PingRequest{}
 	command := &cobra.Command{
@@ -24,7 +25,7 @@ func (t *tree) pingCommand() *cobra.Command {
 		Long: "Send real messages between two groups or nodes. At each end a sidecar acts as an application of its node for a moment. " +
 			"The messages obey segments and rules for names.\n\n" +
 			"Exit codes: 0 all were answered, 1 no answer or a node cannot take part, 2 usage, 4 a message was lost.",
-		Args: exactly("FROM TO"), ValidArgsFunction: positions(t.groupNames, t.groupNames),
+		Args: namedArgs("FROM TO"), ValidArgsFunction: completeArgs(t.groupNames, t.groupNames),
 		RunE: func(command *cobra.Command, args []string) error {
 			if request.From, request.To = args[0], args[1]; len(names) > 2 || request.Count == 0 {
 				return usageErrorf("accepted are one or two of --name, and a --count from 1 to 100")
@@ -42,7 +43,7 @@ func (t *tree) pingCommand() *cobra.Command {
 	return command
 }
 
-func (t *tree) ping(command *cobra.Command, request *slimcppb.PingRequest) error {
+func (t *commandTree) ping(command *cobra.Command, request *slimcppb.PingRequest) error {
 	var answer *slimcppb.PingResponse
 	err := t.connect(command, pingTimeout, "ping", func(ctx context.Context, c client) (err error) {
 		answer, err = c.Ping(ctx, request)
@@ -59,7 +60,7 @@ func (t *tree) ping(command *cobra.Command, request *slimcppb.PingRequest) error
 		ms := func(at int) float64 { return float64(trips[at]) / 1000 }
 		lines = append(lines, fmt.Sprintf("round trips: min %.1f ms, median %.1f ms, max %.1f ms", ms(0), ms(n/2), ms(n-1)))
 	}
-	verdicts := keep(answer.GetLines(), func(line string) bool { return !strings.HasPrefix(line, " ") })
+	verdicts := filterSlice(answer.GetLines(), func(line string) bool { return !strings.HasPrefix(line, " ") })
 	lines = append(lines, t.traceLines(answer.GetFindings(), verdicts, answer.GetLines())...)
 	if err := t.printVerdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
 		return err

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// absent stands in a table for a value that is not there.
+// absent is the table cell for a missing value.
 const absent = "-"
 
 // outputFlag chooses the format.
@@ -40,8 +40,8 @@ func formats() []string { return []string{"table", "wide", "json", "yaml", "name
 func (f *format) String() string { return string(*f) }
 func (f *format) Type() string   { return "format" }
 
-// Set accepts the known formats only, so that a wrong one fails before anything
-// is asked.
+// Set implements pflag.Value. It accepts only the known formats, so that a wrong format fails before
+// any call is made.
 func (f *format) Set(value string) error {
 	if !slices.Contains(formats(), value) {
 		return errors.New("accepted are table, wide, json, yaml, name and protojson")
@@ -50,8 +50,8 @@ func (f *format) Set(value string) error {
 	return nil
 }
 
-// forPeople reports whether the output is tables and sentences.
-func (f *format) forPeople() bool { return *f == formatTable || *f == formatWide }
+// isHumanReadable reports whether the output is tables and sentences.
+func (f *format) isHumanReadable() bool { return *f == formatTable || *f == formatWide }
 
 // define gives a command and those below it the flag --output.
 func (f *format) define(command *cobra.Command, shorthand string) {
@@ -59,7 +59,7 @@ func (f *format) define(command *cobra.Command, shorthand string) {
 	completeFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 }
 
-// formatOf returns the format that a command was asked for.
+// formatOf returns the value of a command's --output flag, or formatTable if it has no such flag.
 func formatOf(command *cobra.Command) format {
 	if flag := command.Flag(outputFlag); flag != nil {
 		return format(flag.Value.String())
@@ -70,15 +70,15 @@ func formatOf(command *cobra.Command) format {
 // AddOutputFlag gives --output to a command of another package that uses Print.
 func AddOutputFlag(command *cobra.Command) { new(formatTable).define(command, "o") }
 
-// Print writes an answer in the format that --output asks for: as text, as a document of
-// maps, lists and scalars, or as the names of what it is about.
+// Print writes a result in the format of --output: as text, as a document of maps, lists and scalars,
+// or as one name per line.
 func Print(command *cobra.Command, text string, document any, names ...string) error {
-	return write(command, printableLines(text), document, names)
+	return writeOutput(command, printableLines(text), document, names)
 }
 
-// write is Print for a text that is printable already, and may have colours. It writes
-// once: a reader never sees half of an answer that failed.
-func write(command *cobra.Command, text string, document any, names []string) error {
+// writeOutput writes a result in the format of --output. The text must already be escaped, and may have
+// colours. It makes a single write, so that a reader never sees half of a result that failed.
+func writeOutput(command *cobra.Command, text string, document any, names []string) error {
 	var output bytes.Buffer
 	switch chosen := formatOf(command); chosen {
 	case formatJSON, formatYAML, formatProtoJSON:
@@ -102,33 +102,35 @@ func write(command *cobra.Command, text string, document any, names []string) er
 	return nil
 }
 
-// report makes the lines of an answer printable, and in slim-cp's default format brief. Only
-// for a terminal does it wrap them: in a pipe, grep must find a finding and its reason on one line.
-func (t *tree) report(out io.Writer, text string) string {
+// displayText makes a text printable, and abbreviates it in slim-cp's default format. It wraps lines
+// only for a terminal: in a pipe, grep must find a finding and its reason on one line.
+func (t *commandTree) displayText(out io.Writer, text string) string {
 	switch text = printableLines(text); {
-	case !t.vocabulary.ownTables || t.format != formatTable:
+	case !t.vocabulary.isSlimCP || t.format != formatTable:
 		return text
 	case terminalOf(out) != nil:
-		return fitted(text)
+		return fitLines(text)
 	}
-	return strings.Join(mapped(strings.Split(text, "\n"), brief), "\n")
+	return strings.Join(mapSlice(strings.Split(text, "\n"), abbreviate), "\n")
 }
 
-// printMessage is Print for an answer of the control plane.
-func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
-	return write(command, t.report(command.OutOrStdout(), text), t.format.document(message), names)
+// printMessage writes a protobuf response of the control plane in the format of --output: as the given
+// text, as a document, or as names.
+func (t *commandTree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
+	return writeOutput(command, t.displayText(command.OutOrStdout(), text), t.format.document(message), names)
 }
 
-// printVerdict is printMessage for a heading that says whether all is well, and lines below it.
-func (t *tree) printVerdict(command *cobra.Command, good bool, heading string, lines []string, message proto.Message, names ...string) error {
-	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.report(command.OutOrStdout(), printable(heading)))
-	return write(command, heading+t.report(command.OutOrStdout(), indented("", lines)), t.format.document(message), names)
+// printVerdict prints a response. Its text form is a heading, green if good is true and otherwise red,
+// followed by indented lines.
+func (t *commandTree) printVerdict(command *cobra.Command, good bool, heading string, lines []string, message proto.Message, names ...string) error {
+	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.displayText(command.OutOrStdout(), printable(heading)))
+	return writeOutput(command, heading+t.displayText(command.OutOrStdout(), indented("", lines)), t.format.document(message), names)
 }
 
-// printable escapes what cannot be seen, or changes how the rest is seen: control
-// characters, directions of writing, characters without a width, spaces that look like
-// another one. Names come from applications and nodes, and none must be able to rewrite
-// an operator's screen or to look like another one.
+// printable escapes characters that are invisible or change how other text is shown: control
+// characters, bidirectional controls, zero-width characters and look-alike spaces. Names come from
+// applications and nodes, and no name must be able to rewrite an operator's screen or to look like
+// another name.
 func printable(text string) string {
 	if utf8.ValidString(text) && !strings.ContainsFunc(text, isHidden) {
 		return text
@@ -148,12 +150,12 @@ func isHidden(r rune) bool {
 	return !unicode.IsPrint(r) || unicode.In(r, unicode.Other_Default_Ignorable_Code_Point, unicode.Variation_Selector)
 }
 
-// printableLines is printable for a text of several lines.
+// printableLines applies printable to each line of a text, and keeps the line breaks.
 func printableLines(text string) string {
-	return strings.Join(mapped(strings.Split(text, "\n"), printable), "\n")
+	return strings.Join(mapSlice(strings.Split(text, "\n"), printable), "\n")
 }
 
-func mapped[From, To any](items []From, convert func(From) To) []To {
+func mapSlice[From, To any](items []From, convert func(From) To) []To {
 	converted := make([]To, len(items))
 	for i, item := range items {
 		converted[i] = convert(item)
@@ -161,22 +163,23 @@ func mapped[From, To any](items []From, convert func(From) To) []To {
 	return converted
 }
 
-func keep[T any](entries []T, wanted func(T) bool) []T {
+func filterSlice[T any](entries []T, wanted func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(entries), func(entry T) bool { return !wanted(entry) })
 }
 
-// optional returns the value of an optional field; present but empty stays
-// empty.
-func optional(value *string) string {
+// optionalText returns the value of an optional field, or the placeholder "-" if it is nil. An empty
+// value stays empty.
+func optionalText(value *string) string {
 	if value == nil {
 		return absent
 	}
 	return *value
 }
 
-// orAbsent marks what is empty, where upstream's tables leave a gap.
-func (t *tree) orAbsent(value string) string {
-	if !t.vocabulary.ownTables {
+// orAbsent replaces an empty cell by the placeholder "-" in slim-cp. slimctl leaves the cell empty, as
+// upstream's tables do.
+func (t *commandTree) orAbsent(value string) string {
+	if !t.vocabulary.isSlimCP {
 		return value
 	}
 	return orAbsent(value)

@@ -15,14 +15,14 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// joinTimeout bounds a redemption where no limit is given.
-const joinTimeout = 30 * time.Second
+// redeemTimeout is the default timeout for redeeming an invitation.
+const redeemTimeout = 30 * time.Second
 
-// redeem also reports whether the cluster has refused the invitation for certain.
-func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (refused bool, err error) {
+// redeem redeems the invitation at the cluster. refused is true if the cluster has definitely refused it.
+func (j *groupJoin) redeem(ctx context.Context, line *slimcppb.InvitationLine) (refused bool, err error) {
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, joinTimeout)
+		ctx, cancel = context.WithTimeout(ctx, redeemTimeout)
 		defer cancel()
 	}
 	deadline, _ := ctx.Deadline()
@@ -31,9 +31,9 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	if _, asked := status.FromError(err); !asked {
 		return false, err
 	}
-	j.redeemed, j.route = last.Answer, last.Route
-	// The hints of a callError are about flags that this command does not use.
-	failed := "redeem the invitation at " + last.Address + ": " + (&callError{limit: limit, cause: err}).reason()
+	j.response, j.dialRoute = last.Answer, last.Route
+	// Use only the reason of a callError: its hints are about flags that this command does not use.
+	failed := "redeem the invitation at " + last.Address + ": " + (&callError{timeout: limit, cause: err}).reason()
 	switch status.Code(err) {
 	case codes.OK:
 		return false, nil
@@ -44,7 +44,7 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
 		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
 	}
-	if strings.Contains(failed, "unknown authority") { // Another try would fail in the same way.
+	if strings.Contains(failed, "unknown authority") { // An untrusted certificate would fail again, so do not suggest a retry.
 		return false, errors.New(failed + ": " + untrustedAdvice(line))
 	}
 	if j.Kubernetes && j.Via == "" {
@@ -53,7 +53,7 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	return false, errors.New(failed + " (the same command can be run again)")
 }
 
-// untrustedAdvice says what to do about a certificate that no trusted CA has signed.
+// untrustedAdvice returns the advice for a server certificate that no trusted CA has signed.
 func untrustedAdvice(line *slimcppb.InvitationLine) string {
 	if len(line.GetAuthorities()) == 0 {
 		return `the invitation has no CA, and this system does not trust the cluster's: ask for a new invitation, from "group invite" with --ca-file`
@@ -61,9 +61,10 @@ func untrustedAdvice(line *slimcppb.InvitationLine) string {
 	return "the CA in the invitation has not signed that certificate: ask for a new invitation with the right --ca-file, or check for a proxy that inspects TLS"
 }
 
-// sayRoute names a proxy that the redemption has needed, since a service does not get the shell's variables.
-func (j *joining) sayRoute(command *cobra.Command) {
-	if j.route != "" && j.route != dial.Directly {
-		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", printable(j.route))
+// printProxyNote prints a note if the cluster was reached through a proxy, since the site's service
+// does not inherit the shell's proxy variables.
+func (j *groupJoin) printProxyNote(command *cobra.Command) {
+	if j.dialRoute != "" && j.dialRoute != dial.Directly {
+		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", printable(j.dialRoute))
 	}
 }

@@ -12,9 +12,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// previewRestore compares a file with the cluster's status. The file is not sent: an older
-// replica would ignore the wish for a dry run, and restore it.
-func (t *tree) previewRestore(command *cobra.Command, path string, file savedFile, force bool) error {
+// previewRestore implements "snapshot restore --dry-run" by comparing the file with the cluster's
+// status. The file is not sent, since an older replica would ignore a dry-run option and restore it.
+func (t *commandTree) previewRestore(command *cobra.Command, path string, file checkedSnapshot, force bool) error {
 	info := file.info
 	now, err := t.clusterStatus(command, "compare "+path)
 	switch {
@@ -27,7 +27,7 @@ func (t *tree) previewRestore(command *cobra.Command, path string, file savedFil
 	case info.ClusterID != now.GetClusterId() && !force:
 		return fmt.Errorf("%s: %w: it is of %q, this cluster is %q; --force restores it all the same", path, fsm.ErrOtherCluster, info.ClusterID, now.GetClusterId())
 	case info.Distrusted != "" && !force:
-		return fmt.Errorf("%s: %s", path, messageOf(info).GetWarning())
+		return fmt.Errorf("%s: %s", path, snapshotInfoProto(info).GetWarning())
 	case info.Schema > now.GetSchema():
 		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
 	case now.GetLeaderId() == "":
@@ -37,11 +37,12 @@ func (t *tree) previewRestore(command *cobra.Command, path string, file savedFil
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
-	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(messageOf(info), t.accessWarnings(command, file)))
+	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(snapshotInfoProto(info), t.accessWarnings(command, file)))
 }
 
-// checkSecrets returns an error if a restore would refuse a secret of the file.
-func (t *tree) checkSecrets(command *cobra.Command, file savedFile, now *slimcppb.ClusterStatusResponse) error {
+// checkSecrets returns an error if a restore would fail because of a group's secret in the snapshot
+// file: the secret is redacted and the cluster has none, or its encryption key is missing.
+func (t *commandTree) checkSecrets(command *cobra.Command, file checkedSnapshot, now *slimcppb.ClusterStatusResponse) error {
 	snapshot, err := fsm.ReadSnapshot(file.reader())
 	if err != nil {
 		return err
@@ -61,7 +62,7 @@ func (t *tree) checkSecrets(command *cobra.Command, file savedFile, now *slimcpp
 	}
 	maps.DeleteFunc(keyOf, func(group, _ string) bool { return dropped[group] })
 	for _, key := range slices.Compact(slices.Sorted(maps.Values(keyOf))) {
-		warning, err := checkKey(now, key)
+		warning, err := checkEncryptionKey(now, key)
 		if err != nil {
 			return err
 		}
@@ -72,15 +73,15 @@ func (t *tree) checkSecrets(command *cobra.Command, file savedFile, now *slimcpp
 	return nil
 }
 
-// secretGroups returns the groups that have a secret now, and those whose secret a restore leaves out
-// because they were evicted.
-func (t *tree) secretGroups(command *cobra.Command) (present, dropped map[string]bool, err error) {
+// secretGroups returns the groups that currently have a secret, and the evicted groups whose secret a
+// restore would drop.
+func (t *commandTree) secretGroups(command *cobra.Command) (present, dropped map[string]bool, err error) {
 	fleet, err := fetch(t, command, "list secrets", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 	if err != nil {
 		return nil, nil, err
 	}
 	present, dropped = map[string]bool{}, map[string]bool{}
-	for _, group := range append(mapped(fleet.GetConfig().GetSecrets(), (*slimcppb.GroupSecret).GetGroup), fleet.GetCommandSecrets()...) {
+	for _, group := range append(mapSlice(fleet.GetConfig().GetSecrets(), (*slimcppb.GroupSecret).GetGroup), fleet.GetCommandSecrets()...) {
 		present[group] = true
 	}
 	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
@@ -92,9 +93,10 @@ func (t *tree) secretGroups(command *cobra.Command) (present, dropped map[string
 	return present, dropped, err
 }
 
-// checkKey judges a key that a file needs. The leader opens the secrets, and encrypts them anew with a
-// key that all replicas have. So the lack on another replica matters only when that one leads.
-func checkKey(now *slimcppb.ClusterStatusResponse, key string) (warning string, err error) {
+// checkEncryptionKey checks that the replicas have an encryption key that a snapshot needs. The leader
+// decrypts the secrets, and re-encrypts them with a key that all replicas have. So a key that is
+// missing on the leader is an error, and one that is missing on another replica only a warning.
+func checkEncryptionKey(now *slimcppb.ClusterStatusResponse, key string) (warning string, err error) {
 	var lacking []string
 	var leader *slimcppb.EncryptionKeyIDs
 	for _, replica := range now.GetReplicas() {

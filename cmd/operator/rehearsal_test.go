@@ -18,7 +18,7 @@ func TestDryRunGoesByTheKeysOfTheLeader(t *testing.T) {
 		"a follower lacks it":      {keys: [3]*slimcppb.EncryptionKeyIDs{has, lacks, has}, warning: "missing on cp-2"},
 		"an older version answers": {warning: "does not say"},
 	} {
-		warning, err := checkKey(threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
+		warning, err := checkEncryptionKey(threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
 			for i, replica := range answer.GetReplicas() {
 				replica.EncryptionKeys = c.keys[i]
 			}

@@ -12,9 +12,10 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// accessWarnings say how a restore changes who reaches what. The command compares, since a dry run sends no file.
-// If it cannot, that is a warning too, and keeps nobody from restoring.
-func (t *tree) accessWarnings(command *cobra.Command, file savedFile) (warnings []string) {
+// accessWarnings returns warnings about how a restore changes the guard, the rules for names and the
+// segments. The client makes the comparison, since a dry run sends no file. If the comparison fails,
+// that is a warning too, and does not prevent the restore.
+func (t *commandTree) accessWarnings(command *cobra.Command, file checkedSnapshot) (warnings []string) {
 	const remedy = `if you need later ones, apply your fleet's file afterwards with "slim-cp topology apply"`
 	saved := fsm.New()
 	running, err := fetch(t, command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
@@ -36,7 +37,7 @@ func (t *tree) accessWarnings(command *cobra.Command, file savedFile) (warnings 
 	return warnings
 }
 
-// withWarnings adds lines to the warning of a snapshot, so that the JSON has them too.
+// withWarnings appends lines to the Warning field of a snapshot's description, so that JSON output includes them.
 func withWarnings(info *slimcppb.SnapshotInfo, more []string) *slimcppb.SnapshotInfo {
 	if info != nil && len(more) > 0 {
 		info.Warning = new(strings.TrimSpace(info.GetWarning() + "\n" + strings.Join(more, "\n")))

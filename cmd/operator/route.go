@@ -9,13 +9,13 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// everyNode is the source of the rows that show an announced name and no route.
+// everyNode is the SOURCE of a row that shows where a name is announced, and is not a route.
 const everyNode = "*"
 
-// nodeIDFlag names the one node whose own tables are asked for.
+// nodeIDFlag is the flag that selects a node whose own tables are queried.
 const nodeIDFlag = "node-id"
 
-func (t *tree) routeCommand() *cobra.Command {
+func (t *commandTree) routeCommand() *cobra.Command {
 	var (
 		nodeID string
 		filter filterFlags
@@ -32,7 +32,7 @@ func (t *tree) routeCommand() *cobra.Command {
 		return t.listNodeRoutes(command, nodeID)
 	})
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
-	completeFlag(list, nodeIDFlag, offer(t.nodeNames))
+	completeFlag(list, nodeIDFlag, completeWith(t.nodeNames))
 	filter.define(list, t)
 	t.addGroupFlag(list, "only the routes that this `group` holds, and the names that it announces")
 	t.addSortFlag(list, routeListing())
@@ -41,12 +41,12 @@ func (t *tree) routeCommand() *cobra.Command {
 
 func routeListing() listing {
 	return listing{
-		key: "routes", columns: "SOURCE DEST_NODE ROUTE STATUS LINK_ID UPDATED MESSAGE",
-		wide: "LINK_ID UPDATED MESSAGE", upstreamWide: "UPDATED MESSAGE", subject: "ROUTE",
+		documentKey: "routes", columns: "SOURCE DEST_NODE ROUTE STATUS LINK_ID UPDATED MESSAGE",
+		wideColumns: "LINK_ID UPDATED MESSAGE", upstreamWideColumns: "UPDATED MESSAGE", subjectColumn: "ROUTE",
 	}
 }
 
-func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
+func (t *commandTree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	routes, _, err := fetchAll(t, command, "list routes", &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target}, client.ListRoutes)
 	if err == nil && len(routes) == 0 {
 		err = t.checkFilter(command, "list routes", filter)
@@ -54,21 +54,21 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	if err != nil {
 		return err
 	}
-	routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
+	routes = filterSlice(routes, func(route *controlplanepb.RouteEntry) bool {
 		return t.inGroup(route.GetSourceNodeId()) || route.GetSourceNodeId() == everyNode && t.inGroup(route.GetDestNodeId())
 	})
-	routes, hidden := shownOf(routes, filter, func(route *controlplanepb.RouteEntry) string {
-		if t.vocabulary.ownTables && isRefused(route) {
-			return "APPLIED" // It is shown like one: an application waits for it in vain.
+	routes, hidden := filterByStatus(routes, filter, func(route *controlplanepb.RouteEntry) string {
+		if t.vocabulary.isSlimCP && isRefusedAnnouncement(route) {
+			return "APPLIED" // Treat a refused announcement as applied, so that it is listed without --all: an application waits for it in vain.
 		}
 		return statusText(route.GetStatus())
 	})
 	list, deleted := routeListing(), map[[3]string]int{}
 	list.heading, list.footer = t.routesHeading(routes, filter, hidden), t.routesLegend()
 	for _, route := range routes {
-		if route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED && t.tableStyle(command).fitted {
-			row := [3]string{route.GetSourceNodeId(), route.GetDestNodeId(), brief(nameText(route.GetName(), ""))}
-			if deleted[row]++; deleted[row] > 1 { // Each ping leaves such a row, and their ids begin alike.
+		if route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED && t.tableStyle(command).fitToWidth {
+			row := [3]string{route.GetSourceNodeId(), route.GetDestNodeId(), abbreviate(nameText(route.GetName(), ""))}
+			if deleted[row]++; deleted[row] > 1 { // Each ping leaves a deleted route, and such routes look alike once their ids are abbreviated. Show only one.
 				continue
 			}
 		}
@@ -78,22 +78,23 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	return t.print(command, list)
 }
 
-// isRefused reports whether a row is an announcement that a rule for names refuses.
-func isRefused(route *controlplanepb.RouteEntry) bool {
+// isRefusedAnnouncement reports whether a row is an announcement that a rule for names refuses.
+func isRefusedAnnouncement(route *controlplanepb.RouteEntry) bool {
 	return route.GetSourceNodeId() == everyNode && route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
 }
 
-// routesHeading counts routes as status does: a name over a link at a node, however many
-// announce it. Upstream's counts rows, of which each announcer has one.
-func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags, hidden string) string {
-	if !t.vocabulary.ownTables {
-		return fmt.Sprintf("Routes: %d (%s)", len(routes), filter.statuses())
+// routesHeading returns the heading of the list of routes. slim-cp counts routes as "status" does: one
+// for each node, link and name, however many nodes announce the name. slimctl counts rows as upstream
+// does, and each announcer has its own row.
+func (t *commandTree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags, hidden string) string {
+	if !t.vocabulary.isSlimCP {
+		return fmt.Sprintf("Routes: %d (%s)", len(routes), filter.statusesText())
 	}
 	type key struct{ node, link, name string }
 	found, deleted, refused := map[key]bool{}, 0, 0
 	for _, route := range routes {
 		switch {
-		case isRefused(route):
+		case isRefusedAnnouncement(route):
 			refused++
 		case route.GetSourceNodeId() == everyNode:
 		case route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED:
@@ -102,21 +103,22 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 			found[key{route.GetSourceNodeId(), route.GetLinkId(), nameText(route.GetName(), "")}] = true
 		}
 	}
-	heading := fmt.Sprintf("Routes: %d (%s)", len(found), filter.statuses())
+	heading := fmt.Sprintf("Routes: %d (%s)", len(found), filter.statusesText())
 	if !filter.all && (hidden != "" || refused > 0) {
 		heading = fmt.Sprintf("Routes: %d applied", len(found))
 	}
-	heading += ifAny(", and %d refused announcement(s)", refused)
+	heading += formatNonZero(", and %d refused announcement(s)", refused)
 	if hidden != "" {
 		heading += "; --all also shows " + hidden
 	}
-	return heading + ifAny(", deleted: %d", deleted)
+	return heading + formatNonZero(", deleted: %d", deleted)
 }
 
-// routesLegend says how to read a row, and so why there are more rows than routes.
-func (t *tree) routesLegend() []string {
+// routesLegend returns the footer of the list of routes. It explains what a row means, since the list
+// has more rows than its heading counts routes.
+func (t *commandTree) routesLegend() []string {
 	switch {
-	case !t.vocabulary.ownTables:
+	case !t.vocabulary.isSlimCP:
 		return nil
 	case t.format == formatTable:
 		return []string{"A row with SOURCE * is no route: it only says where a name is."}
@@ -129,19 +131,19 @@ func (t *tree) routesLegend() []string {
 
 // listNodeRoutes prints one row per route and connection; the heading counts
 // routes.
-func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
+func (t *commandTree) listNodeRoutes(command *cobra.Command, nodeID string) error {
 	answer, err := fetch(t, command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListNodeRoutes)
 	if err != nil {
 		return err
 	}
 	routes := answer.GetEntries()
-	list := listing{key: "routes", columns: "ROUTE TYPE ENDPOINT LINK_ID", wide: "LINK_ID"}
-	list.heading = "Routes for node: " + nodeID + "\n" + counted(len(routes), "route")
+	list := listing{documentKey: "routes", columns: "ROUTE TYPE ENDPOINT LINK_ID", wideColumns: "LINK_ID"}
+	list.heading = "Routes for node: " + nodeID + "\n" + countText(len(routes), "route")
 	for _, route := range routes {
 		name := nameText(route.GetName(), absent)
 		if added := list.add(route, name, absent, absent, absent); len(route.GetConnections()) > 0 {
-			added.rows = mapped(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
-				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), t.orAbsent(optional(connection.LinkId))}
+			added.rows = mapSlice(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
+				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), t.orAbsent(optionalText(connection.LinkId))}
 			})
 		}
 	}

@@ -8,13 +8,14 @@ import (
 	"github.com/slim-cp/slim-cp/internal/troubleshooting"
 )
 
-// sectionWriter lays out a section of Troubleshooting for a terminal.
+// sectionWriter lays out a section of the troubleshooting guide for a terminal.
 type sectionWriter struct {
-	// references say where the links lead. The text has their numbers, which count from 1.
+	// references are the targets of the section's hyperlinks. The text cites them by number, starting at 1.
 	references []string
 }
 
-// sectionText returns the title, the wrapped text, and a numbered list of what its links lead to.
+// sectionText renders a section of the troubleshooting guide: its title, its wrapped text, and a
+// numbered list of the targets of its hyperlinks.
 func sectionText(section troubleshooting.Section, colours palette) string {
 	var w sectionWriter
 	lines := append([]string{colours.paint(bold, section.Title), ""}, w.blocks(section.Content, "")...)
@@ -36,7 +37,7 @@ func (w *sectionWriter) blocks(elements []troubleshooting.Element, indent string
 		switch element.Tag {
 		case "pre":
 			for line := range strings.SplitSeq(element.Text, "\n") {
-				lines = append(lines, indent+continued+line)
+				lines = append(lines, indent+continuationIndent+line)
 			}
 		case "ul", "ol":
 			lines = append(lines, w.list(element, indent)...)
@@ -64,8 +65,8 @@ func (w *sectionWriter) list(list troubleshooting.Element, indent string) (lines
 	return lines
 }
 
-// table gives each cell a line that begins with the heading of its column. The cells hold whole
-// sentences, so columns would not fit a terminal. The first row has the headings.
+// table formats each cell of a table as a line that begins with its column's heading. The cells contain
+// whole sentences, so columns would not fit a terminal. The first row has the headings.
 func (w *sectionWriter) table(rows []troubleshooting.Element, indent string) (lines []string) {
 	for i, row := range rows[1:] {
 		if i > 0 {
@@ -76,7 +77,7 @@ func (w *sectionWriter) table(rows []troubleshooting.Element, indent string) (li
 			if column > 0 {
 				line = "  " + line
 			}
-			lines = append(lines, wrap(indent+line, lineWidth, indent+continued)...)
+			lines = append(lines, wrap(indent+line, lineWidth, indent+continuationIndent)...)
 		}
 	}
 	return lines
@@ -97,11 +98,11 @@ func (w *sectionWriter) inline(elements []troubleshooting.Element) string {
 	return text.String()
 }
 
-// reference returns the number of a link. Links to the same place share one.
+// reference returns the footnote number of a link. Links with the same target share a number.
 func (w *sectionWriter) reference(link troubleshooting.Element) int {
 	target := link.File
 	if link.Section != "" {
-		target = troubleshootLine + link.Section
+		target = troubleshootPrefix + link.Section
 	}
 	if !slices.Contains(w.references, target) {
 		w.references = append(w.references, target)

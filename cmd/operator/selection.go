@@ -10,49 +10,49 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// The flags that say what a list of slim-cp shows. slimctl keeps upstream's flags.
+// The flags that filter and sort slim-cp's lists. slimctl has only upstream's flags.
 const (
 	groupFlag = "group"
 	sortFlag  = "sort"
 )
 
-func (t *tree) addGroupFlag(command *cobra.Command, usage string) {
-	if t.vocabulary.ownTables {
-		command.Flags().StringVarP(&t.group, groupFlag, "g", "", usage)
-		completeFlag(command, groupFlag, offer(t.groupNames))
+func (t *commandTree) addGroupFlag(command *cobra.Command, usage string) {
+	if t.vocabulary.isSlimCP {
+		command.Flags().StringVarP(&t.groupFilter, groupFlag, "g", "", usage)
+		completeFlag(command, groupFlag, completeWith(t.groupNames))
 	}
 }
 
-func (t *tree) addVerboseFlag(command *cobra.Command, usage string) {
-	if t.vocabulary.ownTables {
+func (t *commandTree) addVerboseFlag(command *cobra.Command, usage string) {
+	if t.vocabulary.isSlimCP {
 		command.Flags().BoolVarP(&t.verbose, "verbose", "v", false, usage)
 	}
 }
 
-func (t *tree) addSortFlag(command *cobra.Command, list listing) {
-	if t.vocabulary.ownTables {
-		command.Flags().StringVar(&t.sort, sortFlag, "", "sort by this `column`, with a leading - in descending order: "+strings.Join(list.sortKeys(), ", "))
+func (t *commandTree) addSortFlag(command *cobra.Command, list listing) {
+	if t.vocabulary.isSlimCP {
+		command.Flags().StringVar(&t.sortBy, sortFlag, "", "sort by this `column`, with a leading - in descending order: "+strings.Join(list.sortKeys(), ", "))
 		completeFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
 	}
 }
 
 func (l listing) sortKeys() []string { return strings.Fields(strings.ToLower(l.columns)) }
 
-// inGroup reports whether a node, given by its id, passes --group.
-func (t *tree) inGroup(nodeID string) bool {
-	return t.group == "" || strings.HasPrefix(nodeID, t.group+"/")
+// inGroup reports whether a node id belongs to the group of --group, or that flag is unset.
+func (t *commandTree) inGroup(nodeID string) bool {
+	return t.groupFilter == "" || strings.HasPrefix(nodeID, t.groupFilter+"/")
 }
 
-// checkGroup refuses a --group that nobody knows: a script must not take a misspelled name
-// for a group that has nothing to show.
-func (t *tree) checkGroup(command *cobra.Command) error {
-	if t.group == "" || t.watch { // a watched group may come later
+// checkGroup returns an error if --group names an unknown group: a script must not mistake a misspelled
+// name for a group that has nothing to show.
+func (t *commandTree) checkGroup(command *cobra.Command) error {
+	if t.groupFilter == "" || t.watch { // With --watch, the group may appear later.
 		return nil
 	}
-	groups, err := t.fetchMembers(command, "list groups", groupNoun())
-	names := mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
-	if err == nil && !slices.Contains(names, t.group) {
-		return notFound("group", t.group, slices.Values(names))
+	groups, err := t.fetchGroups(command, "list groups", groupNoun())
+	names := mapSlice(groups, (*controlplanepb.DomainEntry).GetDomainName)
+	if err == nil && !slices.Contains(names, t.groupFilter) {
+		return notFound("group", t.groupFilter, slices.Values(names))
 	}
 	return err
 }
@@ -67,7 +67,7 @@ func (l listing) sort(by string) error {
 	if column < 0 {
 		return usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
 	}
-	slices.SortStableFunc(l.items, func(a, b item) int {
+	slices.SortStableFunc(l.items, func(a, b listItem) int {
 		if descending {
 			a, b = b, a
 		}
@@ -76,7 +76,7 @@ func (l listing) sort(by string) error {
 	return nil
 }
 
-// sortValue ranks a figure that is unknown below all others.
+// sortValue returns the sort key of a cell. The placeholder for an unknown value sorts before all other values.
 func sortValue(cell string) string {
 	if cell == unknownCell {
 		return ""

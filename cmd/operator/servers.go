@@ -15,47 +15,47 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
-// connectTimeout is how long one of several control planes has to take a connection
-// before the next one is asked.
+// connectTimeout is how long one of several servers has to accept a connection before the next server is tried.
 const connectTimeout = 2 * time.Second
 
-// endpoint is a control plane that a command asks.
+// endpoint is a server that a command connects to, with the settings for the connection.
 type endpoint struct {
 	dial.Endpoint
-	// doubts are warnings about the file that describes the endpoint.
-	doubts []string
+	// warnings are about the files from which the endpoint's settings were read.
+	warnings []string
 	// timeout covers connecting and the whole answer.
 	timeout time.Duration
-	// timeoutGiven: a flag or a variable says so, and it holds for long calls too.
+	// timeoutGiven is true if a flag or an environment variable set the timeout. It then applies to
+	// slow calls too.
 	timeoutGiven bool
-	// unnamed: no flag, variable, file or context names a server, so this is the default one.
-	unnamed bool
+	// isDefault is true if no flag, variable, file or context names a server.
+	isDefault bool
 }
 
-// servers are the control planes to ask, the first one that answers. One goroutine
-// uses them.
-type servers struct {
+// serverPool sends calls to the first available of several endpoints. It is not safe for concurrent use.
+type serverPool struct {
 	endpoints   []endpoint
 	options     []grpc.DialOption
-	limit       time.Duration      // of all calls together
-	connections []*grpc.ClientConn // of the endpoints, nil until it is needed
-	// first is where the next call begins: with the one that answered last.
-	first int
-	// passed are those that the last call asked in vain.
-	passed []passedOver
+	timeout     time.Duration      // for all calls together
+	connections []*grpc.ClientConn // by endpoint index; each is nil until first used
+	// currentIndex is the index of the endpoint that the next call tries first: the endpoint that
+	// answered or was tried last.
+	currentIndex int
+	// skipped are the servers that the last call tried and found unavailable.
+	skipped []skippedServer
 }
 
-// passedOver is a control plane that could not be asked.
-type passedOver struct {
-	asked endpoint
-	cause error
+// skippedServer is a server that was unavailable, with its error.
+type skippedServer struct {
+	server endpoint
+	cause  error
 }
 
-func newServers(endpoints []endpoint, limit time.Duration, options ...grpc.DialOption) *servers {
-	return &servers{endpoints: endpoints, limit: limit, options: options, connections: make([]*grpc.ClientConn, len(endpoints))}
+func newServerPool(endpoints []endpoint, limit time.Duration, options ...grpc.DialOption) *serverPool {
+	return &serverPool{endpoints: endpoints, timeout: limit, options: options, connections: make([]*grpc.ClientConn, len(endpoints))}
 }
 
-func (s *servers) close() {
+func (s *serverPool) close() {
 	for _, connection := range s.connections {
 		if connection != nil {
 			_ = connection.Close()
@@ -63,27 +63,27 @@ func (s *servers) close() {
 	}
 }
 
-// asked is the one that the last call reached, or tried last.
-func (s *servers) asked() endpoint { return s.endpoints[s.first] }
+// current returns the endpoint that the last call reached, or tried last.
+func (s *serverPool) current() endpoint { return s.endpoints[s.currentIndex] }
 
-// call runs a call against one after the other until one is available.
-func (s *servers) call(ctx context.Context, call func(context.Context, client) error) error {
-	s.passed = nil
+// call runs a call against one server after the other, until a server is available or all have been tried.
+func (s *serverPool) call(ctx context.Context, call func(context.Context, client) error) error {
+	s.skipped = nil
 	for {
-		connection, err := s.connection(s.first)
+		connection, err := s.connection(s.currentIndex)
 		if err != nil {
 			return err
 		}
-		err = call(ctx, newClient(connection, s.asked()))
-		if len(s.passed) == len(s.endpoints)-1 || ctx.Err() != nil || !elsewhere(err) {
+		err = call(ctx, newClient(connection, s.current()))
+		if len(s.skipped) == len(s.endpoints)-1 || ctx.Err() != nil || !shouldFailOver(err) {
 			return err
 		}
-		s.passed = append(s.passed, passedOver{s.asked(), err})
-		s.first = (s.first + 1) % len(s.endpoints)
+		s.skipped = append(s.skipped, skippedServer{s.current(), err})
+		s.currentIndex = (s.currentIndex + 1) % len(s.endpoints)
 	}
 }
 
-func (s *servers) connection(at int) (*grpc.ClientConn, error) {
+func (s *serverPool) connection(at int) (*grpc.ClientConn, error) {
 	if s.connections[at] != nil {
 		return s.connections[at], nil
 	}
@@ -96,28 +96,28 @@ func (s *servers) connection(at int) (*grpc.ClientConn, error) {
 	return connection, err
 }
 
-// elsewhere reports whether another replica may do what this one did not.
-func elsewhere(err error) bool {
-	return status.Code(err) == codes.Unavailable && !errors.As(err, new(*finalError))
+// shouldFailOver reports whether a call that failed with err may be tried at another replica.
+func shouldFailOver(err error) bool {
+	return status.Code(err) == codes.Unavailable && !errors.As(err, new(*noFailoverError))
 }
 
-// finalError is one after which nobody else is asked: something was sent that must not
+// noFailoverError wraps an error after which no other server is tried, because data was sent that must not
 // be sent twice.
-type finalError struct{ cause error }
+type noFailoverError struct{ cause error }
 
-func (e *finalError) Error() string              { return e.cause.Error() }
-func (e *finalError) Unwrap() error              { return e.cause }
-func (e *finalError) GRPCStatus() *status.Status { return status.Convert(e.cause) }
+func (e *noFailoverError) Error() string              { return e.cause.Error() }
+func (e *noFailoverError) Unwrap() error              { return e.cause }
+func (e *noFailoverError) GRPCStatus() *status.Status { return status.Convert(e.cause) }
 
-// aboutTheReplica marks a command that changes the one replica which is asked.
-const aboutTheReplica = "about-the-replica"
+// singleServerAnnotation is the cobra annotation of a command that acts on the very replica to which it
+// connects, and so accepts only one server.
+const singleServerAnnotation = "about-the-replica"
 
-// checkOne refuses several control planes for a command that must not reach just
-// anyone.
-func checkOne(command *cobra.Command, endpoints []endpoint) error {
-	if _, one := command.Annotations[aboutTheReplica]; !one || len(endpoints) == 1 {
+// checkSingleServer returns a usage error if a command with singleServerAnnotation is given several servers.
+func checkSingleServer(command *cobra.Command, endpoints []endpoint) error {
+	if _, one := command.Annotations[singleServerAnnotation]; !one || len(endpoints) == 1 {
 		return nil
 	}
-	addresses := mapped(endpoints, func(each endpoint) string { return each.Address })
+	addresses := mapSlice(endpoints, func(each endpoint) string { return each.Address })
 	return usageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
 }

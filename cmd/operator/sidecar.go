@@ -68,7 +68,8 @@ func newStepAsideCommand() *cobra.Command {
 }
 
 func runSidecar(command *cobra.Command, flags process.Flags, version string) error {
-	// Neither a reload, which is not needed, nor the end of the log's reader may cost the node its links.
+	// Ignore SIGHUP, since the sidecar needs no reload, and SIGPIPE, in case the log's reader exits.
+	// Either would end the sidecar and cost the node its links.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	settings, err := process.Load(command.Context(), flags, command.ErrOrStderr())
 	if errors.As(err, new(process.UsageError)) {

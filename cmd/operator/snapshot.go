@@ -21,13 +21,13 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// standardOutput is the FILE of a snapshot that is written to standard output.
+// standardOutput is the FILE argument that writes a snapshot to standard output.
 const standardOutput = "-"
 
-// snapshotPart is how much of a file goes into one message, in bytes.
-const snapshotPart = 256 << 10
+// snapshotChunkBytes is how much of a snapshot file is sent in one message.
+const snapshotChunkBytes = 256 << 10
 
-func (t *tree) snapshotCommand() *cobra.Command {
+func (t *commandTree) snapshotCommand() *cobra.Command {
 	var force, dryRun, stale, redact bool
 	save := &cobra.Command{
 		Use:   "save FILE",
@@ -36,8 +36,8 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			"The file is written under a temporary name, checked and renamed, so it is complete or missing. " +
 			"FILE may be a pipe, or \"-\" for standard output: that is checked too, so test the exit code. " +
 			"With --stale it saves the replica's own copy, which may be old. That needs no leader, so it can save the state " +
-			"of the last replica. " + longLimit,
-		Args: exactly("FILE"),
+			"of the last replica. " + longWaitHelp,
+		Args: namedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			return t.saveSnapshot(command, args[0], stale, redact)
 		},
@@ -49,7 +49,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		Short: "Check a saved state and say what it holds",
 		Long: "Check a saved state as a restore does, and say what it holds, or all that is wrong with it. " +
 			"It asks no control plane, so it does not check what a restore compares with the cluster. FILE may be a pipe, or \"-\" for standard input.",
-		Args: exactly("FILE"),
+		Args: namedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := t.openSnapshot(command, args[0])
 			if err == nil {
@@ -64,7 +64,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printSnapshot(command, args[0], "Snapshot "+args[0], messageOf(file.info))
+			return t.printSnapshot(command, args[0], "Snapshot "+args[0], snapshotInfoProto(file.info))
 		},
 	}
 	restore := &cobra.Command{
@@ -73,8 +73,8 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		Long: "Replace the state of the cluster by a saved one, while it runs. Nodes stay connected and are brought to the restored state. " +
 			"It warns if the guard, the rules for names or the segments change. " +
 			"Changes in flight have an unknown outcome. A damaged file changes nothing; " +
-			"a file of another cluster needs --force. FILE may be a pipe, or \"-\" for standard input. " + longLimit,
-		Args: exactly("FILE"),
+			"a file of another cluster needs --force. FILE may be a pipe, or \"-\" for standard input. " + longWaitHelp,
+		Args: namedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := t.openSnapshot(command, args[0])
 			if err != nil {
@@ -92,7 +92,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
 }
 
-func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {
+func (t *commandTree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
 	if toOutput && isTerminal(command.OutOrStdout()) {
@@ -121,15 +121,15 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 	if err != nil {
 		return err
 	}
-	if toOutput { // What it holds is no part of it.
-		warnOfSnapshot(command, messageOf(info))
+	if toOutput { // Print no summary, which would become part of the snapshot.
+		warnOfSnapshot(command, snapshotInfoProto(info))
 		return nil
 	}
-	return t.printSnapshot(command, path, "Saved "+path, messageOf(info))
+	return t.printSnapshot(command, path, "Saved "+path, snapshotInfoProto(info))
 }
 
-// withoutSecrets leaves the secrets out of what receive writes. The client does it, in memory: an
-// older server would ignore the wish and send them.
+// withoutSecrets wraps receive so that it writes the snapshot with its secrets redacted. The client
+// redacts in memory, since an older server would ignore such an option and send the secrets.
 func withoutSecrets(receive func(io.Writer) error) func(io.Writer) error {
 	return func(w io.Writer) error {
 		var whole bytes.Buffer
@@ -144,8 +144,7 @@ func withoutSecrets(receive func(io.Writer) error) func(io.Writer) error {
 	}
 }
 
-// isStandardOutput reports whether a FILE is standard output: "-", or another name of it
-// such as /dev/stdout.
+// isStandardOutput reports whether path names standard output: "-", or an alias such as /dev/stdout.
 func isStandardOutput(path string, out io.Writer) bool {
 	if path == standardOutput {
 		return true
@@ -162,15 +161,15 @@ func isStandardOutput(path string, out io.Writer) bool {
 	return err == nil && os.SameFile(named, opened)
 }
 
-// isTerminal is terminalOf for any terminal, also one without colours.
+// isTerminal reports whether w writes to a terminal. Unlike terminalOf, it also accepts TERM=dumb.
 func isTerminal(w io.Writer) bool {
 	file := fileOf(w)
 	return file != nil && isatty.IsTerminal(file.Fd())
 }
 
-var errCutSnapshot = errors.New("the snapshot was truncated on its way")
+var errTruncatedSnapshot = errors.New("the snapshot was truncated on its way")
 
-// receiveSnapshot writes what a stream brings, to its last part.
+// receiveSnapshot writes the parts of a snapshot stream to w. It fails if the stream ends before the last part.
 func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.SaveSnapshotResponse]) error {
 	complete := false
 	for parts := 0; ; parts++ {
@@ -179,9 +178,9 @@ func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.Sav
 		case errors.Is(err, io.EOF) && complete:
 			return nil
 		case errors.Is(err, io.EOF):
-			return errCutSnapshot
-		case err != nil && parts > 0: // it must not begin once more behind them
-			return &finalError{err}
+			return errTruncatedSnapshot
+		case err != nil && parts > 0: // Do not fail over: another server would send the snapshot from its start, after the parts already written.
+			return &noFailoverError{err}
 		case err != nil:
 			return err
 		}
@@ -192,26 +191,26 @@ func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.Sav
 	}
 }
 
-// savedFile is a snapshot that was checked, and can be read again.
-type savedFile struct {
+// checkedSnapshot is an open snapshot file that has been verified, and can be read repeatedly.
+type checkedSnapshot struct {
 	content io.ReaderAt
 	size    int64
 	info    fsm.SnapshotInfo
 	close   func()
 }
 
-func (f savedFile) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }
+func (f checkedSnapshot) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }
 
-// openSnapshot opens a file once, and checks it. What comes from a pipe is kept in memory.
-func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile, err error) {
+// openSnapshot opens a snapshot file once, and verifies it. A snapshot from a pipe is buffered in memory.
+func (t *commandTree) openSnapshot(command *cobra.Command, path string) (file checkedSnapshot, err error) {
 	if stat, err := os.Stat(path); err == nil && stat.Mode().IsRegular() && path != input.Stdin {
 		opened, err := os.Open(path)
 		if err != nil {
 			return file, err
 		}
-		file = savedFile{content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}
+		file = checkedSnapshot{content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}
 	} else {
-		ctx, cancel := t.reading(command)
+		ctx, cancel := t.fileReadContext(command)
 		defer cancel()
 		if _, given := ctx.Deadline(); !given {
 			ctx, cancel = context.WithTimeout(ctx, defaultLongWait)
@@ -221,7 +220,7 @@ func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile
 		if err != nil {
 			return file, err
 		}
-		file = savedFile{content: bytes.NewReader(content), size: int64(len(content)), close: func() {}}
+		file = checkedSnapshot{content: bytes.NewReader(content), size: int64(len(content)), close: func() {}}
 	}
 	if file.info, err = fsm.InspectSnapshot(file.reader()); err != nil {
 		file.close()
@@ -230,24 +229,24 @@ func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile
 	return file, nil
 }
 
-func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFile, force bool) error {
+func (t *commandTree) restoreSnapshot(command *cobra.Command, path string, file checkedSnapshot, force bool) error {
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
 	access := t.accessWarnings(command, file)
-	t.dev.changing = true
+	t.dev.commandChangesState = true
 	err := t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent byteCount
 		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(file.size) + " sent" })()
 		if answer, err = sendSnapshot(ctx, c, io.TeeReader(file.reader(), &sent), force); err != nil && progress.sent.Load() {
-			return &finalError{err}
+			return &noFailoverError{err}
 		}
 		return err
-	}, grpc.WithStatsHandler(observer(progress.note)))
+	}, grpc.WithStatsHandler(statsObserver(progress.record)))
 	if err != nil {
-		// A file that cannot be read to its end was not restored.
-		if _, answered := status.FromError(err); answered && progress.unknown(err) {
+		// Only a gRPC error can leave the outcome unknown. If reading the file failed, nothing was restored.
+		if _, answered := status.FromError(err); answered && progress.isOutcomeUnknown(err) {
 			warn(command, access...)
 			return unknownOutcome(err)
 		}
@@ -262,10 +261,10 @@ func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*s
 		return nil, err
 	}
 	part := &slimcppb.RestoreSnapshotRequest{Part: &slimcppb.RestoreSnapshotRequest_Options{Options: &slimcppb.RestoreOptions{Force: force}}}
-	buffer := make([]byte, snapshotPart)
+	buffer := make([]byte, snapshotChunkBytes)
 	for {
 		if err := stream.Send(part); err != nil {
-			break // CloseAndRecv says why
+			break // CloseAndRecv returns the actual error.
 		}
 		n, err := io.ReadFull(file, buffer)
 		if n == 0 && errors.Is(err, io.EOF) {
@@ -279,7 +278,7 @@ func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*s
 	return stream.CloseAndRecv()
 }
 
-func messageOf(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
+func snapshotInfoProto(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	message := &slimcppb.SnapshotInfo{
 		ClusterId: info.ClusterID, Generation: info.Generation, Index: info.Index, Term: info.Term, Schema: info.Schema,
 	}
@@ -303,14 +302,14 @@ func warnOfSnapshot(command *cobra.Command, info *slimcppb.SnapshotInfo) {
 	}
 }
 
-func (t *tree) printSnapshot(command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
+func (t *commandTree) printSnapshot(command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
 	warnOfSnapshot(command, info)
 	var records, keys []string
 	for _, kind := range info.GetRecords() {
 		switch count := fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()); {
-		case kind.GetKind() != "secrets" && strings.Contains(kind.GetKind(), "secrets"): // A restore needs their key, or gets none.
+		case kind.GetKind() != "secrets" && strings.Contains(kind.GetKind(), "secrets"): // Always show how the secrets are stored: a restore needs the keys of encrypted secrets, and the file lacks redacted ones.
 			keys = append(keys, count)
-		case t.format == formatWide || isAmong(kind.GetKind(), "nodes links names segments secrets"):
+		case t.format == formatWide || isWordIn(kind.GetKind(), "nodes links names segments secrets"):
 			records = append(records, count)
 		}
 	}

@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc/stats"
 )
 
-// Metadata of the northbound API about how a list is read.
+// The gRPC metadata of the northbound API that requests a stale read, and reports the answer's index and age.
 const (
 	consistencyKey = "slimcp-consistency"
 	stale          = "stale"
@@ -23,8 +23,8 @@ const (
 	ageKey         = "slimcp-age-ms"
 )
 
-func (t *tree) addStaleFlag(command *cobra.Command) {
-	command.Flags().BoolVar(&t.stale, "stale", false,
+func (t *commandTree) addStaleFlag(command *cobra.Command) {
+	command.Flags().BoolVar(&t.allowStale, "stale", false,
 		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
 }
 
@@ -37,17 +37,17 @@ func withStaleHint(command *cobra.Command, err error) error {
 	return fmt.Errorf("%w; with --stale this command needs no leader", err)
 }
 
-// freshness asks for a stale answer and notes how old it is.
-type freshness struct {
-	header atomic.Pointer[metadata.MD] // the last one with an index
+// staleReadInfo records the log index and the age of a stale answer, from the response headers.
+type staleReadInfo struct {
+	header atomic.Pointer[metadata.MD] // the last response header that has an index
 }
 
 func staleContext(ctx context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, consistencyKey, stale)
 }
 
-// say tells how old the answer is.
-func (f *freshness) say(w io.Writer) {
+// printAge prints the index and the maximum age of the answer, if the server reported an index.
+func (f *staleReadInfo) printAge(w io.Writer) {
 	header := f.header.Load()
 	if header == nil {
 		return
@@ -59,7 +59,7 @@ func (f *freshness) say(w io.Writer) {
 	fmt.Fprintf(w, "As of index %s, at most %s old\n", printable(header.Get(indexKey)[0]), age)
 }
 
-func (f *freshness) note(event stats.RPCStats) {
+func (f *staleReadInfo) record(event stats.RPCStats) {
 	if in, ok := event.(*stats.InHeader); ok && len(in.Header.Get(indexKey)) > 0 {
 		f.header.Store(&in.Header)
 	}

@@ -20,20 +20,20 @@ import (
 )
 
 const (
-	// defaultWait bounds "status --wait" where no limit is given.
+	// defaultWait is the default timeout of a command with --wait.
 	defaultWait = time.Minute
-	// askAgain is how soon a wait looks again at first; each look waits longer,
-	// up to askAgainMost.
-	askAgain     = 100 * time.Millisecond
-	askAgainMost = 2 * time.Second
-	// attemptTimeout bounds one look of a wait: a replica that hangs must not use up
-	// the time in which its successor could answer.
+	// minPollInterval is the first interval between the polls of a wait. The interval grows with each
+	// poll, up to maxPollInterval.
+	minPollInterval = 100 * time.Millisecond
+	maxPollInterval = 2 * time.Second
+	// attemptTimeout bounds one poll of a wait, so that a replica that hangs does not use up the time
+	// in which its successor could answer.
 	attemptTimeout = 5 * time.Second
 )
 
-func (t *tree) statusCommand() *cobra.Command {
+func (t *commandTree) statusCommand() *cobra.Command {
 	var wait bool
-	var expected expectation
+	var expected statusCriteria
 	command := &cobra.Command{
 		Use:   "status",
 		Short: "Say whether every node holds what it should, or what is missing",
@@ -50,41 +50,42 @@ func (t *tree) statusCommand() *cobra.Command {
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until all is converged")
 	command.Flags().BoolVar(&expected.strict, "strict", false, "also fail, or wait, while messages are at risk")
-	command.Flags().BoolVar(&expected.all, "expect-all", false, "also wait for nodes that have departed")
-	command.Flags().Uint64Var(&expected.nodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
-	command.Flags().StringSliceVar(&expected.groups, "expect-groups", nil, "also wait until each of these `groups` has a connected node, and is not held down")
-	completeFlag(command, "expect-groups", offer(t.groupNames))
+	command.Flags().BoolVar(&expected.expectAllNodes, "expect-all", false, "also wait for nodes that have departed")
+	command.Flags().Uint64Var(&expected.minNodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
+	command.Flags().StringSliceVar(&expected.expectedGroups, "expect-groups", nil, "also wait until each of these `groups` has a connected node, and is not held down")
+	completeFlag(command, "expect-groups", completeWith(t.groupNames))
 	t.addStaleFlag(command)
 	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	t.addVerboseFlag(command, "list every finding, with its history and other possible causes")
 	return command
 }
 
-// expectation is which nodes have to be there, beside what the control plane waits for itself.
-type expectation struct {
-	all, strict bool
-	nodes       uint64
-	groups      []string
+// statusCriteria has the flags --strict and --expect-* of "status": what must be true in addition to convergence.
+type statusCriteria struct {
+	expectAllNodes, strict bool
+	minNodes               uint64
+	expectedGroups         []string
 }
 
-// verdict is one look at the fleet.
-type verdict struct {
+// fleetVerdict is the result of one poll of the fleet's status.
+type fleetVerdict struct {
 	answer *slimcppb.ConvergenceResponse
-	// missing says which of the expected nodes are not there.
-	missing []string
-	// atRisk is set only with --strict.
+	// unmetExpectations has a message for each expected node or group that is not available.
+	unmetExpectations []string
+	// atRisk is true if messages are at risk and --strict was given.
 	atRisk bool
 }
 
-func (v *verdict) converged() bool {
-	return v != nil && v.answer.GetConverged() && len(v.missing) == 0 && !v.atRisk
+func (v *fleetVerdict) converged() bool {
+	return v != nil && v.answer.GetConverged() && len(v.unmetExpectations) == 0 && !v.atRisk
 }
 
-// look asks for the groups first, so that the answer about convergence includes their nodes.
-func (e *expectation) look(ctx context.Context, c client, request *slimcppb.ConvergenceRequest) (*verdict, error) {
+// evaluate fetches the fleet's status once, and checks it against the criteria. It checks the expected
+// groups first, so that the convergence response includes their nodes.
+func (e *statusCriteria) evaluate(ctx context.Context, c client, request *slimcppb.ConvergenceRequest) (*fleetVerdict, error) {
 	missing, err := e.missingGroups(ctx, c)
 	if err == nil && e.strict {
-		err = needCurrent(ctx, c, "--strict")
+		err = requireV030(ctx, c, "--strict")
 	}
 	if err != nil {
 		return nil, err
@@ -94,19 +95,20 @@ func (e *expectation) look(ctx context.Context, c client, request *slimcppb.Conv
 		return nil, err
 	}
 	missing = append(missing, e.heldDownGroups(answer)...)
-	if connected := answer.GetConnectedNodes(); connected < e.nodes {
-		missing = append(missing, fmt.Sprintf("%d of %d expected nodes connected", connected, e.nodes))
+	if connected := answer.GetConnectedNodes(); connected < e.minNodes {
+		missing = append(missing, fmt.Sprintf("%d of %d expected nodes connected", connected, e.minNodes))
 	}
-	if departed := answer.GetDepartedNodes(); e.all && departed > 0 {
+	if departed := answer.GetDepartedNodes(); e.expectAllNodes && departed > 0 {
 		missing = append(missing, fmt.Sprintf("%d departed", departed))
 	}
-	return &verdict{answer: answer, missing: missing, atRisk: e.strict && answer.GetSummary().GetMessagesAtRisk()}, nil
+	return &fleetVerdict{answer: answer, unmetExpectations: missing, atRisk: e.strict && answer.GetSummary().GetMessagesAtRisk()}, nil
 }
 
-// heldDownGroups names the expected hubs that are held down, since nobody should rely on one as the spare.
-func (e *expectation) heldDownGroups(answer *slimcppb.ConvergenceResponse) (missing []string) {
+// heldDownGroups returns a message for each expected hub that is held down, since nobody should rely on
+// such a hub as the spare.
+func (e *statusCriteria) heldDownGroups(answer *slimcppb.ConvergenceResponse) (missing []string) {
 	for _, cause := range answer.GetCauses() {
-		for _, group := range e.groups {
+		for _, group := range e.expectedGroups {
 			concerns := func(f *slimcppb.Finding) bool { return slices.Contains(f.GetGroups(), group) }
 			if cause.GetReason() == slimcppb.Reason_REASON_HUB_HELD_DOWN && slices.ContainsFunc(cause.GetFindings(), concerns) {
 				missing = append(missing, "group "+group+" is held down")
@@ -116,19 +118,19 @@ func (e *expectation) heldDownGroups(answer *slimcppb.ConvergenceResponse) (miss
 	return missing
 }
 
-func (e *expectation) missingGroups(ctx context.Context, c client) (missing []string, err error) {
-	if len(e.groups) == 0 {
+func (e *statusCriteria) missingGroups(ctx context.Context, c client) (missing []string, err error) {
+	if len(e.expectedGroups) == 0 {
 		return nil, nil
 	}
-	nodes, err := collect(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
+	nodes, err := receiveAll(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
 	connected := map[string]bool{}
 	for _, node := range nodes {
 		connected[node.GetDomain()] = connected[node.GetDomain()] || node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
 	}
-	for _, group := range e.groups {
+	for _, group := range e.expectedGroups {
 		if is, known := connected[group]; !known {
 			text := "group " + group + " not found"
-			expected := func(other string) bool { return slices.Contains(e.groups, other) }
+			expected := func(other string) bool { return slices.Contains(e.expectedGroups, other) }
 			if match := nearest.Match(group, nearest.Beside(group, slices.Sorted(maps.Keys(connected)), expected)); match != "" {
 				text += " (did you mean " + match + "?)"
 			}
@@ -140,23 +142,23 @@ func (e *expectation) missingGroups(ctx context.Context, c client) (missing []st
 	return missing, err
 }
 
-func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
-	request := &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group}
+func (t *commandTree) status(command *cobra.Command, wait bool, expected *statusCriteria) error {
+	request := &slimcppb.ConvergenceRequest{Verbose: t.isVerbose(), Group: t.groupFilter}
 	var warnings diagnose.Findings
 	var cluster *slimcppb.ClusterStatusResponse
-	looked := false
-	last, limit, err := await(t, command, waitIf(wait), "status", func(ctx context.Context, c client) (*verdict, error) {
-		seen, err := expected.look(ctx, c, request)
+	fetchedWarnings := false
+	last, limit, err := pollServers(t, command, waitTimeout(wait), "status", func(ctx context.Context, c client) (*fleetVerdict, error) {
+		seen, err := expected.evaluate(ctx, c, request)
 		if err != nil {
 			return nil, err
 		}
 		request.WaitIndex = seen.answer.GetWaitIndex()
-		if !looked { // Once is enough, and each time may cost a second while a replica is down.
+		if !fetchedWarnings { // Fetch the warnings only once: each fetch may take a second while a replica is down.
 			warnings, cluster = furtherWarnings(ctx, c)
-			looked = true
+			fetchedWarnings = true
 		}
 		return seen, nil
-	}, (*verdict).converged)
+	}, (*fleetVerdict).converged)
 	if err != nil {
 		return err
 	}
@@ -168,10 +170,10 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 	if last.atRisk {
 		problem = "messages are at risk"
 	}
-	if len(last.missing) > 0 {
-		problem = "not all nodes are there: " + strings.Join(last.missing, ", ")
+	if len(last.unmetExpectations) > 0 {
+		problem = "not all nodes are there: " + strings.Join(last.unmetExpectations, ", ")
 	}
-	if wait && last.atRisk && len(last.missing) == 0 {
+	if wait && last.atRisk && len(last.unmetExpectations) == 0 {
 		problem += fmt.Sprintf(" after a wait of %v", limit)
 	} else if wait {
 		problem += fmt.Sprintf(" within %v", limit)
@@ -179,25 +181,26 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 	return notConverged(problem)
 }
 
-func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool) error {
+func (t *commandTree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, cluster *slimcppb.ClusterStatusResponse, converged bool) error {
 	causes := t.causesOf(answer)
 	if !slices.ContainsFunc(causes, func(cause *slimcppb.Cause) bool {
 		return cause.GetReason() == slimcppb.Reason_REASON_GROUP_DISCONNECTED
 	}) {
-		// Otherwise the topology names the group, although it may have no node.
+		// Reject an unknown --group only if no group is reported as disconnected. A disconnected group
+		// is named in the topology, but may have no node and so seem unknown.
 		if err := t.checkGroup(command); err != nil {
 			return err
 		}
 	}
-	reasons := mapped(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
+	reasons := mapSlice(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
 	summary := answer.GetSummary()
-	if summary != nil && !t.showsAll() {
+	if summary != nil && !t.isVerbose() {
 		causes = summary.GetCauses()
 	}
 	if notes := answer.GetSinglePointsOfFailure(); notes != nil {
 		causes = append(slices.Clip(causes), notes)
 	}
-	lines := mapped(causeLines(causes, t.showsAll()), t.replicaIDsToNames(cluster).Replace)
+	lines := mapSlice(causeLines(causes, t.isVerbose()), t.replicaIDsToNames(cluster).Replace)
 	if answer.GetBusy() && summary == nil {
 		lines = slices.Insert(lines, 0, "no fault: recent changes are on their way to the nodes, and --wait waits for them")
 	} else if answer.GetConverged() && answer.GetWaitIndex() > 0 {
@@ -206,57 +209,58 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	return t.printVerdict(command, converged && !summary.GetMessagesAtRisk(), t.statusHeading(answer), lines, answer, reasons...)
 }
 
-// waitIf is the limit of await for a command with --wait.
-func waitIf(wait bool) time.Duration {
+// waitTimeout returns the limit to pass to pollServers: defaultWait with --wait, and otherwise 0.
+func waitTimeout(wait bool) time.Duration {
 	if wait {
 		return defaultWait
 	}
 	return 0
 }
 
-// await looks until the answer is good, or once if the limit is 0. It also returns the limit
-// that held, since a timeout that is given replaces this one.
-func await[Answer any](
-	t *tree, command *cobra.Command, limit time.Duration, action string, look func(context.Context, client) (*Answer, error), good func(*Answer) bool,
-) (last *Answer, held time.Duration, err error) {
-	err = t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) (err error) {
+// pollServers repeats query until good accepts the answer or the time is up. If limit is 0, it queries
+// once. It also returns the timeout that applied, since an explicit timeout replaces limit.
+func pollServers[Answer any](
+	t *commandTree, command *cobra.Command, limit time.Duration, action string, query func(context.Context, client) (*Answer, error), good func(*Answer) bool,
+) (last *Answer, timeout time.Duration, err error) {
+	err = t.connectServers(command, limit, action, func(ctx context.Context, servers *serverPool) (err error) {
 		poll := func(ctx context.Context) (seen *Answer, err error) {
 			err = servers.call(ctx, func(ctx context.Context, c client) (err error) {
-				seen, err = look(ctx, c)
+				seen, err = query(ctx, c)
 				return err
 			})
 			return seen, err
 		}
-		if held = servers.limit; limit > 0 {
-			poll = waiting(poll, good)
+		if timeout = servers.timeout; limit > 0 {
+			poll = retryUntil(poll, good)
 		}
 		last, err = poll(ctx)
 		return err
 	})
-	return last, held, err
+	return last, timeout, err
 }
 
-// waiting returns a look that looks until its answer is the one waited for or the
-// context ends. Then it returns the last answer, or if none ever came the last error
-// from before the end. A replica may be unavailable meanwhile: leaders change.
-func waiting[Answer any](once func(context.Context) (*Answer, error), good func(*Answer) bool) func(context.Context) (*Answer, error) {
+// retryUntil returns a function that repeats poll, with backoff, until good accepts the answer or the
+// context ends. That function returns the last answer or, if there never was one, the last error from
+// before the context ended. It retries transient errors, since a replica may be unavailable during an
+// election.
+func retryUntil[Answer any](poll func(context.Context) (*Answer, error), good func(*Answer) bool) func(context.Context) (*Answer, error) {
 	return func(ctx context.Context) (*Answer, error) {
 		var last *Answer
 		var problem error
-		for pause := askAgain; ; pause = min(pause*3/2, askAgainMost) {
+		for interval := minPollInterval; ; interval = min(interval*3/2, maxPollInterval) {
 			bounded, cancel := context.WithTimeout(ctx, attemptTimeout)
-			answer, err := once(bounded)
+			answer, err := poll(bounded)
 			cancel()
 			switch {
 			case err == nil:
 				last = answer
-			case ctx.Err() == nil && !passing(err):
+			case ctx.Err() == nil && !isTransient(err):
 				return nil, err
 			case ctx.Err() == nil || problem == nil:
 				problem = err
 			}
 			switch {
-			case !good(last) && sleep.For(ctx, pause):
+			case !good(last) && sleep.For(ctx, interval):
 			case last == nil:
 				return nil, problem
 			default:
@@ -266,8 +270,8 @@ func waiting[Answer any](once func(context.Context) (*Answer, error), good func(
 	}
 }
 
-// passing reports whether an error may be gone at the next attempt.
-func passing(err error) bool {
+// isTransient reports whether an error may be gone at the next attempt.
+func isTransient(err error) bool {
 	switch status.Code(err) {
 	case codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted:
 		return true
@@ -275,7 +279,8 @@ func passing(err error) bool {
 	return false
 }
 
-// verdictWords says the worst that is so, in the words of fleetBadge in the console.
+// verdictWords returns the headline of "status" for the worst condition of the fleet. The web console's
+// function fleetBadge uses the same words.
 func verdictWords(answer *slimcppb.ConvergenceResponse) string {
 	switch {
 	case answer.GetSummary().GetImpact() == slimcppb.Impact_IMPACT_LOSS:
@@ -290,9 +295,10 @@ func verdictWords(answer *slimcppb.ConvergenceResponse) string {
 	return "Not converged"
 }
 
-func (t *tree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
-	asides := ifAny(", %d departed", answer.GetDepartedNodes()) + ifAny(", %d with a sidecar", answer.GetHeldNodes())
-	// What a lost site had stays in the totals, or they would look complete.
+func (t *commandTree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
+	asides := formatNonZero(", %d departed", answer.GetDepartedNodes()) + formatNonZero(", %d with a sidecar", answer.GetHeldNodes())
+	// The totals include departed nodes, and the links that are missing because a group has no node.
+	// Otherwise the counts would look complete after a site is lost.
 	heading := fmt.Sprintf("%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
 		verdictWords(answer), t.onlyWide(" at index %d", answer.GetIndex()),
 		answer.GetConnectedNodes(), answer.GetNodes()+answer.GetDepartedNodes(), asides,
@@ -301,5 +307,5 @@ func (t *tree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	if answer.GetWaitingPairs() == 1 {
 		return heading + ", 1 pair of groups waits for a node"
 	}
-	return heading + ifAny(", %d pairs of groups wait for a node", answer.GetWaitingPairs())
+	return heading + formatNonZero(", %d pairs of groups wait for a node", answer.GetWaitingPairs())
 }

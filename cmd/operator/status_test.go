@@ -52,7 +52,7 @@ func TestStatusBeginsWithItsVerdict(t *testing.T) {
 		{&slimcppb.ConvergenceResponse{Busy: new(true), Summary: risk(slimcppb.Impact_IMPACT_UNKNOWN.Enum())}, "Messages at risk"},
 		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"}, // An older replica gives no impact.
 	} {
-		if got := (&tree{}).statusHeading(c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
+		if got := (&commandTree{}).statusHeading(c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
 			t.Errorf("%v gives %q, want %q", c.answer, got, c.want)
 		}
 	}
@@ -159,7 +159,7 @@ func TestWaiting(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				looks := 0
-				got, err := waiting(func(ctx context.Context) (*slimcppb.ConvergenceResponse, error) {
+				got, err := retryUntil(func(ctx context.Context) (*slimcppb.ConvergenceResponse, error) {
 					next := c.looks[min(looks, len(c.looks)-1)]
 					looks++
 					return next(ctx)

@@ -10,12 +10,14 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// notesTimeout bounds the question for the replicas' notes. A replica waits a second for the others.
+// notesTimeout bounds the call that fetches the cluster's status for the warnings (notes) of the other
+// replicas. The queried replica waits up to a second for them.
 const notesTimeout = 2 * time.Second
 
-// furtherWarnings returns what the replica does not know when it judges the fleet: the notes of the other
-// replicas, and the end of the caller's certificates. They change no verdict, so a failure is no error.
-// It also returns the status of the cluster, or nil.
+// furtherWarnings returns the warnings that the queried replica cannot include in the fleet's status:
+// those that the other replicas report about themselves, and the expiry of the client's certificates.
+// They change no verdict, so a failed call is ignored. It also returns the status of the cluster, or
+// nil.
 func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings, cluster *slimcppb.ClusterStatusResponse) {
 	limit := notesTimeout
 	if deadline, ok := ctx.Deadline(); ok {
@@ -37,11 +39,12 @@ func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings,
 	return warnings, cluster
 }
 
-// addWarnings puts warnings into each list of an answer that would have them if the replica had found them.
+// addWarnings merges warnings that the client has gathered into a status response: into its warnings,
+// its causes and its summary, as if the replica had reported them.
 func addWarnings(answer *slimcppb.ConvergenceResponse, warnings diagnose.Findings) {
-	onlyLines := len(answer.GetCauses()) == 0 && len(answer.GetLines())+len(answer.GetWarnings()) > 0 // An older replica answers so.
+	onlyLines := len(answer.GetCauses()) == 0 && len(answer.GetLines())+len(answer.GetWarnings()) > 0 // An older replica sends lines but no causes.
 	for _, warning := range warnings {
-		if slices.Contains(answer.GetWarnings(), warning.Text()) { // A wait may have moved on to the replica that it is about.
+		if slices.Contains(answer.GetWarnings(), warning.Text()) { // Skip a duplicate: --wait may have failed over to the replica that the warning is about, which reports it too.
 			continue
 		}
 		answer.Warnings = append(answer.Warnings, warning.Text())

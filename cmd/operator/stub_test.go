@@ -404,8 +404,8 @@ func isolate(t *testing.T) string {
 	t.Chdir(t.TempDir())
 	for _, v := range []vocabulary{SlimCP.vocabulary(), Slimctl.vocabulary()} {
 		for _, flag := range []string{configFlag, contextFlag, tokenFileFlag, basicAuthFlag, serverFlag, timeoutFlag, skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag} {
-			if variable(v, flag) != "" {
-				t.Setenv(variable(v, flag), "")
+			if envVariable(v, flag) != "" {
+				t.Setenv(envVariable(v, flag), "")
 			}
 		}
 	}

@@ -11,67 +11,69 @@ import (
 )
 
 const (
-	// listWidth is how much of a line a cell with a list of words takes.
+	// listWidth is the width, in characters, to which a cell with a list of words is limited.
 	listWidth = 40
-	// proseWidth is the least that a cell with a sentence keeps while other cells can be wrapped.
+	// proseWidth is the minimum width of a cell with a sentence, as long as other cells can still be wrapped.
 	proseWidth = 24
-	// gap stands before each cell.
-	gap = "  "
-	// nothing is a cell that is known to be empty, where absent would mean that nobody knows.
-	nothing = "nothing"
+	// cellGap is printed before each cell.
+	cellGap = "  "
+	// emptyCell is the text of a cell that is known to be empty, in columns where "-" means unknown.
+	emptyCell = "nothing"
 )
 
-// listing is the answer to a list command, for people and for programs. Each list of columns
-// has their names with spaces between them.
+// listing is the result of a list command, which can be printed as a table or as a document. Each field
+// for columns is a string of column names, separated by spaces.
 type listing struct {
-	// key is where the document has its one list.
-	key     string
-	columns string
-	// wide are the columns that slim-cp shows only with -o wide, and upstreamWide those of slimctl.
-	wide, upstreamWide string
-	// sparse columns count as wide while none of their cells has a value.
-	sparse string
-	// lists are columns of words, which even -o wide wraps.
-	lists string
-	// subject is the column that people copy. It keeps twice the room of others that are cut.
-	subject string
+	// documentKey is the key of the list in the JSON or YAML document.
+	documentKey string
+	columns     string
+	// wideColumns are the columns that slim-cp shows only with -o wide. upstreamWideColumns are the
+	// same for slimctl.
+	wideColumns, upstreamWideColumns string
+	// sparseColumns are hidden without -o wide if none of their cells has a value.
+	sparseColumns string
+	// listColumns are the columns with lists of words, which are wrapped even with -o wide.
+	listColumns string
+	// subjectColumn is the column that identifies a row, such as NODE_ID, and whose cells users copy.
+	// When columns must be cut, it keeps twice the width of the other columns.
+	subjectColumn string
 
 	heading string
-	// footer is lines that explain the rows, below them.
+	// footer has explanatory lines that are printed below the rows.
 	footer []string
-	items  []item
+	items  []listItem
 }
 
-// item is one thing of a listing. Its cells are complete, so that they sort well.
-type item struct {
+// listItem is one entry of a listing. Its cells are not abbreviated, so that they sort correctly.
+type listItem struct {
 	rows [][]string
-	// name is for -o name.
+	// name is what -o name prints for the item.
 	name string
-	// entry is a message, or a document of maps, lists and scalars.
+	// entry is the item in JSON or YAML output: a protobuf message, or a document of maps, lists and scalars.
 	entry any
 }
 
-// add appends a thing with one row, and returns it. Its name is its first cell.
-func (l *listing) add(entry any, cells ...string) *item {
-	l.items = append(l.items, item{rows: [][]string{cells}, name: cells[0], entry: entry})
+// add appends an item with one row, and returns it. The item's name is its first cell.
+func (l *listing) add(entry any, cells ...string) *listItem {
+	l.items = append(l.items, listItem{rows: [][]string{cells}, name: cells[0], entry: entry})
 	return &l.items[len(l.items)-1]
 }
 
 // print writes a listing in the chosen order and format.
-func (t *tree) print(command *cobra.Command, list listing) error {
-	err := list.sort(t.sort)
+func (t *commandTree) print(command *cobra.Command, list listing) error {
+	err := list.sort(t.sortBy)
 	if err == nil && len(list.items) == 0 {
 		err = t.checkGroup(command)
 	}
 	switch {
 	case err != nil:
 		return err
-	case t.format.forPeople():
-		return write(command, list.table(t.tableStyle(command)), nil, nil)
+	case t.format.isHumanReadable():
+		return writeOutput(command, list.table(t.tableStyle(command)), nil, nil)
 	case t.format == formatName:
-		return write(command, "", nil, mapped(list.items, func(each item) string { return each.name }))
+		return writeOutput(command, "", nil, mapSlice(list.items, func(each listItem) string { return each.name }))
 	}
-	return write(command, "", map[string]any{list.key: mapped(list.items, func(each item) any {
+	return writeOutput(command, "", map[string]any{list.documentKey: mapSlice(list.items, func(each listItem) any {
 		if message, ok := each.entry.(proto.Message); ok {
 			return t.format.document(message)
 		}
@@ -79,49 +81,51 @@ func (t *tree) print(command *cobra.Command, list listing) error {
 	})}, nil)
 }
 
-// tableStyle says how a table is laid out.
+// tableStyle has the layout options of a table.
 type tableStyle struct {
-	// upstream: a width is the longest cell in bytes, while cells are padded by characters,
-	// and nothing is shortened. Scripts that cut by position depend on upstream doing so.
-	upstream bool
-	wide     bool
-	// fitted tables have brief cells, and no line is longer than lineWidth.
-	fitted  bool
-	colours palette
+	// upstreamLayout is true for upstream's layout: a column's width is its longest cell in bytes, while
+	// cells are padded by characters, and nothing is shortened. Scripts that cut by position depend on
+	// that layout.
+	upstreamLayout bool
+	wide           bool
+	// fitToWidth is true if cells are abbreviated and no line may be longer than lineWidth.
+	fitToWidth bool
+	colours    palette
 }
 
-func (t *tree) tableStyle(command *cobra.Command) tableStyle {
-	if !t.vocabulary.ownTables {
-		return tableStyle{upstream: true, wide: t.format == formatWide}
+func (t *commandTree) tableStyle(command *cobra.Command) tableStyle {
+	if !t.vocabulary.isSlimCP {
+		return tableStyle{upstreamLayout: true, wide: t.format == formatWide}
 	}
-	// A watch compares rows, so a cell must not change with the clock or with its neighbours.
-	return tableStyle{wide: t.format == formatWide, fitted: t.format == formatTable && !t.watch, colours: paletteOf(command.OutOrStdout())}
+	// With --watch, do not fit the table to lineWidth: a watch compares rows, so a cell must not change
+	// with the clock or with other cells.
+	return tableStyle{wide: t.format == formatWide, fitToWidth: t.format == formatTable && !t.watch, colours: paletteOf(command.OutOrStdout())}
 }
 
-// table returns heading, blank line, column names, rule and rows; without
-// rows only the heading and the blank line.
+// table formats the listing as text: a heading, a blank line, the column names, a horizontal line and
+// the rows. An empty listing gives only the heading and the blank line.
 func (l listing) table(style tableStyle) string {
-	heading, footer := printableLines(l.heading), strings.Join(mapped(l.footer, printable), "\n")
-	if style.fitted {
-		heading, footer = fitted(heading), fitted(footer)
+	heading, footer := printableLines(l.heading), strings.Join(mapSlice(l.footer, printable), "\n")
+	if style.fitToWidth {
+		heading, footer = fitLines(heading), fitLines(footer)
 	}
 	if len(l.items) == 0 {
 		return heading + "\n\n"
 	}
-	rows := l.shown(style)
-	widths, cut := l.measure(rows, style)
+	rows := l.visibleRows(style)
+	widths, cut := l.columnWidths(rows, style)
 	var text strings.Builder
 	text.WriteString(heading + "\n")
 	if cut {
 		text.WriteString("Long values are shortened; -o wide shows them in full\n")
 	}
 	rule := rowWidth(widths)
-	if !style.upstream {
-		rule -= len(gap)
+	if !style.upstreamLayout {
+		rule -= len(cellGap)
 	}
-	text.WriteString("\n" + style.row(rows[0], widths, func(int) colour { return bold }) + gap + strings.Repeat("-", rule) + "\n")
+	text.WriteString("\n" + style.formatRow(rows[0], widths, func(int) colour { return bold }) + cellGap + strings.Repeat("-", rule) + "\n")
 	for _, row := range rows[1:] {
-		text.WriteString(style.row(row, widths, func(i int) colour { return cellColour(rows[0][i], row[i]) }))
+		text.WriteString(style.formatRow(row, widths, func(i int) colour { return cellColour(rows[0][i], row[i]) }))
 	}
 	if footer != "" {
 		text.WriteString("\n" + footer + "\n")
@@ -129,27 +133,27 @@ func (l listing) table(style tableStyle) string {
 	return text.String()
 }
 
-func isAmong(column, columns string) bool { return slices.Contains(strings.Fields(columns), column) }
+func isWordIn(column, columns string) bool { return slices.Contains(strings.Fields(columns), column) }
 
-// shown returns the names of the columns that a style shows, and then their printable cells.
-func (l listing) shown(style tableStyle) [][]string {
-	rows, wide := [][]string{strings.Fields(l.columns)}, l.wide
-	if style.upstream {
-		wide = l.upstreamWide
+// visibleRows returns the printable cells of the columns that a style shows. The first row has the column names.
+func (l listing) visibleRows(style tableStyle) [][]string {
+	rows, wide := [][]string{strings.Fields(l.columns)}, l.wideColumns
+	if style.upstreamLayout {
+		wide = l.upstreamWideColumns
 	}
 	for _, each := range l.items {
 		rows = append(rows, each.rows...)
 	}
 	shown := make([][]string, len(rows))
 	for i, column := range rows[0] {
-		hasValue := func(row []string) bool { return row[i] != absent && row[i] != nothing }
-		if !style.wide && (isAmong(column, wide) || isAmong(column, l.sparse) && !slices.ContainsFunc(rows[1:], hasValue)) {
+		hasValue := func(row []string) bool { return row[i] != absent && row[i] != emptyCell }
+		if !style.wide && (isWordIn(column, wide) || isWordIn(column, l.sparseColumns) && !slices.ContainsFunc(rows[1:], hasValue)) {
 			continue
 		}
 		for at, row := range rows {
 			cell := printable(row[i])
-			if style.fitted {
-				cell = brief(cell)
+			if style.fitToWidth {
+				cell = abbreviate(cell)
 			}
 			shown[at] = append(shown[at], cell)
 		}
@@ -157,34 +161,34 @@ func (l listing) shown(style tableStyle) [][]string {
 	return shown
 }
 
-// measure returns the widths of the columns, and whether a word is longer than its column.
-// A table that is too wide first wraps its lists and sentences, and only then cuts names.
-func (l listing) measure(rows [][]string, style tableStyle) (widths []int, cut bool) {
+// columnWidths returns the widths of the columns, and whether a word is longer than its column. A table
+// that is too wide first wraps its lists and sentences, and only then cuts names.
+func (l listing) columnWidths(rows [][]string, style tableStyle) (widths []int, cut bool) {
 	widths = make([]int, len(rows[0]))
 	longestWord := slices.Clone(widths)
 	for i, column := range rows[0] {
 		for _, row := range rows {
-			if widths[i] = max(widths[i], width(row[i])); style.upstream {
+			if widths[i] = max(widths[i], runeCount(row[i])); style.upstreamLayout {
 				widths[i] = max(widths[i], len(row[i]))
 			}
 			for word := range strings.SplitSeq(row[i], " ") {
-				longestWord[i] = max(longestWord[i], width(word))
+				longestWord[i] = max(longestWord[i], runeCount(word))
 			}
 		}
-		if style.fitted {
+		if style.fitToWidth {
 			widths[i] = min(widths[i], lineWidth)
-		} else if !style.upstream && isAmong(column, l.lists) {
+		} else if !style.upstreamLayout && isWordIn(column, l.listColumns) {
 			widths[i] = min(widths[i], max(listWidth, longestWord[i]))
 		}
 	}
-	for style.fitted && rowWidth(widths) > lineWidth {
+	for style.fitToWidth && rowWidth(widths) > lineWidth {
 		spare := slices.Clone(widths)
 		for i := range spare {
 			spare[i] -= max(longestWord[i], proseWidth)
 		}
 		if slices.Max(spare) <= 0 {
 			copy(spare, widths)
-			if at := slices.Index(rows[0], l.subject); at >= 0 {
+			if at := slices.Index(rows[0], l.subjectColumn); at >= 0 {
 				spare[at] /= 2
 			}
 		}
@@ -198,13 +202,13 @@ func (l listing) measure(rows [][]string, style tableStyle) (widths []int, cut b
 func rowWidth(widths []int) int {
 	total := 0
 	for _, width := range widths {
-		total += len(gap) + width
+		total += len(cellGap) + width
 	}
 	return total
 }
 
-// row returns as many lines as the tallest of its cells needs.
-func (s tableStyle) row(cells []string, widths []int, colourOf func(column int) colour) string {
+// formatRow formats one row of a table, in as many lines as its tallest wrapped cell needs.
+func (s tableStyle) formatRow(cells []string, widths []int, colourOf func(column int) colour) string {
 	lines, height := make([][]string, len(cells)), 0
 	for i, cell := range cells {
 		lines[i] = wrap(cell, widths[i], "")
@@ -213,14 +217,14 @@ func (s tableStyle) row(cells []string, widths []int, colourOf func(column int) 
 	var text strings.Builder
 	for at := range height {
 		line := ""
-		for i, room := range widths {
+		for i, columnWidth := range widths {
 			cell := ""
 			if at < len(lines[i]) {
-				cell = shorten(lines[i][at], room)
+				cell = elideMiddle(lines[i][at], columnWidth)
 			}
-			line += gap + s.colours.paint(colourOf(i), cell) + strings.Repeat(" ", room-width(cell))
+			line += cellGap + s.colours.paint(colourOf(i), cell) + strings.Repeat(" ", columnWidth-runeCount(cell))
 		}
-		if !s.upstream {
+		if !s.upstreamLayout {
 			line = strings.TrimRight(line, " ")
 		}
 		text.WriteString(line + "\n")
@@ -228,17 +232,17 @@ func (s tableStyle) row(cells []string, widths []int, colourOf func(column int) 
 	return text.String()
 }
 
-// wordsCell lists the first few words and counts the others, or with --verbose lists all of
-// them, as upstream's tables do.
-func (t *tree) wordsCell(words []string, none string) string {
+// wordsCell returns a cell with the first few words and the count of the remaining ones. In verbose
+// output and in slimctl it lists all words, as upstream's tables do.
+func (t *commandTree) wordsCell(words []string, none string) string {
 	const comma = ", "
-	for i, used := 0, 0; i < len(words) && t.vocabulary.ownTables && !t.showsAll(); i++ {
-		if used += width(words[i] + comma); i > 0 && used > listWidth {
+	for i, used := 0, 0; i < len(words) && t.vocabulary.isSlimCP && !t.isVerbose(); i++ {
+		if used += runeCount(words[i] + comma); i > 0 && used > listWidth {
 			return fmt.Sprintf("%s and %d more", strings.Join(words[:i], comma), len(words)-i)
 		}
 	}
 	return cmp.Or(strings.Join(words, comma), none)
 }
 
-// showsAll reports whether nothing is to be summarised.
-func (t *tree) showsAll() bool { return t.verbose || t.format == formatWide }
+// isVerbose reports whether the output is verbose (--verbose or -o wide), so that nothing is summarised.
+func (t *commandTree) isVerbose() bool { return t.verbose || t.format == formatWide }

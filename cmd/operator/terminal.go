@@ -13,8 +13,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// fileOf returns the file that a writer leads to, or nil. A writer in between tells where it leads by
-// a method Unwrap.
+// fileOf returns the file that w writes to, or nil. It follows the Unwrap method of wrapping writers.
 func fileOf(w io.Writer) *os.File {
 	if between, ok := w.(interface{ Unwrap() io.Writer }); ok {
 		return fileOf(between.Unwrap())
@@ -23,7 +22,7 @@ func fileOf(w io.Writer) *os.File {
 	return file
 }
 
-// terminalOf returns the terminal that a writer leads to, nil if it leads elsewhere.
+// terminalOf returns the terminal that w writes to, or nil if that is no terminal or TERM is "dumb".
 func terminalOf(w io.Writer) *os.File {
 	if file := fileOf(w); file != nil && isatty.IsTerminal(file.Fd()) && os.Getenv("TERM") != "dumb" {
 		return file
@@ -31,7 +30,7 @@ func terminalOf(w io.Writer) *os.File {
 	return nil
 }
 
-// colour is a parameter of the terminal's escape sequence for graphics.
+// colour is the code of a colour or text style in an ANSI escape sequence, such as "31" for red.
 type colour string
 
 const (
@@ -42,7 +41,7 @@ const (
 	yellow     colour = "33"
 )
 
-// palette is true where colours are wanted.
+// palette paints text for a terminal. It is true if colours are enabled.
 type palette bool
 
 func paletteOf(w io.Writer) palette { return terminalOf(w) != nil && os.Getenv("NO_COLOR") == "" }
@@ -61,7 +60,7 @@ func verdictColour(good bool) colour {
 	return red
 }
 
-// cellColour colours the columns that say how something is doing.
+// cellColour returns the colour of a cell in a status column, and uncoloured for other columns.
 func cellColour(column, cell string) colour {
 	switch column {
 	case "STATUS", "HEALTH", "READY", "RESULT":
@@ -80,10 +79,11 @@ func cellColour(column, cell string) colour {
 // progressInterval is how often a line of progress is drawn.
 const progressInterval = 200 * time.Millisecond
 
-// showProgress keeps a line up to date on standard error, if that is a terminal, until stop
-// erases it. Another goroutine calls line, which must return a short text.
+// showProgress redraws a progress line on standard error, if that is a terminal, until stop erases it.
+// line is called from another goroutine, and must return a short text.
 func showProgress(command *cobra.Command, line func() string) (stop func()) {
-	// Past any buffer, for the line must be gone before the result is printed.
+	// Write directly to the terminal, bypassing any buffer, since the line must be erased before the
+	// result is printed.
 	terminal := terminalOf(command.ErrOrStderr())
 	if terminal == nil {
 		return func() {}
@@ -116,7 +116,7 @@ func showProgress(command *cobra.Command, line func() string) (stop func()) {
 	})
 }
 
-// byteCount is a writer that counts, and says how much it has got.
+// byteCount is a writer that counts bytes. String formats the total.
 type byteCount struct{ n atomic.Int64 }
 
 func (c *byteCount) Write(data []byte) (int, error) {

@@ -85,7 +85,7 @@ func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	const line = "config explain sessions"
-	longest := func(text string) int { return slices.Max(mapped(strings.Split(text, "\n"), width)) }
+	longest := func(text string) int { return slices.Max(mapSlice(strings.Split(text, "\n"), runeCount)) }
 	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
 	if longest(shown) > lineWidth || longest(piped) <= lineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
 		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)

@@ -20,15 +20,15 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// topologyApply are the flags of "topology apply".
-type topologyApply struct {
+// topologyApplyFlags are the flags of "topology apply".
+type topologyApplyFlags struct {
 	file                    string
 	force, dryRun, exitCode bool
 	ifIndex                 uint64
 }
 
-func (t *tree) topologyCommand() *cobra.Command {
-	var flags topologyApply
+func (t *commandTree) topologyCommand() *cobra.Command {
+	var flags topologyApplyFlags
 	apply := &cobra.Command{
 		Use:   "apply FILE",
 		Short: "Activate the fleet configuration of a file",
@@ -45,7 +45,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 			return t.applyTopology(command, flags)
 		},
 	}
-	takeFile(apply, &flags.file)
+	addFileArgument(apply, &flags.file)
 	apply.Flags().BoolVar(&flags.force, "force", false, "also turn off authentication, remove the topology, most links or all rules, and refuse most announcements")
 	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
@@ -62,32 +62,33 @@ func (t *tree) topologyCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 
-func (t *tree) showTopology(command *cobra.Command) error {
+func (t *commandTree) showTopology(command *cobra.Command) error {
 	answer, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 	if err != nil {
 		return err
 	}
 	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
-	return Print(command, answer.GetFile(), t.format.document(answer), mapped(segments, (*slimcppb.Segment).GetName)...)
+	return Print(command, answer.GetFile(), t.format.document(answer), mapSlice(segments, (*slimcppb.Segment).GetName)...)
 }
 
-// changeLines are the keys that differ, and then what follows from them.
+// changeLines describes what a new fleet configuration would change: a line for each key that differs,
+// followed by the consequences.
 func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
-	lines := mapped(preview.GetKeys(), fleetdoc.Line)
-	return append(lines, keep(preview.GetChanges(), func(line string) bool {
-		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") && !strings.HasPrefix(line, "registration_auth: ") // The keys say that already.
+	lines := mapSlice(preview.GetKeys(), fleetdoc.Line)
+	return append(lines, filterSlice(preview.GetChanges(), func(line string) bool {
+		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") && !strings.HasPrefix(line, "registration_auth: ") // Drop the changes that the lines for the differing keys already show.
 	})...)
 }
 
-func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error {
-	ctx, cancel := t.reading(command)
+func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {
+	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
 	wanted, warnings, err := fleetconfig.FromLoaded(config.LoadNotBlank(ctx, flags.file))
 	if err != nil {
 		return err
 	}
 	warn(command, warnings...)
-	if command.Flags().Changed("if-index") { // A dry run, and an older replica, would not look at it.
+	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run and an older replica ignore it.
 		active, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 		if err != nil {
 			return err
@@ -99,11 +100,11 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if err != nil || flags.dryRun {
 		return err
 	}
-	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
-		fmt.Fprint(command.OutOrStdout(), t.report(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
+	if changes := changeLines(preview); t.format.isHumanReadable() && len(changes) > 0 {
+		fmt.Fprint(command.OutOrStdout(), t.displayText(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
 	}
 	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex},
-		knowing(wanted, client.ApplyFleetConfig))
+		withVersionCheck(wanted, client.ApplyFleetConfig))
 	if err != nil {
 		return err
 	}
@@ -114,11 +115,11 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	return t.printMessage(command, text, answer, flags.file)
 }
 
-// previewTopology asks what a fleet configuration would change. For a dry run it
-// prints the answer. An older replica cannot tell.
-func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
+// previewTopology fetches what a fleet configuration would change, and prints it in a dry run. An older
+// replica has no preview, which is an error only in a dry run.
+func (t *commandTree) previewTopology(command *cobra.Command, flags topologyApplyFlags, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
 	answer, err := fetch(t, command, "compare "+flags.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted},
-		knowing(wanted, client.PreviewFleetConfig))
+		withVersionCheck(wanted, client.PreviewFleetConfig))
 	if status.Code(err) == codes.Unimplemented && !flags.dryRun {
 		return answer, nil
 	}
@@ -142,16 +143,17 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 	return answer, err
 }
 
-// knowing keeps a configuration from a replica that would drop some of its keys without a word.
-// A replica that knows the keys refuses those that the cluster's schema does not allow.
-func knowing[Request, Response any](wanted *slimcppb.FleetConfig, call method[Request, Response]) method[Request, Response] {
+// withVersionCheck wraps an RPC that sends a fleet configuration, so that it fails if the replica is
+// too old to know all of its keys, and would silently drop some. A newer replica itself refuses the
+// keys that the cluster's schema does not allow.
+func withVersionCheck[Request, Response any](wanted *slimcppb.FleetConfig, call unaryMethod[Request, Response]) unaryMethod[Request, Response] {
 	schema, key := fsm.FleetSchema(wanted)
 	if schema < fsm.WitnessSchema {
 		return call
 	}
-	need := needCurrent
+	need := requireV030
 	if schema >= fsm.GuardSchema {
-		need = needGuard
+		need = requireV060
 	}
 	return func(c client, ctx context.Context, request *Request, options ...grpc.CallOption) (*Response, error) {
 		if err := need(ctx, c, "a file with "+key+": upgrade it first"); err != nil {

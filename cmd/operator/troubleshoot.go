@@ -11,8 +11,8 @@ import (
 	"github.com/slim-cp/slim-cp/internal/troubleshooting"
 )
 
-// troubleshootLine is the command that prints the section whose name follows it.
-const troubleshootLine = "slim-cp troubleshoot "
+// troubleshootPrefix, followed by a section's name, is the command that prints that section.
+const troubleshootPrefix = "slim-cp troubleshoot "
 
 func troubleshootCommand() *cobra.Command {
 	command := verbCommand("troubleshoot [SECTION]", "Print the help of a finding, or list all sections of Troubleshooting",
@@ -29,7 +29,7 @@ func troubleshootCommand() *cobra.Command {
 }
 
 func sectionNames() []string {
-	return mapped(troubleshooting.Sections(), func(section troubleshooting.Section) string { return section.Name })
+	return mapSlice(troubleshooting.Sections(), func(section troubleshooting.Section) string { return section.Name })
 }
 
 func printSectionList(command *cobra.Command) error {
@@ -42,25 +42,26 @@ func printSectionList(command *cobra.Command) error {
 		}
 		text.WriteString("  " + section.Name + "\n")
 	}
-	text.WriteString("\n\"" + troubleshootLine + "SECTION\" prints one of these.\n")
-	return write(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(), sectionNames())
+	text.WriteString("\n\"" + troubleshootPrefix + "SECTION\" prints one of these.\n")
+	return writeOutput(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(), sectionNames())
 }
 
 func printSection(command *cobra.Command, name string) error {
 	section, ok := troubleshooting.Find(name)
 	if !ok {
 		hint := nearest.Hint(name, slices.Values(sectionNames()))
-		return fmt.Errorf("section %.100q not found%s (%q lists all)", name, hint, strings.TrimSpace(troubleshootLine))
+		return fmt.Errorf("section %.100q not found%s (%q lists all)", name, hint, strings.TrimSpace(troubleshootPrefix))
 	}
 	document := map[string]any{"name": section.Name, "title": section.Title, "text": sectionText(section, false)}
-	return write(command, sectionText(section, paletteOf(command.OutOrStdout())), document, []string{section.Name})
+	return writeOutput(command, sectionText(section, paletteOf(command.OutOrStdout())), document, []string{section.Name})
 }
 
-// helpText returns the command that prints the help of a finding. A newer replica may name a section
-// that this program lacks, and then the help stays a place in the manual.
-func helpText(help string) string {
+// troubleshootCommandFor turns a finding's reference to the manual into the "slim-cp troubleshoot" command that
+// prints that section. It returns the reference unchanged if this program lacks the section, as when
+// the replica is newer.
+func troubleshootCommandFor(help string) string {
 	if section, ok := troubleshooting.Find(help); ok {
-		return troubleshootLine + section.Name
+		return troubleshootPrefix + section.Name
 	}
 	return help
 }

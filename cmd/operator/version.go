@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Release is the newest version of CHANGELOG.md.
+// Release is this program's version number. It equals the newest version in CHANGELOG.md.
 const Release = "0.8.0"
 
-// Version returns the version of the program: the release, and behind it of which
-// commit it is made, as its build stamped it or as the Go tool knows it.
+// Version returns the version of the program: Release, followed by "+" and the commit if that is known.
+// The commit is stamped by the build, or else comes from Go's build information.
 func Version(stamped string) string {
 	commit := stamped
 	if build, found := debug.ReadBuildInfo(); commit == "" && found {
@@ -28,9 +28,9 @@ func Version(stamped string) string {
 // pseudoVersion matches the version of a module at a commit without a tag.
 var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`)
 
-// buildCommit returns the commit of the repository that the program was built in. "go install"
-// builds a module without its repository: then the module's version has the commit, or is its
-// tag. The result is empty if the Go tool knows neither.
+// buildCommit returns the commit from which the program was built. "go install" builds a module without
+// its repository. The result is then the commit in the module's pseudo-version, or its tag. It is empty
+// if the build information has neither.
 func buildCommit(build *debug.BuildInfo) string {
 	revision, suffix := "", ""
 	for _, setting := range build.Settings {

@@ -14,35 +14,35 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// restShare is how many times as long as a list took a watch rests before the next one.
-const restShare = 3
+// watchDelayFactor throttles a watch: after each list, it waits this many times as long as the list took.
+const watchDelayFactor = 3
 
-func (t *tree) addWatchFlag(command *cobra.Command) {
+func (t *commandTree) addWatchFlag(command *cobra.Command) {
 	command.Flags().BoolVarP(&t.watch, "watch", "w", false, "after the list, print what changes until Ctrl-C")
 	list := command.RunE
 	command.RunE = func(command *cobra.Command, args []string) error {
 		if !t.watch {
 			return list(command, args)
 		}
-		w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), list: func() error { return list(command, args) }}
-		return (&follower{tree: t, command: command}).follow(command.Context(), "watch", w.read)
+		w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), runList: func() error { return list(command, args) }}
+		return (&streamFollower{tree: t, command: command}).follow(command.Context(), "watch", w.read)
 	}
 }
 
-// listWatch repeats a list whenever the state moves. Routes, groups and segments are
-// computed from many objects, so events alone could not keep them up to date.
+// listWatch repeats a list command whenever the state changes. Routes, groups and segments are computed
+// from many objects, so events alone could not keep them up to date.
 type listWatch struct {
-	tree    *tree
-	command *cobra.Command
-	list    func() error
-	out     io.Writer
-	last    *string // nil: nothing was printed yet
+	tree       *commandTree
+	command    *cobra.Command
+	runList    func() error
+	out        io.Writer
+	lastOutput *string // nil until the first list is printed
 }
 
-// read is a streamReader. It opens the watch before it lists, so that it misses no change,
-// and returns at the first one.
+// read waits for one change of the state. It opens the watch stream, prints the list, and returns at
+// the first change. Opening the stream before listing ensures that no change is missed.
 func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
-	if w.tree.stale {
+	if w.tree.allowStale {
 		ctx = staleContext(ctx)
 	}
 	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{})
@@ -58,9 +58,10 @@ func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClie
 		return err
 	}
 	opened()
-	sleep.For(ctx, restShare*time.Since(begun))
+	sleep.For(ctx, watchDelayFactor*time.Since(begun))
 	err = receive(stream, func(response *slimcppb.WatchResponse) error {
-		// A node's own tables also change without the log.
+		// With --node-id, list again at every response, since a node's own tables also change without a
+		// new log index.
 		if response.GetIndex() != start.GetIndex() || w.command.Flags().Changed(nodeIDFlag) {
 			return io.EOF
 		}
@@ -72,26 +73,27 @@ func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClie
 	return err
 }
 
-// print writes the first list. Later it writes the rows that differ, or the whole document.
+// print runs the list, and prints it whole the first time. Later it prints the rows that differ, or the
+// whole JSON or YAML document if that has changed.
 func (w *listWatch) print() error {
 	var output strings.Builder
 	w.command.SetOut(&output)
 	defer w.command.SetOut(w.out)
-	if err := w.list(); err != nil {
+	if err := w.runList(); err != nil {
 		return err
 	}
-	text, last := output.String(), w.last
-	w.last = new(text)
+	text, last := output.String(), w.lastOutput
+	w.lastOutput = new(text)
 	switch {
 	case last == nil:
 	case text == *last:
 		return nil
 	case w.tree.format == formatYAML:
 		text = "---\n" + text
-	case w.tree.format.forPeople() && w.rows(*last) == "": // the columns have no headings yet
+	case w.tree.format.isHumanReadable() && w.rows(*last) == "": // The last list was empty, so print the whole table with its column names.
 	case w.tree.format != formatJSON && w.tree.format != formatProtoJSON:
 		text = w.rowsOnlyIn(*last, text, "- ", false) + w.rowsOnlyIn(text, *last, "+ ", true)
-		if text != "" && w.tree.format.forPeople() {
+		if text != "" && w.tree.format.isHumanReadable() {
 			text = time.Now().UTC().Format("\n"+time.RFC3339+"\n") + text
 		}
 	}
@@ -99,26 +101,26 @@ func (w *listWatch) print() error {
 	return err
 }
 
-// rowsOnlyIn returns the rows of a list that another lacks. The widths of columns do not count.
-func (w *listWatch) rowsOnlyIn(list, other, mark string, added bool) string {
+// rowsOnlyIn returns the rows of list that other lacks, each with the prefix. Differences in padding are ignored.
+func (w *listWatch) rowsOnlyIn(list, other, prefix string, added bool) string {
 	cells := func(row string) string { return strings.Join(strings.Fields(row), " ") }
 	known := map[string]bool{}
 	for row := range strings.Lines(w.rows(other)) {
 		known[cells(row)] = true
 	}
 	var text strings.Builder
-	mark = paletteOf(w.out).paint(verdictColour(added), mark)
+	prefix = paletteOf(w.out).paint(verdictColour(added), prefix)
 	for row := range strings.Lines(w.rows(list)) {
 		if !known[cells(row)] {
-			text.WriteString(mark + strings.TrimPrefix(row, gap))
+			text.WriteString(prefix + strings.TrimPrefix(row, cellGap))
 		}
 	}
 	return text.String()
 }
 
-// rows returns a list without what stands above the rule of its table.
+// rows returns the rows of a printed list, without the heading, column names and rule of a table.
 func (w *listWatch) rows(list string) string {
-	if w.tree.format.forPeople() {
+	if w.tree.format.isHumanReadable() {
 		_, list, _ = strings.Cut(list, "--\n")
 	}
 	return list

@@ -17,14 +17,15 @@ import (
 )
 
 const (
-	// loginTimeout is long, since a person may have to log in with a browser.
+	// loginTimeout bounds a run of --token-command. It is long, since a person may have to log in with a browser.
 	loginTimeout = 5 * time.Minute
-	// tokenReuse spares a command that connects several times a run of the program for each.
-	tokenReuse    = 30 * time.Second
+	// tokenCacheTTL is how long a token is reused, so that a command that connects several times does
+	// not run --token-command each time.
+	tokenCacheTTL = 30 * time.Second
 	maxTokenBytes = 1 << 20
 )
 
-func (t *tree) whoamiCommand() *cobra.Command {
+func (t *commandTree) whoamiCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "whoami",
 		Short: "Show the name and the role that a replica gives you",
@@ -40,13 +41,13 @@ func (t *tree) whoamiCommand() *cobra.Command {
 	}
 }
 
-// tokenProgram keeps what the program of --token-command has printed last.
+// tokenProgram runs the program of --token-command, and caches its last token.
 type tokenProgram struct {
-	header string
-	ranAt  time.Time
+	cachedHeader string
+	ranAt        time.Time
 }
 
-// tokenOutput takes up to maxTokenBytes.
+// tokenOutput buffers the output of --token-command. A write beyond maxTokenBytes fails.
 type tokenOutput []byte
 
 func (o *tokenOutput) Write(p []byte) (int, error) {
@@ -56,10 +57,11 @@ func (o *tokenOutput) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// authorization runs a command line, which prints a token alone or a Kubernetes ExecCredential.
+// authorization returns the authorization header from the cache, or by running a shell command that
+// prints a bare token or a Kubernetes ExecCredential.
 func (p *tokenProgram) authorization(ctx context.Context, line string) (string, error) {
-	if time.Since(p.ranAt) < tokenReuse {
-		return p.header, nil
+	if time.Since(p.ranAt) < tokenCacheTTL {
+		return p.cachedHeader, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
@@ -68,11 +70,12 @@ func (p *tokenProgram) authorization(ctx context.Context, line string) (string, 
 		defer terminal.Close()
 		program.Stdin = terminal
 	}
-	// A child that it leaves behind, such as a browser, may keep its output open.
+	// WaitDelay is needed because a child of the program, such as a browser, may outlive it and keep
+	// its output open.
 	var text tokenOutput
 	program.Stdout, program.Stderr, program.WaitDelay = &text, os.Stderr, time.Second
 	if err := program.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return "", cmp.Or(ctx.Err(), errors.New(err.Error())) // Wrapped, its exit code would become ours.
+		return "", cmp.Or(ctx.Err(), errors.New(err.Error())) // Do not wrap err, or the token program's exit code would become that of this command.
 	}
 	var credential struct{ Status struct{ Token string } }
 	if json.Unmarshal(text, &credential) == nil {
@@ -81,6 +84,6 @@ func (p *tokenProgram) authorization(ctx context.Context, line string) (string, 
 	if text = bytes.TrimSpace(text); len(text) == 0 || bytes.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return "", errors.New("it must print a token alone, or an ExecCredential with one")
 	}
-	p.header, p.ranAt = "Bearer "+string(text), time.Now()
-	return p.header, nil
+	p.cachedHeader, p.ranAt = "Bearer "+string(text), time.Now()
+	return p.cachedHeader, nil
 }

@@ -49,7 +49,7 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 			return &callError{action: "list", cause: status.Error(codes.Unavailable, c.message)}
 		}}
 		if c.hasFlag {
-			(&tree{}).addStaleFlag(command)
+			(&commandTree{}).addStaleFlag(command)
 		}
 		command.SetArgs(append([]string{}, c.args...))
 		command.SetErr(&stderr)
@@ -63,7 +63,7 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: "old", State: "REMOVED", Groups: []string{"a", "b"}}
 	for output, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may be up", formatWide: "old REMOVED"} {
-		if got := (&tree{format: output}).eventText(event); !strings.HasSuffix(got, want) {
+		if got := (&commandTree{format: output}).eventText(event); !strings.HasSuffix(got, want) {
 			t.Errorf("-o %v: got %q, want it to end with %q", output, got, want)
 		}
 	}

@@ -33,8 +33,9 @@ import (
 const (
 	// maxValueBytes bounds each value that SQLite reads or computes.
 	maxValueBytes = 16 << 20
-	// lifetime ends the program if slim-cp, whose deadline is shorter, was killed.
-	lifetime = 2 * time.Minute
+	// maxRunTime is when the program exits by itself, in case slim-cp was killed. slim-cp's own
+	// deadline for it is shorter.
+	maxRunTime = 2 * time.Minute
 )
 
 func main() {
@@ -42,7 +43,7 @@ func main() {
 		fmt.Fprintln(os.Stderr, `slim-cp of the same version runs this program: see "slim-cp import --help"`)
 		os.Exit(2)
 	}
-	time.AfterFunc(lifetime, func() { os.Exit(1) })
+	time.AfterFunc(maxRunTime, func() { os.Exit(1) })
 	out := bufio.NewWriter(os.Stdout)
 	if err := errors.Join(run(context.Background(), out), out.Flush()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -67,7 +68,7 @@ func run(ctx context.Context, out io.Writer) error {
 	if _, err := sqlite.Limit(conn, sqlite3.SQLITE_LIMIT_LENGTH, maxValueBytes); err != nil {
 		return err
 	}
-	if err := check(ctx, conn); err != nil {
+	if err := checkDatabase(ctx, conn); err != nil {
 		return err
 	}
 	for _, table := range tables() {
@@ -78,8 +79,9 @@ func run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// check refuses a file that would otherwise seem to have fewer rows, or none.
-func check(ctx context.Context, conn *sql.Conn) error {
+// checkDatabase refuses a database that is damaged or has none of upstream's tables. Such a file would
+// otherwise seem to have fewer rows, or none.
+func checkDatabase(ctx context.Context, conn *sql.Conn) error {
 	var verdict string
 	if err := conn.QueryRowContext(ctx, "PRAGMA integrity_check(1)").Scan(&verdict); err != nil {
 		return err
@@ -98,14 +100,15 @@ func check(ctx context.Context, conn *sql.Conn) error {
 	return nil
 }
 
-// table is a table of upstream. Until 2026-07-23 its columns said "group" for "domain".
+// table describes how to read one of upstream's tables. Until 2026-07-23 its column names had "group"
+// in place of "domain"; oldQuery is used if the table has oldColumn.
 type table struct {
 	name, query         string
 	oldColumn, oldQuery string
 }
 
 func tables() []table {
-	// Upstream does not see the links of a deleted segment either.
+	// The join omits the links of a deleted segment, which upstream does not see either.
 	const links = " FROM topology_segment_links JOIN topology_segments s ON s.id = segment_id"
 	return []table{
 		{name: "topology_segments", query: "SELECT 'segment', name FROM topology_segments"},
@@ -129,7 +132,7 @@ func (t table) print(ctx context.Context, conn *sql.Conn, out *json.Encoder) err
 		return out.Encode([]string{"missing", t.name})
 	case err != nil:
 		return err
-	case kind != "table": // a view can compute for ever
+	case kind != "table": // A query on a view could run forever.
 		return fmt.Errorf("its type is %s", kind)
 	case old && t.oldQuery != "":
 		return printRows(ctx, conn, t.oldQuery, out)
@@ -156,7 +159,7 @@ func printRows(ctx context.Context, conn *sql.Conn, query string, out *json.Enco
 			return err
 		}
 		if slices.ContainsFunc(values, func(value string) bool { return !utf8.ValidString(value) }) {
-			return errors.New("a value is not UTF-8") // JSON would change it
+			return errors.New("a value is not UTF-8") // JSON encoding would alter invalid UTF-8.
 		}
 		if err := out.Encode(values); err != nil {
 			return err

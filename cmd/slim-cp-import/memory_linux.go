@@ -5,12 +5,12 @@ import (
 	"syscall"
 )
 
-// maxMemory bounds this process, which shares the replica's cgroup. A schema of a few
-// kilobytes can make SQLite compute gigabytes.
+// maxMemory is the memory limit of this process in bytes. The process shares the replica's cgroup, and
+// a schema of a few kilobytes can make SQLite compute gigabytes.
 const maxMemory = 256 << 20
 
 func limitMemory() error {
-	runtime.GOMAXPROCS(1) // the stacks of threads count, too
+	runtime.GOMAXPROCS(1) // Thread stacks count towards the limit too.
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_DATA, &limit); err != nil {
 		return err

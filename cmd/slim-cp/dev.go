@@ -21,10 +21,12 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 )
 
-// maxDevGroups keeps a mesh of them within the default limit of links.
+// maxDevGroups is the maximum of --groups. A full mesh of that many groups stays within the default
+// limit on links.
 const maxDevGroups = 400
 
-// simulatedMessages keeps anybody from taking a ping's round trips for those of SLIM.
+// simulatedMessages is the notice that keeps users from mistaking the round trips of a simulated ping
+// for real SLIM latencies.
 const simulatedMessages = `Messages are simulated: "ping" follows the nodes' tables, and crosses no network.`
 
 func newDev() *cobra.Command {
@@ -80,15 +82,15 @@ func checkDev(command *cobra.Command, options dev.Options) error {
 }
 
 func runDev(command *cobra.Command, options dev.Options) error {
-	// A terminal that closes, or a reader that goes away, must not keep it from cleaning up.
+	// Clean up even if the terminal closes (SIGHUP) or the reader of the output exits (SIGPIPE).
 	signals := []os.Signal{syscall.SIGTERM}
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
+	if !signal.Ignored(syscall.SIGHUP) { // Under nohup, SIGHUP stays ignored.
 		signals = append(signals, syscall.SIGHUP)
 	}
 	ctx, stop := signal.NotifyContext(command.Context(), signals...)
 	defer stop()
 	signal.Ignore(syscall.SIGPIPE)
-	options.Ended = func(replica, how string) {
+	options.OnReplicaExit = func(replica, how string) {
 		command.PrintErrf("%s has ended (%s); \"dev start\" brings it back\n", replica, how)
 	}
 	options.Version = versionText()
@@ -100,18 +102,19 @@ func runDev(command *cobra.Command, options dev.Options) error {
 	})
 }
 
-// devBanner says where things are and what to try. found: commands without flags ask this cluster.
-func devBanner(cluster *dev.Cluster, found, kept bool) string {
+// devBanner returns the startup text with the dev cluster's addresses and some commands to try.
+// isDefault is true if commands without flags use this cluster.
+func devBanner(cluster *dev.Cluster, isDefault, keepsState bool) string {
 	var text strings.Builder
 	described := cluster.Describe()
-	fmt.Fprintf(&text, "The dev cluster is ready. It is open to every user of this machine.\n\n  Console    %s\n", described.Console)
+	fmt.Fprintf(&text, "The dev cluster is ready. It is open to every user of this machine.\n\n  Console    %s\n", described.ConsoleURL)
 	for _, replica := range described.Replicas {
 		fmt.Fprintf(&text, "  %-9s  %s, process %d\n", replica.Name, replica.Server, replica.PID)
 	}
-	fmt.Fprintf(&text, "  Nodes      %s, with TLS\n", described.Nodes)
+	fmt.Fprintf(&text, "  Nodes      %s, with TLS\n", described.NodesEndpoint)
 	if cluster.Groups() > 0 {
 		fmt.Fprintf(&text, "  Fleet      %d simulated nodes with sidecars in %d group(s), which \"dev kill\" takes too\n  Socket     %s\n",
-			cluster.Groups()*dev.NodesPerGroup, cluster.Groups(), described.Fleet)
+			cluster.Groups()*dev.NodesPerGroup, cluster.Groups(), described.FleetSocket)
 	}
 	fmt.Fprintf(&text, "  Logs       %s\n\n", described.Folder)
 	if cluster.Groups() == 0 {
@@ -122,28 +125,29 @@ func devBanner(cluster *dev.Cluster, found, kept bool) string {
 	}
 
 	server, port := "", ""
-	if !found {
+	if !isDefault {
 		server, port = " --server http://"+strings.Join(described.Servers(), ",http://"), " --port "+strconv.Itoa(described.Port)
 	}
-	looks := []string{"node list" + server, "status" + server}
-	if cluster.Linked() {
-		looks = []string{"node list" + server, "ping group-1 group-2" + server, "explain route org/group-2/app-1 group-1" + server}
+	queries := []string{"node list" + server, "status" + server}
+	if cluster.IsFullyConnected() {
+		queries = []string{"node list" + server, "ping group-1 group-2" + server, "explain route org/group-2/app-1 group-1" + server}
 	}
-	// The lines have no comments, which an interactive zsh would take for arguments.
+	// The suggested commands have no shell comments, which an interactive zsh would treat as arguments.
 	text.WriteString("Try these in another terminal. \"dev kill\" kills the leader, \"dev start\" brings it back.\n\n")
 	program := programName()
-	for _, try := range append(looks, "dev kill"+port, "cluster status"+server, "dev start"+port) {
+	for _, try := range append(queries, "dev kill"+port, "cluster status"+server, "dev start"+port) {
 		fmt.Fprintf(&text, "  %s %s\n", program, try)
 	}
-	if kept {
+	if keepsState {
 		return text.String() + "\nCtrl-C stops the cluster; its state stays in the data directory.\n"
 	}
 	return text.String() + "\nCtrl-C stops the cluster and removes its files.\n"
 }
 
-var plainWord = regexp.MustCompile(`^[\w./+-]+$`)
+var shellSafeWord = regexp.MustCompile(`^[\w./+-]+$`)
 
-// programName returns the word by which a shell in any directory runs this program.
+// programName returns the shell word that runs this program from any directory: "slim-cp" if PATH leads
+// to this executable, and otherwise its path.
 func programName() string {
 	const name = "slim-cp"
 	path, err := os.Executable()
@@ -156,13 +160,14 @@ func programName() string {
 			return name
 		}
 	}
-	if plainWord.MatchString(path) {
+	if shellSafeWord.MatchString(path) {
 		return path
 	}
 	return "'" + strings.ReplaceAll(path, "'", `'\''`) + "'"
 }
 
-// newDevAction makes a command that does something to the replicas of a running dev cluster.
+// newDevAction builds "dev kill" or "dev start", which act on the replicas or simulated nodes of a
+// running dev cluster.
 func newDevAction(action, short, done string) *cobra.Command {
 	var port int
 	command := &cobra.Command{
@@ -204,7 +209,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 	return command
 }
 
-// newDevReplica makes the command that "dev" runs as its children.
+// newDevReplica builds the hidden command "dev replica", which "dev" runs as a child process for each replica.
 func newDevReplica() *cobra.Command {
 	return &cobra.Command{
 		Use:    "replica FILE",
@@ -212,7 +217,8 @@ func newDevReplica() *cobra.Command {
 		Args:   cobra.ExactArgs(1),
 		RunE: func(command *cobra.Command, args []string) error {
 			go func() {
-				// Only the parent holds the other end, and the system closes it however the parent dies.
+				// Exit when standard input closes. Only the parent has the pipe's other end, which the
+				// system closes however the parent dies.
 				_, _ = io.Copy(io.Discard, os.Stdin)
 				os.Exit(operator.ExitFailed)
 			}()

@@ -41,7 +41,7 @@ func newImport() *cobra.Command {
 }
 
 func previewImport(command *cobra.Command, file string) error {
-	settings, err := load(command.Context(), file)
+	settings, err := loadConfig(command.Context(), file)
 	if err != nil {
 		return err
 	}

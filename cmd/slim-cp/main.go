@@ -1,5 +1,5 @@
-// Command slim-cp is the control plane: "serve" runs a replica, the other
-// commands ask one.
+// Command slim-cp is the control plane. "serve" runs a replica, and the other commands set up, query
+// and change a cluster.
 package main
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/slim-cp/slim-cp/logging"
 )
 
-// flushTimeout bounds how long the end waits for the reader of what is said last.
+// flushTimeout bounds how long the program waits at exit for its buffered output to be read.
 const flushTimeout = time.Second
 
 const summary = "A highly available control plane for SLIM"
@@ -40,8 +40,8 @@ The help of serve, status, ping, explain, node drain and cluster status has the 
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// No line may hold up the work, nor the end, for want of a reader: those of the
-	// libraries that have loggers of their own neither.
+	// Buffer standard error, so that a stalled reader blocks neither the work nor the exit. Libraries
+	// with their own loggers use the same writer.
 	stderr := logging.NewWriter(os.Stderr)
 	log.SetOutput(stderr)
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, stderr))
@@ -49,13 +49,13 @@ func main() {
 	root.SetErr(stderr)
 	code := operator.Execute(ctx, root)
 	stop()
-	flush(stderr)
+	flushAndClose(stderr)
 	os.Exit(code)
 }
 
-// flush ends a writer. What its reader does not take in time is lost: there is nobody
-// to be told.
-func flush(w *logging.Writer) {
+// flushAndClose writes out a buffered writer and closes it. Output that is not read within flushTimeout
+// is lost, and there is nowhere to report that.
+func flushAndClose(w *logging.Writer) {
 	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	_ = w.Close(ctx)
@@ -76,7 +76,7 @@ func newRoot() *cobra.Command {
 			return serve(cmd.Context(), file, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},
 	}
-	// The older control plane had no sub-commands: "-c FILE" alone serves.
+	// For compatibility with upstream's control plane, which has no subcommands, "-c FILE" alone runs a replica.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
 	root.AddCommand(newServe(), operator.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
 	root.AddCommand(operator.NewCommands(operator.Options{
@@ -84,13 +84,14 @@ func newRoot() *cobra.Command {
 		Offline: []*cobra.Command{newRecover()},
 	})...)
 	operator.AddVersion(root, versionText())
-	groupCommands(root)
+	addHelpGroups(root)
 	endHelpWithExitCodes(root)
 	return root
 }
 
-// endHelpWithExitCodes lets the first screen begin with the examples. The man page and the
-// reference take the exit codes from the root's description, where cobra would print them first.
+// endHelpWithExitCodes moves the exit codes to the end of the root's help, so that its first screen
+// shows the examples. They stay in the root's description, which cobra would print first, since the man
+// page and the reference take them from there.
 func endHelpWithExitCodes(root *cobra.Command) {
 	usual := root.HelpFunc()
 	root.SetHelpFunc(func(command *cobra.Command, args []string) {
@@ -102,8 +103,9 @@ func endHelpWithExitCodes(root *cobra.Command) {
 	})
 }
 
-// groupCommands sorts the help by task, as the README sorts the pages.
-func groupCommands(root *cobra.Command) {
+// addHelpGroups arranges the subcommands in the help under headings by task, like the README's table of
+// documentation pages.
+func addHelpGroups(root *cobra.Command) {
 	for _, group := range [][2]string{
 		{"Start", "dev config group serve"},
 		{"Sites and tenants", "invitation eviction node sidecar topology link segment"},

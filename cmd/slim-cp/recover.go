@@ -39,7 +39,7 @@ func newRecover() *cobra.Command {
 				return withExitCode(err)
 			}
 			var text strings.Builder
-			sayRecovery(&text, recovery, options)
+			printRecovery(&text, recovery, options)
 			return operator.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
 		},
 	}
@@ -51,7 +51,7 @@ func newRecover() *cobra.Command {
 }
 
 func recoverOptions(ctx context.Context, file string) (cluster.RecoverOptions, error) {
-	settings, err := load(ctx, file)
+	settings, err := loadConfig(ctx, file)
 	if err != nil {
 		return cluster.RecoverOptions{}, err
 	}
@@ -75,7 +75,7 @@ func recoveryDocument(recovery cluster.Recovery, options cluster.RecoverOptions)
 	}
 }
 
-func sayRecovery(to io.Writer, recovery cluster.Recovery, options cluster.RecoverOptions) {
+func printRecovery(to io.Writer, recovery cluster.Recovery, options cluster.RecoverOptions) {
 	fmt.Fprintf(to, "Replica %s, log up to index %d\n  cluster: %s\n", recovery.ReplicaID, recovery.LastIndex, recovery.ClusterID)
 	for _, member := range recovery.Members {
 		role := "voter"

@@ -19,7 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/server"
 )
 
-// defaultFile is read if no file is named and it exists.
+// defaultFile is the configuration file that is read if it exists and no other file is named.
 const defaultFile = "config.yaml"
 
 // Exit codes of serve, beside those that all commands share.
@@ -51,10 +51,9 @@ func withExitCode(err error) error {
 	return err
 }
 
-// serve runs a replica until the context ends. What is written to stderr must not
-// wait for its reader.
+// serve runs a replica until the context ends. Writes to stderr must not block on its reader.
 func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
-	read := func() (*config.Config, error) { return load(ctx, file) }
+	read := func() (*config.Config, error) { return loadConfig(ctx, file) }
 	settings, err := read()
 	if err != nil {
 		return err
@@ -63,10 +62,10 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
 	defer signal.Stop(hangups)
-	// Nor does a reader of its output that goes away.
+	// Ignore SIGPIPE, so that the replica keeps running if the reader of its output exits.
 	signal.Ignore(syscall.SIGPIPE)
 	output := logging.NewWriter(stdout)
-	defer flush(output)
+	defer flushAndClose(output)
 	log := newLog(settings.Tracing, stderr)
 	logger := log.Logger()
 	for _, warning := range settings.Warnings {
@@ -80,9 +79,9 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	}))
 }
 
-// load reads a configuration file, "" being the default one, and refuses one that
-// asks for what this version does not serve.
-func load(ctx context.Context, file string) (*config.Config, error) {
+// loadConfig reads a configuration file, or defaultFile if file is "". It refuses a file with settings
+// that this version does not support.
+func loadConfig(ctx context.Context, file string) (*config.Config, error) {
 	settings, err := config.LoadContext(ctx, cmp.Or(file, defaultFile))
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
 		return config.Default(), nil

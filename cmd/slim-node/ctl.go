@@ -19,16 +19,17 @@ import (
 )
 
 const (
-	// pollInterval is the pause between two looks of "ctl matrix --wait".
+	// pollInterval is the minimum interval between two polls of "ctl matrix --wait".
 	pollInterval = 200 * time.Millisecond
-	// pauseShare times as long as a look took, the nodes have the processors to themselves.
-	pauseShare = 3
+	// pollDelayFactor throttles polling: the next poll waits at least this many times as long as the
+	// last one took, which leaves the CPUs to the nodes.
+	pollDelayFactor = 3
 	// requestTimeout bounds one request; the matrix of a thousand nodes takes a
 	// while.
 	requestTimeout = 2 * time.Minute
 )
 
-// errIncomplete is the outcome of a matrix with defects.
+// errIncomplete means that the delivery matrix, which records where each group's messages arrive, has defects.
 var errIncomplete = errors.New("the delivery matrix is not complete")
 
 func newCtlCommand() *cobra.Command {
@@ -39,17 +40,17 @@ func newCtlCommand() *cobra.Command {
 	}
 	command.PersistentFlags().StringVar(&client.socket, "control", "", "unix socket of the fleet")
 	command.AddCommand(
-		client.actCommand("kill NODE", "End a node's process as SIGKILL does", cobra.ExactArgs(1)),
-		client.actCommand("start NODE", "Start a killed node", cobra.ExactArgs(1)),
-		client.actCommand("announce NODE NAME", "Add an application with a name, a/b/c or a/b/c/UUID", cobra.ExactArgs(2)),
-		client.actCommand("withdraw NODE NAME", "End an application with a name", cobra.ExactArgs(2)),
+		client.nodeActionCommand("kill NODE", "End a node's process as SIGKILL does", cobra.ExactArgs(1)),
+		client.nodeActionCommand("start NODE", "Start a killed node", cobra.ExactArgs(1)),
+		client.nodeActionCommand("announce NODE NAME", "Add an application with a name, a/b/c or a/b/c/UUID", cobra.ExactArgs(2)),
+		client.nodeActionCommand("withdraw NODE NAME", "End an application with a name", cobra.ExactArgs(2)),
 		client.nodesCommand(),
 		client.matrixCommand(),
 	)
 	return command
 }
 
-// controlClient talks to the socket of a fleet.
+// controlClient sends HTTP requests to the control socket of a running "slim-node fleet".
 type controlClient struct {
 	socket string
 }
@@ -62,7 +63,7 @@ func (c *controlClient) call(ctx context.Context, method, path string, form url.
 	return devsocket.Call(ctx, c.socket, requestTimeout, method, path+"?"+form.Encode(), into)
 }
 
-func (c *controlClient) actCommand(use, short string, args cobra.PositionalArgs) *cobra.Command {
+func (c *controlClient) nodeActionCommand(use, short string, args cobra.PositionalArgs) *cobra.Command {
 	return &cobra.Command{
 		Use:   use,
 		Short: short,
@@ -88,7 +89,7 @@ func (c *controlClient) nodesCommand() *cobra.Command {
 			if err := c.call(command.Context(), http.MethodGet, "/nodes", nil, &nodes); err != nil {
 				return err
 			}
-			if err := show(command.OutOrStdout(), output, nodes, printNodes); err != nil {
+			if err := printReport(command.OutOrStdout(), output, nodes, printNodes); err != nil {
 				return err
 			}
 			for _, node := range nodes {
@@ -122,13 +123,13 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 			if err != nil {
 				return err
 			}
-			if err := show(command.OutOrStdout(), output, report, printMatrix); err != nil {
+			if err := printReport(command.OutOrStdout(), output, report, printMatrix); err != nil {
 				return err
 			}
 			if report.Checked < report.Announced {
 				command.PrintErrf("Checked %d of %d names; --sample 0 checks all.\n", report.Checked, report.Announced)
 			}
-			return outcome(report)
+			return matrixError(report)
 		},
 	}
 	addOutputFlag(command, &output)
@@ -138,12 +139,12 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 	return command
 }
 
-// waitMatrix asks until the matrix is complete, a node gave up, or the time is
-// over. While names that have failed still fail, it asks about these only. It returns the
-// answer about a whole sample, unless that has missed names that still fail.
+// waitMatrix polls the delivery matrix until it is complete, a node has stopped reconnecting for good,
+// or the wait is over. While some names fail, it polls only those names, and ends with one poll of the
+// whole sample. It returns that last report, unless the sample has missed names that still fail.
 func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait time.Duration) (fleetcontrol.MatrixReport, error) {
 	deadline := time.Now().Add(wait)
-	repeated := fleetcontrol.MatrixReport{Complete: true} // the last answer about names that had failed
+	repeated := fleetcontrol.MatrixReport{Complete: true} // the last report on only the failing names
 	for {
 		var report fleetcontrol.MatrixReport
 		begun := time.Now()
@@ -162,13 +163,13 @@ func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait ti
 			return report, nil
 		}
 		form["name"] = report.Failing
-		if !sleep.For(ctx, min(max(pollInterval, pauseShare*time.Since(begun)), time.Until(deadline))) {
+		if !sleep.For(ctx, min(max(pollInterval, pollDelayFactor*time.Since(begun)), time.Until(deadline))) {
 			return report, ctx.Err()
 		}
 	}
 }
 
-func outcome(report fleetcontrol.MatrixReport) error {
+func matrixError(report fleetcontrol.MatrixReport) error {
 	switch {
 	case len(report.GaveUp) > 0:
 		return fmt.Errorf("%d nodes gave up: %s", len(report.GaveUp), report.GaveUp[0])
@@ -188,8 +189,8 @@ func addOutputFlag(command *cobra.Command, output *string) {
 	}
 }
 
-// show prints a report as JSON, or else as a table.
-func show[T any](w io.Writer, output string, report T, table func(io.Writer, T) error) error {
+// printReport prints a report as JSON, or else as a table.
+func printReport[T any](w io.Writer, output string, report T, table func(io.Writer, T) error) error {
 	if output != "json" {
 		return table(w, report)
 	}

@@ -18,15 +18,15 @@ import (
 
 // fleetFlags are the flags of "slim-node fleet".
 type fleetFlags struct {
-	groups, nodesPerGroup, names int
-	groupPrefix                  string
-	servers                      []string
-	ca                           string
-	control                      string
-	bridge                       string
-	topology                     string
-	reconnect                    string
-	logLevel                     string
+	groups, nodesPerGroup, namesPerGroup int
+	groupPrefix                          string
+	servers                              []string
+	caFile                               string
+	controlSocket                        string
+	bridgeDir                            string
+	topology                             string
+	reconnectMode                        string
+	logLevel                             string
 }
 
 func newFleetCommand() *cobra.Command {
@@ -45,20 +45,20 @@ nodes of their group. Prints "fleet started" when all nodes are registered.`,
 	set := command.Flags()
 	set.IntVar(&flags.groups, "groups", 3, "number of groups")
 	set.IntVar(&flags.nodesPerGroup, "nodes-per-group", 1, "nodes in each group")
-	set.IntVar(&flags.names, "names", 1, "names announced in each group")
+	set.IntVar(&flags.namesPerGroup, "names", 1, "names announced in each group")
 	set.StringVar(&flags.groupPrefix, "group-prefix", "group-", "start of the groups' names; a number follows")
 	set.StringArrayVar(&flags.servers, "server", []string{"127.0.0.1:50052"},
 		"control plane HOST:PORT[,HOST:PORT...]; addresses after a comma are tried in order; nodes register with each --server")
-	set.StringVar(&flags.ca, "tls-ca", "", "PEM file with the CA of the control plane; empty: plain TCP")
-	set.StringVar(&flags.control, "control", "", "unix socket for slim-node ctl")
-	set.StringVar(&flags.bridge, "bridge", "", "folder through which the nodes link with those of other slim-node processes; give each its own --group-prefix")
+	set.StringVar(&flags.caFile, "tls-ca", "", "PEM file with the CA of the control plane; empty: plain TCP")
+	set.StringVar(&flags.controlSocket, "control", "", "unix socket for slim-node ctl")
+	set.StringVar(&flags.bridgeDir, "bridge", "", "folder through which the nodes link with those of other slim-node processes; give each its own --group-prefix")
 	set.StringVar(&flags.topology, "topology", "mesh", `what the matrix allows: "mesh" or "star:HUB" (all groups reach each other), or "segments:HUB" (each group and HUB only)`)
-	set.StringVar(&flags.reconnect, "reconnect", "real", `"real": give up where a real node does; "forever": try again`)
+	set.StringVar(&flags.reconnectMode, "reconnect", "real", `"real": give up where a real node does; "forever": try again`)
 	set.StringVar(&flags.logLevel, "log-level", "warn", "trace, debug, info, warn or error")
 	return command
 }
 
-// runFleet runs a fleet until the context ends. Its lines go to report.
+// runFleet runs a fleet until the context ends. It passes the lines of its output to report.
 func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) error {
 	options, err := flags.options(ctx)
 	if err != nil {
@@ -73,15 +73,15 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 		return err
 	}
 	defer fleet.Close()
-	if flags.bridge != "" {
-		bridge, err := fleet.Network.Bridge(flags.bridge)
+	if flags.bridgeDir != "" {
+		bridge, err := fleet.Network.Bridge(flags.bridgeDir)
 		if err != nil {
 			return err
 		}
 		defer bridge.Close() //nolint:errcheck // the process ends
 	}
-	if flags.control != "" {
-		stop, err := fleetcontrol.Serve(flags.control, fleet, allowed, flags.bridge != "")
+	if flags.controlSocket != "" {
+		stop, err := fleetcontrol.Serve(flags.controlSocket, fleet, allowed, flags.bridgeDir != "")
 		if err != nil {
 			return err
 		}
@@ -92,7 +92,7 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 	}
 	if err := fleet.WaitRegistered(ctx); err != nil {
 		if ctx.Err() != nil {
-			return nil // told to end before all were there
+			return nil // stopped before all nodes had registered
 		}
 		return err
 	}
@@ -106,32 +106,33 @@ func (f fleetFlags) options(ctx context.Context) (dataplane.FleetOptions, error)
 	if level == hclog.NoLevel {
 		return dataplane.FleetOptions{}, fmt.Errorf("--log-level %q: want trace, debug, info, warn or error", f.logLevel)
 	}
-	if f.reconnect != "real" && f.reconnect != "forever" {
-		return dataplane.FleetOptions{}, fmt.Errorf(`--reconnect %q: want "real" or "forever"`, f.reconnect)
+	if f.reconnectMode != "real" && f.reconnectMode != "forever" {
+		return dataplane.FleetOptions{}, fmt.Errorf(`--reconnect %q: want "real" or "forever"`, f.reconnectMode)
 	}
 	servers, err := parseServers(f.servers)
 	if err != nil {
 		return dataplane.FleetOptions{}, err
 	}
-	security, err := loadCA(ctx, f.ca)
+	security, err := loadCA(ctx, f.caFile)
 	if err != nil {
 		return dataplane.FleetOptions{}, err
 	}
 	return dataplane.FleetOptions{
 		Groups:        f.groups,
 		NodesPerGroup: f.nodesPerGroup,
-		Names:         f.names,
+		Names:         f.namesPerGroup,
 		GroupPrefix:   f.groupPrefix,
 		Node: dataplane.NodeOptions{
 			Servers:          servers,
 			TLS:              security,
-			ReconnectForever: f.reconnect == "forever",
+			ReconnectForever: f.reconnectMode == "forever",
 			Logger:           hclog.New(&hclog.LoggerOptions{Name: "slim-node", Level: level, Output: os.Stderr}),
 		},
 	}, nil
 }
 
-// parseServers reads the control planes, each a list of addresses.
+// parseServers parses the values of --server. Each value is one control plane, as a comma-separated
+// list of addresses.
 func parseServers(texts []string) ([]dataplane.Server, error) {
 	var servers []dataplane.Server
 	for _, text := range texts {
@@ -159,7 +160,7 @@ func loadCA(ctx context.Context, file string) (*tls.Config, error) {
 	return &tls.Config{RootCAs: input.Pool(authorities), MinVersion: tls.VersionTLS12}, nil
 }
 
-// parseTopology returns which groups must reach which.
+// parseTopology parses --topology into a function that reports whether one group must reach another.
 func parseTopology(text string) (func(from, to string) bool, error) {
 	kind, hub, _ := strings.Cut(text, ":")
 	switch {

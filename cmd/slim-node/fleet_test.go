@@ -88,8 +88,8 @@ func runCommand(ctx context.Context, args ...string) (string, error) {
 // startFleet runs a fleet until the test ends and returns its socket.
 func startFleet(t *testing.T, flags fleetFlags) string {
 	t.Helper()
-	flags.control = filepath.Join(t.TempDir(), "fleet.sock")
-	flags.groupPrefix, flags.reconnect, flags.logLevel = "group-", "real", "error"
+	flags.controlSocket = filepath.Join(t.TempDir(), "fleet.sock")
+	flags.groupPrefix, flags.reconnectMode, flags.logLevel = "group-", "real", "error"
 	ctx, cancel := context.WithCancel(context.Background())
 	started, ended := make(chan string, 1), make(chan error, 1)
 	go func() { ended <- runFleet(ctx, flags, func(line string) { started <- line }) }()
@@ -98,7 +98,7 @@ func startFleet(t *testing.T, flags fleetFlags) string {
 		if err := <-ended; err != nil {
 			t.Errorf("the fleet ended with %v", err)
 		}
-		if _, err := os.Stat(flags.control); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Stat(flags.controlSocket); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("the socket is left: %v", err)
 		}
 	})
@@ -110,11 +110,11 @@ func startFleet(t *testing.T, flags fleetFlags) string {
 	case <-time.After(timeout):
 		t.Fatal("the fleet did not start")
 	}
-	return flags.control
+	return flags.controlSocket
 }
 
 func TestFleetIsDrivenOverItsSocket(t *testing.T) {
-	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 2, names: 3, servers: []string{serve(t, true)}, topology: "mesh"})
+	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 2, namesPerGroup: 3, servers: []string{serve(t, true)}, topology: "mesh"})
 	ctl := func(args ...string) string {
 		t.Helper()
 		out, err := runCommand(t.Context(), append([]string{"ctl", "--control", socket}, args...)...)
@@ -157,7 +157,7 @@ func TestFleetIsDrivenOverItsSocket(t *testing.T) {
 }
 
 func TestIncompleteMatrixFails(t *testing.T) {
-	socket := startFleet(t, fleetFlags{groups: 3, nodesPerGroup: 1, names: 11, servers: []string{serve(t, true)}, topology: "segments:group-1"})
+	socket := startFleet(t, fleetFlags{groups: 3, nodesPerGroup: 1, namesPerGroup: 11, servers: []string{serve(t, true)}, topology: "segments:group-1"})
 	out, err := runCommand(t.Context(), "ctl", "--control", socket, "matrix", "--wait", "300ms")
 	if !errors.Is(err, errIncomplete) || !strings.Contains(err.Error(), "44 defects") {
 		t.Errorf("error is %v", err)
@@ -174,7 +174,7 @@ func TestIncompleteMatrixFails(t *testing.T) {
 
 func TestFleetNamesTheNodeThatGaveUp(t *testing.T) {
 	err := runFleet(t.Context(), fleetFlags{
-		groups: 1, nodesPerGroup: 1, names: 1, servers: []string{serve(t, false)}, groupPrefix: "group-", topology: "mesh", reconnect: "real", logLevel: "error",
+		groups: 1, nodesPerGroup: 1, namesPerGroup: 1, servers: []string{serve(t, false)}, groupPrefix: "group-", topology: "mesh", reconnectMode: "real", logLevel: "error",
 	}, func(string) {})
 	if err == nil || err.Error() != "node group-1/node-1: registration rejected by control plane" {
 		t.Errorf("got %v", err)
@@ -186,7 +186,7 @@ func TestUsageErrors(t *testing.T) {
 	if err := os.WriteFile(plain, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, names: 1, servers: []string{serve(t, true)}, topology: "mesh"})
+	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, namesPerGroup: 1, servers: []string{serve(t, true)}, topology: "mesh"})
 	for _, test := range []struct {
 		want string
 		args []string
@@ -234,7 +234,7 @@ func TestSocketOfADeadProcessIsReplaced(t *testing.T) {
 }
 
 func TestABridgedFleetHasNoMatrix(t *testing.T) {
-	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, names: 1, servers: []string{serve(t, true)}, topology: "mesh", bridge: t.TempDir()})
+	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, namesPerGroup: 1, servers: []string{serve(t, true)}, topology: "mesh", bridgeDir: t.TempDir()})
 	if _, err := runCommand(t.Context(), "ctl", "--control", socket, "matrix"); err == nil || !strings.Contains(err.Error(), "other processes") {
 		t.Errorf("error is %v", err)
 	}

@@ -1,5 +1,5 @@
-// Command slim-node runs simulated SLIM data-plane nodes against a control plane
-// and checks, from what the nodes hold, where messages between them arrive.
+// Command slim-node runs simulated SLIM data-plane nodes against a control plane, and checks from the
+// nodes' links and routes where their messages would arrive.
 package main
 
 import (

@@ -1,5 +1,5 @@
-// Command slimctl asks a control plane for its state and changes it, with the
-// commands, flags and tables of the upstream tool of that name.
+// Command slimctl queries and changes the state of a control plane, with the commands, flags and tables
+// of the upstream tool of that name.
 package main
 
 import (

@@ -8,35 +8,35 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// account says who has access to the replicas, in one line for each kind of caller.
-func (d *directory) account(settings *yaml.Node) []string {
+// describeAccess returns a description of who has access to the replicas, with one line for each kind of caller.
+func (d *directory) describeAccess(settings *yaml.Node) []string {
 	north := listenersOf(settings, "northbound")
-	lines := d.generatedListenerAccount(north[0])
+	lines := d.describeGeneratedListener(north[0])
 	for _, l := range north[1:] {
 		switch {
-		case l.isReachable() && !l.asksForProof():
+		case l.isReachable() && !l.requiresAuthentication():
 			lines = append(lines, fmt.Sprintf("The listener %s has its own rules, and asks for no proof.", l.endpoint()))
 		case len(grantsOf(l.settings)) == 0:
-			lines = append(lines, fmt.Sprintf("The listener %s has its own rules: %s.", l.endpoint(), l.callersWithoutRoles()))
-		case !admitsTheSame(l, north[0]):
+			lines = append(lines, fmt.Sprintf("The listener %s has its own rules: %s.", l.endpoint(), l.describeDefaultRole()))
+		case !grantSameAccess(l, north[0]):
 			lines = append(lines, fmt.Sprintf("The listener %s has its own rules, in %s.", l.endpoint(), SettingsFile))
 		}
 	}
-	openings, grants := d.openings(settings), grantsOf(north[0].settings)
+	openings, grants := d.exposures(settings), grantsOf(north[0].settings)
 	for _, open := range openings {
 		lines = append(lines, "Open: "+open.effect+".")
 	}
-	if len(openings) == 0 && len(grants) > 0 && !slices.ContainsFunc(grants, func(g Grant) bool { return g.has(everybody) }) {
+	if len(openings) == 0 && len(grants) > 0 && !slices.ContainsFunc(grants, func(g Grant) bool { return g.includes(everybody) }) {
 		lines = append(lines, "Nobody else. To keep a certificate that was issued by hand, name it under northbound.roles in "+SettingsFile+".")
 	}
 	return lines
 }
 
-func (d *directory) generatedListenerAccount(l listener) (lines []string) {
+func (d *directory) describeGeneratedListener(l listener) (lines []string) {
 	grants := grantsOf(l.settings)
 	for _, grant := range grants {
 		who := slices.Clone(grant.Names)
-		if grant.Claims {
+		if grant.HasClaims {
 			who = append(who, "tokens with its claims")
 		}
 		line := grant.Role + ": " + strings.Join(who, ", ")
@@ -45,24 +45,24 @@ func (d *directory) generatedListenerAccount(l listener) (lines []string) {
 		}
 		lines = append(lines, line)
 	}
-	hasAuth := authOf(l.settings) != ""
+	hasAuth := authType(l.settings) != ""
 	byOperatorCA := l.clientCA() != "" && trustsOperators(l.settings)
 	switch {
 	case len(grants) > 0 && hasAuth:
 		return append(lines, "These names are those of northbound.auth: a certificate alone lets nobody in.")
 	case len(grants) > 0 && !byOperatorCA:
 		return append(lines, "These names count in the certificates of northbound.tls.client_ca, which may not be operator-ca.")
-	case len(grants) > 0, l.isReachable() && !l.asksForProof(): // The account of open ports has the latter.
+	case len(grants) > 0, l.isReachable() && !l.requiresAuthentication(): // A reachable listener without authentication needs no line: describeAccess reports it as open.
 		return lines
 	case byOperatorCA && !hasAuth:
 		return []string{"There are no roles, so every certificate of operator-ca is an administrator's: " +
 			strings.Join(d.inventory.Operators, ", ") + ", and any other."}
 	}
-	return []string{"There are no roles, so " + l.callersWithoutRoles() + "."}
+	return []string{"There are no roles, so " + l.describeDefaultRole() + "."}
 }
 
-// admitsTheSame reports whether two listeners give the same roles for the same kind of proof.
-func admitsTheSame(a, b listener) bool {
+// grantSameAccess reports whether two listeners grant the same roles for the same kind of authentication.
+func grantSameAccess(a, b listener) bool {
 	return trustsOperators(a.settings) == trustsOperators(b.settings) &&
-		slices.Equal(access(nest(a.settings, "northbound")), access(nest(b.settings, "northbound")))
+		slices.Equal(accessFingerprint(nestUnderPath(a.settings, "northbound")), accessFingerprint(nestUnderPath(b.settings, "northbound")))
 }

@@ -24,9 +24,9 @@ func TestCostGrowsWithTheSizeOfTheSettings(t *testing.T) {
 	}
 	done := make(chan int, 1)
 	go func() {
-		settings := merge(merge(nest(names, "names"), keys), nest(names, "names"))
+		settings := merge(merge(nestUnderPath(names, "names"), keys), nestUnderPath(names, "names"))
 		edited := merge(merge(nil, settings), keys)
-		done <- len((&directory{}).editedKeys(edited, replicaFile{settings: nest(names, "names")}))
+		done <- len((&directory{}).editedKeys(edited, replicaFile{settings: nestUnderPath(names, "names")}))
 	}()
 	select {
 	case got := <-done:
@@ -56,7 +56,7 @@ func TestPipeWithoutAWriterHoldsUpNoCommand(t *testing.T) {
 			_, err = Generate(t.Context(), root, Request{})
 			wantTexts(t, fmt.Sprint(err), name, "no regular file")
 			if strings.HasSuffix(name, InvitationsFile) {
-				_, err = ReadInvitations(t.Context(), root+"/operators/admin")
+				_, err = ReadInvitationDefaults(t.Context(), root+"/operators/admin")
 				wantTexts(t, fmt.Sprint(err), name, "no regular file")
 			}
 		})

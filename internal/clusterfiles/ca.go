@@ -20,29 +20,31 @@ const (
 	day      = 24 * time.Hour
 	caLife   = 3650 * day
 	leafLife = 365 * day
-	// backdating lets a machine whose clock is behind accept a new certificate.
+	// backdating is how far NotBefore lies in the past, so that a machine whose clock is behind accepts
+	// a new certificate.
 	backdating = day
 )
 
-// ca is the files NAME.pem and NAME.key. While a CA is being replaced, the first has several
-// certificates. All are trusted, and the one that belongs to the key signs.
+// ca is a certificate authority, stored in NAME.pem and NAME.key. While a CA is being replaced,
+// NAME.pem has several certificates. All are trusted, and the certificate that matches the key signs.
 type ca struct {
 	name    string
 	trusted []*x509.Certificate
 }
 
-// openCA reads a CA, or makes it in a new directory. The key is read only to sign.
+// openCA reads the certificates of a CA. In a new directory that has neither of the CA's files, it
+// creates the CA first. The key is read only when a certificate must be signed.
 func (d *directory) openCA(ctx context.Context, name string) (ca, error) {
-	if !d.used && !d.has(name+".pem") && !d.has(name+".key") {
-		certificate, key, err := sign(&x509.Certificate{
-			// The random part tells a CA from its successor.
+	if !d.generatedBefore && !d.has(name+".pem") && !d.has(name+".key") {
+		certificate, key, err := newCertificate(&x509.Certificate{
+			// The random suffix distinguishes a CA from its successor.
 			Subject: pkix.Name{CommonName: "slim-cp " + name + " " + rand.Text()[:8]},
 			IsCA:    true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign, NotAfter: time.Now().Add(caLife),
 		}, nil, nil)
 		if err != nil {
 			return ca{}, err
 		}
-		d.sources = append(d.sources, file{name + ".key", key}, file{name + ".pem", encode(certificate)})
+		d.pendingSources = append(d.pendingSources, file{name + ".key", key}, file{name + ".pem", encodePEM(certificate)})
 	}
 	content, err := d.read(ctx, name+".pem")
 	if err != nil {
@@ -55,9 +57,10 @@ func (d *directory) openCA(ctx context.Context, name string) (ca, error) {
 	return ca{name, trusted}, nil
 }
 
-// copyIn returns the CA's certificates as a file of a folder, without a key that may lie between them.
-func (c ca) copyIn(folder string) file {
-	return file{folder + "/" + c.name + ".pem", encode(c.trusted...)}
+// certificateFileIn returns a copy of the CA's certificates as a file in the given folder. The copy
+// omits any private key that the original file may contain.
+func (c ca) certificateFileIn(folder string) file {
+	return file{folder + "/" + c.name + ".pem", encodePEM(c.trusted...)}
 }
 
 func (c ca) verify(leaf *x509.Certificate) error {
@@ -77,7 +80,7 @@ func (d *directory) signer(ctx context.Context, c ca) (*x509.Certificate, crypto
 		return nil, nil, fmt.Errorf("the CA's key is needed to sign a certificate: %w", err)
 	}
 	for _, certificate := range c.trusted {
-		pair, mismatch := input.KeyPair(encode(certificate), key)
+		pair, mismatch := input.KeyPair(encodePEM(certificate), key)
 		if mismatch == nil {
 			return certificate, pair.PrivateKey, nil
 		}
@@ -86,7 +89,7 @@ func (d *directory) signer(ctx context.Context, c ca) (*x509.Certificate, crypto
 	return nil, nil, fmt.Errorf("%s.key is not the key of %[1]s.pem: %w", d.path(c.name), err)
 }
 
-// issue returns a certificate and its new key, in PEM.
+// issue signs a certificate with a CA, and returns its chain and its new key in PEM.
 func (d *directory) issue(ctx context.Context, c ca, template *x509.Certificate) (chain, key []byte, err error) {
 	parent, parentKey, err := d.signer(ctx, c)
 	if err != nil {
@@ -98,7 +101,7 @@ func (d *directory) issue(ctx context.Context, c ca, template *x509.Certificate)
 		d.warnf("%s.pem expires on %s, and its certificates with it: replace the CA",
 			d.path(c.name), parent.NotAfter.Format(time.DateOnly))
 	}
-	certificate, key, err := sign(template, parent, parentKey)
+	certificate, key, err := newCertificate(template, parent, parentKey)
 	if err == nil {
 		err = c.verify(certificate) // The user's own CA may have expired, or be constrained.
 	}
@@ -106,13 +109,14 @@ func (d *directory) issue(ctx context.Context, c ca, template *x509.Certificate)
 		return nil, nil, fmt.Errorf("%s.pem cannot sign for %s: %w", d.path(c.name), template.Subject.CommonName, err)
 	}
 	if bytes.Equal(parent.RawIssuer, parent.RawSubject) {
-		return encode(certificate), key, nil
+		return encodePEM(certificate), key, nil
 	}
-	return encode(certificate, parent), key, nil
+	return encodePEM(certificate, parent), key, nil
 }
 
-// sign makes a key, which it returns in PEM, and its certificate. Without a parent that is self-signed.
-func sign(template, parent *x509.Certificate, parentKey crypto.PrivateKey) (*x509.Certificate, []byte, error) {
+// newCertificate generates a key and a certificate for it, and returns the key in PEM. If parent is
+// nil, the certificate is self-signed.
+func newCertificate(template, parent *x509.Certificate, parentKey crypto.PrivateKey) (*x509.Certificate, []byte, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return nil, nil, err
@@ -133,7 +137,7 @@ func sign(template, parent *x509.Certificate, parentKey crypto.PrivateKey) (*x50
 	return certificate, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private}), err
 }
 
-func encode(certificates ...*x509.Certificate) (text []byte) {
+func encodePEM(certificates ...*x509.Certificate) (text []byte) {
 	for _, certificate := range certificates {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate.Raw})...)
 	}

@@ -8,35 +8,38 @@ import (
 	"strings"
 )
 
-// change is what a request has done to the inventory.
-type change struct {
-	// added are on a host that had no replica. founded are those among them whose name is new too.
-	added, founded []Replica
-	// retired are the replicas whose names are gone.
+// inventoryChange records what a request has changed in the inventory.
+type inventoryChange struct {
+	// added are the replicas on a host that had no replica. newlyNamed is the subset of added whose
+	// names are new too, which excludes replicas that only moved to another host.
+	added, newlyNamed []Replica
+	// retired are the replicas that the request has removed, unless a replica on another host has taken
+	// over the name.
 	retired []Replica
-	// removedOperators are to lose their access.
+	// removedOperators are the operators who must lose their access.
 	removedOperators []string
 	removedAddresses []string
-	// unknown are the names to remove that the inventory does not have.
-	unknown    []string
-	newReaders []string
-	warnings   []string
+	// unknownNames are the names in the request's Remove that the inventory does not have.
+	unknownNames []string
+	newReaders   []string
+	warnings     []string
 }
 
-// apply removes before it adds, so that a replica can keep its name on another host.
-func (v *inventory) apply(request Request, own ownRoles) (change, error) {
-	var c change
+// apply changes the inventory according to a request. It removes before it adds, so that a replica can
+// keep its name on another host.
+func (v *inventory) apply(request Request, own handwrittenRoles) (inventoryChange, error) {
+	var c inventoryChange
 	before := inventory{Replicas: slices.Clone(v.Replicas), Addresses: slices.Clone(v.Addresses)}
 	for _, name := range request.Remove {
 		v.remove(name, &c)
 	}
-	if err := refuseSecondList(before.Replicas, v.Replicas, request.Hosts); err != nil {
+	if err := refuseOtherClusterHosts(before.Replicas, v.Replicas, request.Hosts); err != nil {
 		return c, err
 	}
-	if err := v.refuseStrayNames(before.hosts(), request); err != nil {
+	if err := v.refuseOperatorsAsHosts(before.hosts(), request); err != nil {
 		return c, err
 	}
-	if err := refuseStrayHubs(before.hosts(), request); err != nil {
+	if err := refuseHubsAsHosts(before.hosts(), request); err != nil {
 		return c, err
 	}
 	if err := v.addReplicas(request.Hosts); err != nil {
@@ -47,7 +50,7 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 			c.added = append(c.added, replica)
 		}
 		if !before.hasReplica(replica.Name) {
-			c.founded = append(c.founded, replica)
+			c.newlyNamed = append(c.newlyNamed, replica)
 		}
 	}
 	for _, replica := range before.Replicas {
@@ -70,7 +73,7 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 		request.Operators = []string{firstOperator}
 	}
 	for _, name := range slices.Concat(request.Operators, request.Readers) {
-		if !slices.Contains(v.Operators, name) && v.hasIssued(name) {
+		if !slices.Contains(v.Operators, name) && v.everHadFolder(name) {
 			c.warnings = append(c.warnings, fmt.Sprintf("%s was removed before, and the old certificate of that name now works again: "+
 				"if another person may have it, remove the name and choose a new one", name))
 		}
@@ -80,12 +83,12 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 	if len(v.Operators) == 0 {
 		return c, errors.New("no operator would be left: add another one first")
 	}
-	v.giveRoles(request, own, &c)
+	v.assignRoles(request, own, &c)
 	return c, nil
 }
 
-func (v *inventory) remove(name string, c *change) {
-	host, _ := parseHost(name) // An operator's name need not be a host.
+func (v *inventory) remove(name string, c *inventoryChange) {
+	host, _ := parseHost(name) // The error is ignored, since name may be an operator's.
 	found := false
 	named := func(entry string) bool {
 		matches := entry == name || entry == host
@@ -95,16 +98,16 @@ func (v *inventory) remove(name string, c *change) {
 	v.Replicas = slices.DeleteFunc(v.Replicas, func(r Replica) bool { return named(r.Name) || named(r.Host) })
 	v.Addresses = slices.DeleteFunc(v.Addresses, named)
 	for _, operator := range union([]string{name, strings.ToLower(name), host}) {
-		// 0.4.0 dropped an operator from the list, and left the access. So a name that it has
-		// removed can be removed again.
-		if slices.Contains(v.Operators, operator) || !found && v.hasIssued(operator) {
+		// Version 0.4.0 dropped an operator from the list without revoking the access. So a former
+		// operator can be removed again.
+		if slices.Contains(v.Operators, operator) || !found && v.everHadFolder(operator) {
 			found = true
 			v.Operators = slices.DeleteFunc(v.Operators, func(other string) bool { return other == operator })
 			c.removedOperators = union(c.removedOperators, []string{operator})
 		}
 	}
 	if !found {
-		c.unknown = append(c.unknown, name)
+		c.unknownNames = append(c.unknownNames, name)
 	}
 }
 
@@ -126,13 +129,13 @@ func (v *inventory) addReplicas(hosts []string) error {
 	return nil
 }
 
-// refuseStrayNames refuses a new host that was meant as the second value of a flag. "--remove bob alice" would
+// refuseOperatorsAsHosts refuses a new host that was meant as the second value of a flag. "--remove bob alice" would
 // add a replica called alice, and leave her an administrator.
-func (v *inventory) refuseStrayNames(present []string, request Request) error {
-	othersAre := slices.ContainsFunc(slices.Concat(present, request.Hosts), likeAMachine)
+func (v *inventory) refuseOperatorsAsHosts(present []string, request Request) error {
+	othersAre := slices.ContainsFunc(slices.Concat(present, request.Hosts), looksLikeHost)
 	for _, host := range request.Hosts {
-		followsReader := len(request.Readers) > 0 && othersAre && !likeAMachine(host)
-		if !slices.Contains(present, host) && (v.hasIssued(host) || followsReader) {
+		followsReader := len(request.Readers) > 0 && othersAre && !looksLikeHost(host)
+		if !slices.Contains(present, host) && (v.everHadFolder(host) || followsReader) {
 			return fmt.Errorf("host %s looks like the name of an operator: put commas between the names of a flag, as in --remove alice,bob; "+
 				"give a machine of that name with its domain", host)
 		}
@@ -140,13 +143,15 @@ func (v *inventory) refuseStrayNames(present []string, request Request) error {
 	return nil
 }
 
-// likeAMachine reports whether a host has a dot or a number. Among such hosts, a word without either stands out.
-func likeAMachine(host string) bool { return strings.ContainsAny(host, ".:0123456789") }
+// looksLikeHost reports whether a name has a dot, a colon or a digit. If other hosts do, an argument
+// without them was probably meant as a further value of a flag.
+func looksLikeHost(host string) bool { return strings.ContainsAny(host, ".:0123456789") }
 
-// refuseSecondList refuses hosts that were meant to take the place of the present ones. After
-// cp-1.staging and cp-2.staging, the list cp-1.prod and cp-2.prod is that of another cluster. Adding it
-// would lead the machines of production into staging. A corrected typing error looks the same.
-func refuseSecondList(before, staying []Replica, hosts []string) error {
+// refuseOtherClusterHosts refuses new hosts that repeat the first labels of all existing hosts. After
+// cp-1.staging and cp-2.staging, the hosts cp-1.prod and cp-2.prod are meant for another cluster.
+// Adding them would join the production machines to staging. A list that only corrects a typing error
+// in the domain looks the same.
+func refuseOtherClusterHosts(before, staying []Replica, hosts []string) error {
 	unmatched := map[string]int{}
 	for _, host := range hosts {
 		unmatched[firstLabel(host)]++
@@ -171,7 +176,7 @@ func refuseSecondList(before, staying []Replica, hosts []string) error {
 		"to replace hosts add --remove %[1]s; to keep them and grow, list them too", strings.Join(left, ","))
 }
 
-// firstLabel returns an IP address whole.
+// firstLabel returns the first label of a DNS name, or an IP address unchanged.
 func firstLabel(host string) string {
 	if net.ParseIP(host) != nil {
 		return host

@@ -38,8 +38,8 @@ func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
 				t.Errorf("a run without a request: %+v", result)
 			}
 			result := generate(t, Request{Hosts: []string{"cp-4", "cp-5"}, Readers: []string{"eve"}, Renew: true})
-			if result.Issued != 13 || len(result.Warnings) > 0 {
-				t.Errorf("%d certificates were issued: %q", result.Issued, result.Warnings)
+			if result.IssuedCerts != 13 || len(result.Warnings) > 0 {
+				t.Errorf("%d certificates were issued: %q", result.IssuedCerts, result.Warnings)
 			}
 			wantRoles(t, "admin[admin] reader[bob eve]", "cp-1")
 		})
@@ -57,7 +57,7 @@ func TestRenewalOfNothingFails(t *testing.T) {
 	generate(t, Request{Hosts: three.Hosts[:1]})
 	check(t, write("replicas/cp-1/server.pem", []byte("mine")))
 	check(t, write("replicas/cp-1/cluster.key", []byte("mine")))
-	if result := generate(t, Request{Renew: true}); result.Issued != 1 || result.Kept != 2 {
+	if result := generate(t, Request{Renew: true}); result.IssuedCerts != 1 || result.KeptCerts != 2 {
 		t.Errorf("%+v", result)
 	}
 	check(t, write("operators/admin/operator.pem", []byte("mine")))

@@ -15,27 +15,29 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// directory collects the changes of one run. Nothing is written before commit, so a run that is
-// refused changes nothing. The names of files are relative to root, with slashes.
+// directory collects the changes of one run of Generate. Nothing is written before commit, so a run
+// that is refused changes nothing. The names of files are relative to root, with slashes.
 type directory struct {
 	root      string
 	inventory inventory
-	// used says that folders were generated before. A source that is missing then was lost or moved,
-	// and a new one would not match the running cluster.
-	used bool
+	// generatedBefore is true if an earlier run has generated folders. If a CA or a key is then
+	// missing, it was lost or moved, and a new one would not match the running cluster.
+	generatedBefore bool
 
-	sources, derived []file
-	warnings         []string
-	// refusals are the edited files that stand in the way of the request.
+	pendingSources, pendingDerived []file
+	warnings                       []string
+	// refusals has an error message for each edited file that prevents the request.
 	refusals []string
 
-	// These name the replicas that need a restart, and those whose edited files grant other roles.
-	restart, otherRoles []string
-	accessChanged       bool
+	// These name the replicas that need a restart, and the replicas whose edited files grant other
+	// roles than the generated files.
+	replicasToRestart, replicasWithOtherRoles []string
+	accessChanged                             bool
 	// newHubs are the hubs that the run has added to the topology.
 	newHubs []string
-	// issued and kept count the certificates that the run has made, and those that are the user's own.
-	issued, kept int
+	// issuedCerts counts the certificates that the run has issued, and keptCerts those that it left
+	// alone because the user replaced them.
+	issuedCerts, keptCerts int
 }
 
 type file struct {
@@ -45,7 +47,7 @@ type file struct {
 
 func openDirectory(ctx context.Context, root string) (*directory, error) {
 	d := &directory{root: root, inventory: inventory{Digests: map[string][]string{}}}
-	d.used = d.has(inventoryFile) || d.has(replicasFolder)
+	d.generatedBefore = d.has(inventoryFile) || d.has(replicasFolder)
 	if !d.has(inventoryFile) {
 		return d, nil
 	}
@@ -64,15 +66,16 @@ func openDirectory(ctx context.Context, root string) (*directory, error) {
 
 func (d *directory) path(name string) string { return filepath.Join(d.root, name) }
 
-// has also counts a link that leads nowhere, such as one to a key on a disk that is not mounted.
+// has reports whether a file exists. A dangling symlink counts, such as a link to a key on a disk that
+// is not mounted.
 func (d *directory) has(name string) bool {
 	_, err := os.Lstat(d.path(name))
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// read also finds the files that this run has made.
+// read returns the content of a file. A file that this run has made but not yet written takes precedence.
 func (d *directory) read(ctx context.Context, name string) ([]byte, error) {
-	for _, made := range slices.Concat(d.sources, d.derived) {
+	for _, made := range slices.Concat(d.pendingSources, d.pendingDerived) {
 		if made.name == name {
 			return made.content, nil
 		}
@@ -84,8 +87,9 @@ func (d *directory) warnf(format string, args ...any) {
 	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
 }
 
-// inspect returns a file in its plain form, without content if it is missing, and whether the user has made it so.
-func (d *directory) inspect(ctx context.Context, name string) (present file, edited bool, err error) {
+// readAndDetectEdit returns a file with normalized content, which is nil if the file is missing, and reports
+// whether the user has edited it.
+func (d *directory) readAndDetectEdit(ctx context.Context, name string) (present file, edited bool, err error) {
 	info, err := os.Lstat(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return file{name: name}, false, nil
@@ -94,14 +98,15 @@ func (d *directory) inspect(ctx context.Context, name string) (present file, edi
 		return file{}, false, err
 	}
 	content, err := d.read(ctx, name)
-	content = plainForm(content)
+	content = normalizeText(content)
 	generated := info.Mode().IsRegular() && slices.Contains(d.inventory.Digests[name], digest(content))
 	return file{name, content}, !generated, err
 }
 
-// plainForm undoes what git, an editor or a store of secrets does to a text that nobody has edited: another
-// encoding, other line endings, and white space at the ends. Generated files are in this form.
-func plainForm(content []byte) []byte {
+// normalizeText undoes what git, an editor or a secret store does to a text that nobody has edited:
+// another encoding, other line endings, and trailing white space. Generated files are already
+// normalized.
+func normalizeText(content []byte) []byte {
 	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(input.Text(content)))
 	plain := []byte{}
 	for line := range strings.Lines(strings.TrimRight(text, " \t\n")) {
@@ -110,13 +115,14 @@ func plainForm(content []byte) []byte {
 	return plain
 }
 
-// update gives files their content. One that was edited stays, and gets NAME.new beside it.
-func (d *directory) update(ctx context.Context, files ...file) error {
+// putOrWriteBeside schedules files to be written. If the user has edited a file, it stays, with a
+// warning, and the new content goes to NAME.new beside it.
+func (d *directory) putOrWriteBeside(ctx context.Context, files ...file) error {
 	for _, wanted := range files {
-		stays, err := d.put(ctx, wanted)
+		stays, err := d.putUnlessEdited(ctx, wanted)
 		if stays {
 			d.warnf("%s was edited, so it stays: compare it with %[1]s.new", d.path(wanted.name))
-			err = d.propose(ctx, wanted)
+			err = d.writeNewBeside(ctx, wanted)
 		}
 		if err != nil {
 			return err
@@ -125,19 +131,20 @@ func (d *directory) update(ctx context.Context, files ...file) error {
 	return nil
 }
 
-// propose writes NAME.new beside an edited file.
-func (d *directory) propose(ctx context.Context, wanted file) error {
-	_, err := d.put(ctx, file{wanted.name + ".new", wanted.content})
+// writeNewBeside schedules the wanted content to be written as NAME.new, beside an edited file.
+func (d *directory) writeNewBeside(ctx context.Context, wanted file) error {
+	_, err := d.putUnlessEdited(ctx, file{wanted.name + ".new", wanted.content})
 	return err
 }
 
-// put gives a file its content, or reports that it stays because it was edited.
-func (d *directory) put(ctx context.Context, wanted file) (stays bool, err error) {
-	present, edited, err := d.inspect(ctx, wanted.name)
+// putUnlessEdited schedules a file to be written if its content differs. stays is true if the user has
+// edited the file, which is then left alone.
+func (d *directory) putUnlessEdited(ctx context.Context, wanted file) (stays bool, err error) {
+	present, edited, err := d.readAndDetectEdit(ctx, wanted.name)
 	switch {
 	case err != nil:
 		return false, err
-	case bytes.Equal(present.content, plainForm(wanted.content)):
+	case bytes.Equal(present.content, normalizeText(wanted.content)):
 		d.inventory.Digests[present.name] = union(d.inventory.Digests[present.name], []string{digest(wanted.content)})
 	case edited:
 		return true, nil
@@ -153,18 +160,20 @@ func (d *directory) replace(present file, content []byte) {
 		digests = append(digests, digest(present.content))
 	}
 	d.inventory.Digests[present.name] = digests
-	d.derived = append(d.derived, file{present.name, content})
+	d.pendingDerived = append(d.pendingDerived, file{present.name, content})
 }
 
-func digest(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(plainForm(content))) }
+func digest(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(normalizeText(content))) }
 
-// commit writes the inventory ahead of the folders, so that a directory has its mark before a file has roles.
+// commit writes the pending files: first the CAs, keys and other sources, then the inventory, then the
+// files derived from them. So the marker that makes version 0.4.0 refuse the directory
+// (oldVersionGuard) is on disk before any file has roles.
 func (d *directory) commit() error {
 	content, err := d.inventory.encode()
 	if err != nil {
 		return err
 	}
-	for _, f := range slices.Concat(d.sources, []file{{inventoryFile, content}}, d.derived) {
+	for _, f := range slices.Concat(d.pendingSources, []file{{inventoryFile, content}}, d.pendingDerived) {
 		if err := d.write(f); err != nil {
 			return err
 		}

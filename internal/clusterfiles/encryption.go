@@ -18,7 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// These are what encryption.keys accepts.
+// The size of a key and the maximum number of keys that the setting encryption.keys accepts.
 const (
 	encryptionKeyBytes = 32
 	maxEncryptionKeys  = 8
@@ -49,22 +49,22 @@ func (d *directory) openEncryptionKeys(ctx context.Context) (keys []file, err er
 	switch {
 	case len(keys) > maxEncryptionKeys:
 		return nil, fmt.Errorf("%s has more than %d encryption keys: move the oldest elsewhere", d.root, maxEncryptionKeys)
-	case len(keys) == 0 && d.used:
+	case len(keys) == 0 && d.generatedBefore:
 		return nil, fmt.Errorf("%s has no encryption key, such as key-1: copy it back from a backup or a replica; git does not hold keys", d.root)
 	case len(keys) == 0:
 		key := make([]byte, encryptionKeyBytes)
-		_, _ = rand.Read(key) // It never fails.
+		_, _ = rand.Read(key) // crypto/rand.Read never fails.
 		keys = []file{keyFile("key-1", key)}
-		d.sources = append(d.sources, keys...)
+		d.pendingSources = append(d.pendingSources, keys...)
 	}
 	slices.SortFunc(keys, func(a, b file) int { return cmp.Or(len(b.name)-len(a.name), cmp.Compare(b.name, a.name)) })
 	return keys, nil
 }
 
-// checkSameKey refuses to replace the copy of an encryption key by another key of its name. That copy may be
-// the last one of the key that the cluster and its backups need.
+// checkSameKey refuses to overwrite a replica's copy of an encryption key with a different key of the
+// same name. That file may be the last copy of a key that the cluster and its backups need.
 func (d *directory) checkSameKey(ctx context.Context, wanted file) error {
-	present, edited, err := d.inspect(ctx, wanted.name)
+	present, edited, err := d.readAndDetectEdit(ctx, wanted.name)
 	if err != nil || edited || present.content == nil || bytes.Equal(present.content, wanted.content) {
 		return err
 	}

@@ -19,8 +19,8 @@ const (
 	nextApply       = `the next "slim-cp topology apply ` + TopologyFile + `"`
 )
 
-// warnOfFleetKeys names the shared settings that the topology's file would undo, since that file replaces
-// the whole fleet configuration. It shows no value, because there are secrets among them.
+// warnOfFleetKeys warns of shared settings that applying the topology file would undo, since that file
+// replaces the whole fleet configuration. The warnings show no values, because some are secrets.
 func (d *directory) warnOfFleetKeys(ctx context.Context, shared, settings *yaml.Node) {
 	if shared == nil {
 		return
@@ -28,7 +28,7 @@ func (d *directory) warnOfFleetKeys(ctx context.Context, shared, settings *yaml.
 	content, _ := d.read(ctx, TopologyFile) // A file that cannot be read or parsed has none of the settings.
 	fleet, _ := parseTree(content)
 	for _, key := range fleetdoc.Keys() {
-		if key == registrationKey { // Its other keys are each replica's own, or belong into both files.
+		if key == registrationKey { // Compare only the secrets: the other keys of registration_auth are per replica, or belong in both files.
 			key += ".secrets"
 		}
 		path := strings.Split(key, ".")
@@ -37,12 +37,12 @@ func (d *directory) warnOfFleetKeys(ctx context.Context, shared, settings *yaml.
 			d.warnOfKey(key, "this belongs to the fleet configuration, so %s would undo it: move it into %s", nextApply, TopologyFile)
 		}
 	}
-	if own := registrationOf(settings); lookUp(shared, "topology") != nil && own != registrationOf(fleet) {
+	if own := registrationAuthType(settings); lookUp(shared, "topology") != nil && own != registrationAuthType(fleet) {
 		d.warnOfKey(registrationKey+".type", "it is %.40q here, and %s would make it %.40q: write the same type into both files",
-			own, nextApply, registrationOf(fleet))
+			own, nextApply, registrationAuthType(fleet))
 	}
 }
 
-func registrationOf(settings *yaml.Node) string {
+func registrationAuthType(settings *yaml.Node) string {
 	return cmp.Or(textAt(settings, "topology", "registration_auth", "type"), noRegistration)
 }

@@ -15,8 +15,8 @@ import (
 const (
 	replicaFileName = "slim-cp.yaml"
 	operatorCAName  = "operator-ca"
-	// installedAt is where a replica's machine has its folder.
-	installedAt = "/etc/slim-cp"
+	// installDir is where a replica's folder is installed on its machine.
+	installDir = "/etc/slim-cp"
 )
 
 //go:embed templates
@@ -32,23 +32,23 @@ func render(name string, values map[string]any) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// sources are what the folders are made from. There are three CAs so that a certificate for one port
-// opens no other.
+// sources are the CAs, encryption keys and shared settings from which the folders are derived. There
+// are three CAs so that a certificate for one port is not valid at another.
 type sources struct {
 	serverCA, operatorCA, clusterCA ca
 	encryptionKeys                  []file
-	shared                          *yaml.Node // It is nil without shared settings.
+	shared                          *yaml.Node // nil if there are no shared settings
 }
 
-// addSource makes a source from the template of its name.
+// addSource creates a source file from the template of the same name.
 func (d *directory) addSource(name string) error {
 	content, err := render(name, nil)
-	d.sources = append(d.sources, file{name, content})
+	d.pendingSources = append(d.pendingSources, file{name, content})
 	return err
 }
 
 func (d *directory) openSources(ctx context.Context) (s sources, err error) {
-	if !d.used { // It comes first, so that no key is ever there without it.
+	if !d.generatedBefore { // Write .gitignore first, so that no key ever exists without it.
 		if err := d.ignoreKeys(ctx); err != nil {
 			return s, err
 		}
@@ -70,7 +70,7 @@ func (d *directory) openSources(ctx context.Context) (s sources, err error) {
 }
 
 // updateReplicas brings the folder of each machine up to date.
-func (d *directory) updateReplicas(ctx context.Context, from sources, renew bool, c change) error {
+func (d *directory) updateReplicas(ctx context.Context, from sources, renew bool, c inventoryChange) error {
 	for _, replica := range d.inventory.Replicas {
 		keys := keyFolder{
 			path: replica.Folder(), subject: replica.Name,
@@ -91,7 +91,7 @@ func (d *directory) updateReplicas(ctx context.Context, from sources, renew bool
 		}
 	}
 	if len(d.refusals) > 0 {
-		return refusal(d.refusals)
+		return multiLineError(d.refusals)
 	}
 	return nil
 }
@@ -99,27 +99,29 @@ func (d *directory) updateReplicas(ctx context.Context, from sources, renew bool
 // keyFolder describes a folder with the certificates and keys of replicas.
 type keyFolder struct {
 	path, subject string
-	// serverHosts are what operators and sites dial, and peerHosts what other replicas do.
+	// serverHosts are the names that operators and sites dial. peerHosts are the names that other replicas dial.
 	serverHosts, peerHosts []string
 }
 
-// updateKeys returns the names of the folder's files.
+// updateKeys brings the certificates, CAs and encryption keys in a folder up to date, and returns the
+// names of these files.
 func (d *directory) updateKeys(ctx context.Context, folder keyFolder, from sources, renew bool) (names []string, err error) {
-	// The loopback names serve a tunnel to the console, a port-forward, and the published ports of containers.
+	// The server certificate also names loopback, for clients that come through a tunnel to the
+	// console, a port-forward, or the published port of a container.
 	dialled := slices.Concat(folder.serverHosts, d.inventory.Addresses, []string{"localhost", "127.0.0.1", "::1"})
 	for _, wanted := range []leaf{{
-		stem: folder.path + "/server", issuer: from.serverCA, subject: folder.subject, hosts: dialled,
+		pathStem: folder.path + "/server", issuer: from.serverCA, subject: folder.subject, hosts: dialled,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}, {
-		stem: folder.path + "/cluster", issuer: from.clusterCA, subject: folder.subject, hosts: folder.peerHosts,
+		pathStem: folder.path + "/cluster", issuer: from.clusterCA, subject: folder.subject, hosts: folder.peerHosts,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}} {
 		if err := d.updateLeaf(ctx, wanted, renew); err != nil {
 			return nil, err
 		}
-		names = append(names, wanted.stem+".pem", wanted.stem+".key")
+		names = append(names, wanted.pathStem+".pem", wanted.pathStem+".key")
 	}
-	copies := []file{from.operatorCA.copyIn(folder.path), from.clusterCA.copyIn(folder.path)}
+	copies := []file{from.operatorCA.certificateFileIn(folder.path), from.clusterCA.certificateFileIn(folder.path)}
 	for _, key := range from.encryptionKeys {
 		copied := file{folder.path + "/" + key.name, key.content}
 		if err := d.checkSameKey(ctx, copied); err != nil {
@@ -130,26 +132,26 @@ func (d *directory) updateKeys(ctx context.Context, folder keyFolder, from sourc
 	for _, copied := range copies {
 		names = append(names, copied.name)
 	}
-	return names, d.update(ctx, copies...)
+	return names, d.putOrWriteBeside(ctx, copies...)
 }
 
 func (d *directory) updateOperator(ctx context.Context, name string, from sources, renew bool) error {
 	folder := OperatorFolder(name)
 	wanted := leaf{
-		stem: folder + "/operator", issuer: from.operatorCA, subject: name,
+		pathStem: folder + "/operator", issuer: from.operatorCA, subject: name,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if err := d.updateLeaf(ctx, wanted, renew); err != nil {
 		return err
 	}
-	servers := strings.Join(withPort(d.inventory.operatedHosts(), from.port("northbound")), ",")
+	servers := strings.Join(withPort(d.inventory.hostsForOperators(), from.port("northbound")), ",")
 	contexts, err := render(ContextsFile, map[string]any{"Name": name, "Servers": servers})
 	if err != nil {
 		return err
 	}
-	invitations, err := render(InvitationsFile, map[string]any{"Addresses": withPort(d.inventory.dialledHosts(), from.port("southbound"))})
+	invitations, err := render(InvitationsFile, map[string]any{"Addresses": withPort(d.inventory.hostsForSites(), from.port("southbound"))})
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, from.serverCA.copyIn(folder), file{folder + "/" + ContextsFile, contexts}, file{folder + "/" + InvitationsFile, invitations})
+	return d.putOrWriteBeside(ctx, from.serverCA.certificateFileIn(folder), file{folder + "/" + ContextsFile, contexts}, file{folder + "/" + InvitationsFile, invitations})
 }

@@ -11,23 +11,23 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The files that the next commands name.
+// The files of a generated directory that the printed next steps refer to.
 const (
 	CAFile       = "ca.pem"
 	TopologyFile = "fleet.yaml"
 	SettingsFile = "all-replicas.yaml"
 
-	// These are in an operator's folder.
+	// These two files are in an operator's folder.
 	ContextsFile    = "contexts.yaml"
 	InvitationsFile = "invitations.yaml"
 )
 
 const replicasFolder = "replicas"
 
-// ErrNoReplicas says that neither the request nor the directory has a replica.
+// ErrNoReplicas is returned if a request would leave the directory without a replica.
 var ErrNoReplicas = errors.New("there is no replica")
 
-// FlagError says that a request does not fit the kind of cluster, of machines or of pods.
+// FlagError is returned if a request does not fit the kind of cluster: machines or pods.
 type FlagError struct{ error }
 
 // Replica is one machine of the cluster.
@@ -42,22 +42,23 @@ func (r Replica) Folder() string { return replicasFolder + "/" + r.Name }
 // OperatorFolder returns an operator's folder within the directory.
 func OperatorFolder(name string) string { return "operators/" + name }
 
-// Request says how a run changes the directory. What earlier runs have added stays.
+// Request describes how a run changes the directory. What earlier runs have added stays.
 type Request struct {
 	Hosts     []string
 	Addresses []string // further hosts that lead to the replicas, such as a load balancer
-	Operators []string // They become administrators.
+	Operators []string // names that become administrators
 	Readers   []string
-	Remove    []string // replicas, addresses and operators; their folders stay
-	Hubs      []string // all groups that the topology links with every other; none leaves the topology as it is
+	Remove    []string // replicas, addresses and operators to remove; their folders stay
+	Hubs      []string // the complete list of hubs; empty leaves the topology as it is
 	Renew     bool
-	// Kubernetes asks for a new cluster of pods. Place and Pods are also for an existing one, and may be zero.
+	// Kubernetes is true to create a new cluster of pods. Placement and Pods also apply to an existing
+	// cluster of pods, and may be zero.
 	Kubernetes bool
-	Place      Kubernetes
+	Placement  Kubernetes
 	Pods       int
 }
 
-// Normalize checks the hosts and names, and gives each host its one spelling.
+// Normalize validates the hosts and names, and converts each host to its canonical form.
 func (r *Request) Normalize() (err error) {
 	if r.Hosts, err = parseHosts(r.Hosts); err != nil {
 		return err
@@ -76,46 +77,51 @@ func (r *Request) Normalize() (err error) {
 	if r.Pods < 0 || r.Pods > maxPods {
 		return fmt.Errorf("%d replicas: accepted are 1 to %d", r.Pods, maxPods)
 	}
-	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs), r.Place.check())
+	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs), r.Placement.validate())
 }
 
 // Result describes the directory after a run.
 type Result struct {
-	First    bool // no run came before
-	Replicas []Replica
-	Added    []Replica
-	Retired  []Replica
-	// Moved are those among Added that have kept their name, and may run already.
+	IsNewCluster bool // true if this was the directory's first run
+	Replicas     []Replica
+	Added        []Replica
+	Retired      []Replica
+	// Moved are the replicas in Added that have kept their name on a new host, and may be running already.
 	Moved []Replica
-	// Restart names the replicas whose files have changed in more than SIGHUP reads.
-	Restart []string
-	// Operators are all who have a folder. Readers are those among them who can change nothing.
+	// ReplicasToRestart names the replicas whose files have changes that SIGHUP does not reload.
+	ReplicasToRestart []string
+	// Operators are all users who have a folder. Readers are the Operators who can change nothing.
 	Operators, Readers []string
-	// Grants are the roles in the generated files. Without any, each operator's certificate is an administrator's.
+	// Grants are the roles in the generated files. If there are none, every operator's certificate has
+	// the role admin.
 	Grants []Grant
-	// Roles has the role of each operator's certificate, which is empty for one that has none.
+	// Roles maps each operator to the role of its certificate, or to "" if it has no role.
 	Roles map[string]string
-	// Account says who has access, in one line for each kind of caller. Open says that strangers are among them.
-	Account []string
-	Open    bool
-	// AccessChanged says that the run concerns who has which role.
+	// AccessLines describe who has access, with one line for each kind of caller. HasOpenPorts is true
+	// if the settings leave a port unprotected, for example open to unauthenticated clients.
+	AccessLines  []string
+	HasOpenPorts bool
+	// AccessChanged is true if the run may have changed who has which role.
 	AccessChanged bool
-	// RemovedOperators and RemovedAddresses are those that the run has taken out.
+	// RemovedOperators and RemovedAddresses are the operators and addresses that the run has removed.
 	RemovedOperators, RemovedAddresses []string
-	// LowPort says that the folders of machines have the DropInFile, and need it.
-	LowPort bool
-	// OtherRoles names the replicas whose edited files grant other roles.
-	OtherRoles []string
+	// UsesLowPort is true if a replica listens on a port below 1024. The folders of machines then have
+	// the DropInFile, which their units need.
+	UsesLowPort bool
+	// ReplicasWithOtherRoles names the replicas whose edited files grant other roles than the generated files.
+	ReplicasWithOtherRoles []string
 	// NewHubs are the hubs that the run has added to the topology.
 	NewHubs []string
-	// OwnKey says that the encryption keys were in the directory before the run.
-	OwnKey     bool
-	Southbound []string // the HOST:PORTs that sites dial
-	Written    []string // the new and changed files within the directory
-	// Issued counts the new certificates, and Kept those that are the user's own.
-	Issued, Kept int
-	Warnings     []string
-	// Kubernetes is nil unless the replicas are pods. Published says that sites outside of it can reach them.
+	// KeysExisted is true if the encryption keys were in the directory before the run.
+	KeysExisted   bool
+	SiteAddresses []string // the HOST:PORTs that sites dial
+	Written       []string // the new and changed files within the directory
+	// IssuedCerts counts the new certificates, and KeptCerts the user's own certificates, which the run
+	// left alone.
+	IssuedCerts, KeptCerts int
+	Warnings               []string
+	// Kubernetes is nil unless the replicas are pods. Published is true if the cluster has an address
+	// for sites outside Kubernetes.
 	Kubernetes *Kubernetes
 	Published  bool
 }
@@ -136,7 +142,7 @@ func (r Result) Changed(folder string) bool {
 // IsGenerated reports whether Generate has written a directory.
 func IsGenerated(root string) bool { return (&directory{root: root}).has(inventoryFile) }
 
-// Generate makes or updates a directory. The caller keeps other runs out of it.
+// Generate creates or updates a directory. The caller must prevent concurrent runs in it.
 func Generate(ctx context.Context, root string, request Request) (Result, error) {
 	if err := request.Normalize(); err != nil {
 		return Result{}, err
@@ -145,19 +151,19 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	if request, err = d.inventory.placePods(request); err != nil {
+	if request, err = d.inventory.resolvePods(request); err != nil {
 		return Result{}, FlagError{err}
 	}
 	from, err := d.openSources(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	d.inventory.Settings = from.shared != nil
+	d.inventory.HasSharedSettings = from.shared != nil
 	edited, err := d.editedSettings(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	own := ownRoles{shared: from.sharedRoles(), edited: edited}
+	own := handwrittenRoles{shared: from.sharedRoles(), edited: edited}
 	c, err := d.inventory.apply(request, own)
 	if err != nil {
 		return Result{}, err
@@ -175,7 +181,7 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, own, c)); err != nil {
 		return Result{}, err
 	}
-	d.warnOfUnknown(c.unknown, sample.settings)
+	d.warnOfUnknownNames(c.unknownNames, sample.settings)
 	d.warnOfOpenPorts(sample.settings)
 	d.warnOfPorts(sample.settings)
 	d.warnOfFleetKeys(ctx, from.shared, sample.settings)
@@ -191,40 +197,40 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 		if err := d.updateOperator(ctx, name, from, request.Renew); err != nil {
 			return Result{}, err
 		}
-		d.warnOfOtherName(ctx, name, sample.settings)
+		d.warnOfUnlistedCertificate(ctx, name, sample.settings)
 	}
-	if request.Renew && d.issued == 0 {
-		return Result{}, fmt.Errorf("--renew can renew nothing: all %d certificates in %s are your own, or their keys are; delete those that it should issue", d.kept, root)
+	if request.Renew && d.issuedCerts == 0 {
+		return Result{}, fmt.Errorf("--renew can renew nothing: all %d certificates in %s are your own, or their keys are; delete those that it should issue", d.keptCerts, root)
 	}
 	if err := d.commit(); err != nil {
 		return Result{}, err
 	}
-	d.warnOfOpenKeys()
+	d.warnOfReadableKeys()
 	return d.result(c, from, sample.settings), nil
 }
 
-// refusal is an error of several lines.
-type refusal []string
+// multiLineError is an error with one line for each reason.
+type multiLineError []string
 
-func (r refusal) Error() string { return strings.Join(r, "\n") }
+func (r multiLineError) Error() string { return strings.Join(r, "\n") }
 
-// Lines lets a command print each reason as an error of its own.
-func (r refusal) Lines() []string { return r }
+// Lines returns the reasons, so that a command can print each as a separate error.
+func (r multiLineError) Lines() []string { return r }
 
-func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
+func (d *directory) result(c inventoryChange, from sources, settings *yaml.Node) Result {
 	result := Result{
-		First: !d.used, Replicas: d.inventory.Replicas, Added: c.added, Retired: c.retired, Restart: d.restart,
-		Operators: d.inventory.Operators, OtherRoles: d.otherRoles, NewHubs: d.newHubs,
+		IsNewCluster: !d.generatedBefore, Replicas: d.inventory.Replicas, Added: c.added, Retired: c.retired, ReplicasToRestart: d.replicasToRestart,
+		Operators: d.inventory.Operators, ReplicasWithOtherRoles: d.replicasWithOtherRoles, NewHubs: d.newHubs,
 		AccessChanged: d.accessChanged || len(c.newReaders) > 0 || len(c.removedOperators) > 0,
-		Southbound:    withPort(d.inventory.dialledHosts(), from.port("southbound")),
-		Issued:        d.issued, Kept: d.kept, Warnings: union(d.warnings),
+		SiteAddresses: withPort(d.inventory.hostsForSites(), from.port("southbound")),
+		IssuedCerts:   d.issuedCerts, KeptCerts: d.keptCerts, Warnings: union(d.warnings),
 		Kubernetes: d.inventory.Kubernetes, Published: len(d.inventory.Addresses) > 0,
 	}
-	result.Moved = slices.DeleteFunc(slices.Clone(c.added), func(replica Replica) bool { return slices.Contains(c.founded, replica) })
+	result.Moved = slices.DeleteFunc(slices.Clone(c.added), func(replica Replica) bool { return slices.Contains(c.newlyNamed, replica) })
 	result.RemovedOperators, result.RemovedAddresses = c.removedOperators, c.removedAddresses
-	result.LowPort = len(onLowPorts(settings)) > 0
-	result.Grants = grantsOf(northbound(settings)[0]) // checkSettings has seen that there is a listener.
-	result.Account, result.Open = d.account(settings), len(d.openings(settings)) > 0
+	result.UsesLowPort = len(lowPortListeners(settings)) > 0
+	result.Grants = grantsOf(northboundListeners(settings)[0]) // checkSettings has verified that there is a listener.
+	result.AccessLines, result.HasOpenPorts = d.describeAccess(settings), len(d.exposures(settings)) > 0
 	result.Roles = map[string]string{}
 	for _, name := range result.Operators {
 		result.Roles[name] = roleOf(settings, name)
@@ -232,9 +238,9 @@ func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 			result.Readers = append(result.Readers, name)
 		}
 	}
-	for _, written := range slices.Concat(d.sources, d.derived) {
+	for _, written := range slices.Concat(d.pendingSources, d.pendingDerived) {
 		result.Written = append(result.Written, written.name)
 	}
-	result.OwnKey = !slices.ContainsFunc(result.Written, encryptionKeyName.MatchString)
+	result.KeysExisted = !slices.ContainsFunc(result.Written, encryptionKeyName.MatchString)
 	return result
 }

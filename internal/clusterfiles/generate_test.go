@@ -251,14 +251,14 @@ func TestOwnIntermediateCA(t *testing.T) {
 	template := func(name string) *x509.Certificate {
 		return &x509.Certificate{Subject: pkix.Name{CommonName: name}, IsCA: true, NotAfter: time.Now().Add(caLife)}
 	}
-	root, rootKey, err := sign(template("root"), nil, nil)
+	root, rootKey, err := newCertificate(template("root"), nil, nil)
 	check(t, err)
-	pair, err := tls.X509KeyPair(encode(root), rootKey)
+	pair, err := tls.X509KeyPair(encodePEM(root), rootKey)
 	check(t, err)
-	own, key, err := sign(template("own"), root, pair.PrivateKey)
+	own, key, err := newCertificate(template("own"), root, pair.PrivateKey)
 	check(t, err)
-	check(t, write("root.pem", encode(root)))
-	check(t, write("ca.pem", append(encode(root, own), key...)))
+	check(t, write("root.pem", encodePEM(root)))
+	check(t, write("ca.pem", append(encodePEM(root, own), key...)))
 	check(t, write("ca.key", key))
 	generate(t, three)
 	check(t, verify(t, "replicas/cp-1/server", "root.pem", "cp-1.example.org"))

@@ -11,7 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// defaultHub is the hub of a directory whose first run has named none.
+// defaultHub is the hub of a directory whose first run named no hubs.
 const defaultHub = "hub"
 
 // validHubName is narrower than the rule for groups, since the printed commands also name a file after each hub.
@@ -30,17 +30,17 @@ func checkHubs(names []string) error {
 	return nil
 }
 
-// refuseStrayHubs refuses a new host that was meant as a further hub. "--hubs hub-a hub-b" would
+// refuseHubsAsHosts refuses a new host that was meant as a further hub. "--hubs hub-a hub-b" would
 // write a topology with one hub, and add a replica called hub-b.
-func refuseStrayHubs(present []string, request Request) error {
+func refuseHubsAsHosts(present []string, request Request) error {
 	if len(request.Hubs) != 1 {
 		return nil
 	}
 	hub := strings.ToLower(request.Hubs[0])
 	for _, host := range without(request.Hosts, present) {
 		others := without(slices.Concat(present, request.Hosts), []string{host})
-		likeTheHub := ofOneSeries(host, hub) && !slices.ContainsFunc(others, func(other string) bool { return ofOneSeries(host, other) })
-		if likeTheHub || !likeAMachine(host) && slices.ContainsFunc(others, likeAMachine) {
+		likeTheHub := differInLastChar(host, hub) && !slices.ContainsFunc(others, func(other string) bool { return differInLastChar(host, other) })
+		if likeTheHub || !looksLikeHost(host) && slices.ContainsFunc(others, looksLikeHost) {
 			return fmt.Errorf("host %s looks like the name of a hub: put commas between the hubs, as in --hubs %s,%[1]s; "+
 				"give a machine of that name with its domain", host, request.Hubs[0])
 		}
@@ -48,11 +48,11 @@ func refuseStrayHubs(present []string, request Request) error {
 	return nil
 }
 
-// ofOneSeries reports whether two names differ only in their last character, as hub-1 and hub-2 do.
-func ofOneSeries(a, b string) bool { return a != b && a[:len(a)-1] == b[:len(b)-1] }
+// differInLastChar reports whether two names differ only in their last character, as hub-1 and hub-2 do.
+func differInLastChar(a, b string) bool { return a != b && a[:len(a)-1] == b[:len(b)-1] }
 
-// updateTopology writes the topology of some hubs, unless the user has edited the file. Without
-// hubs it only replaces a missing file.
+// updateTopology writes the topology for the given hubs, unless the user has edited the file. If no
+// hubs are given, it only creates a missing file, with defaultHub.
 func (d *directory) updateTopology(ctx context.Context, hubs []string) error {
 	standard, err := topologyOf([]string{defaultHub})
 	if err != nil {
@@ -60,13 +60,14 @@ func (d *directory) updateTopology(ctx context.Context, hubs []string) error {
 	}
 	if len(hubs) == 0 {
 		if !d.has(TopologyFile) {
-			d.sources, d.newHubs = append(d.sources, standard), []string{defaultHub}
+			d.pendingSources, d.newHubs = append(d.pendingSources, standard), []string{defaultHub}
 		}
 		return nil
 	}
-	// A run without hubs records no digest of its file, and neither did earlier versions.
+	// Add the digest of the default topology, so that such a file is not taken for the user's edit. A
+	// run without --hubs records no digest for it, and neither did earlier versions.
 	d.inventory.Digests[TopologyFile] = union(d.inventory.Digests[TopologyFile], []string{digest(standard.content)})
-	present, edited, err := d.inspect(ctx, TopologyFile)
+	present, edited, err := d.readAndDetectEdit(ctx, TopologyFile)
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func (d *directory) updateTopology(ctx context.Context, hubs []string) error {
 	}
 	if edited {
 		d.warnf("%s was edited, so it stays and --hubs has no effect: take the links from %[1]s.new", d.path(TopologyFile))
-		return d.propose(ctx, wanted)
+		return d.writeNewBeside(ctx, wanted)
 	}
 	if len(dropped) > 0 {
 		d.warnf("%s no longer has %s as a hub: in a fleet that runs, apply it only when another hub has its links, or messages stop. "+
@@ -106,22 +107,23 @@ func topologyOf(hubs []string) (file, error) {
 	return file{TopologyFile, content}, err
 }
 
-// hubsOf returns the groups that a topology links with every other. A malformed file has none.
+// hubsOf returns the groups that a topology file links with every other group, and nil for a malformed file.
 func hubsOf(content []byte) (hubs []string) {
 	root, err := parseTree(content)
 	if err != nil {
 		return nil
 	}
 	isEveryGroup := func(neighbour *yaml.Node) bool { return neighbour.Value == "*" }
-	for _, link := range items(lookUp(root, "topology", "links")) {
-		if group := textAt(link, "group"); group != "" && slices.ContainsFunc(items(lookUp(link, "neighbors")), isEveryGroup) {
+	for _, link := range listItems(lookUp(root, "topology", "links")) {
+		if group := textAt(link, "group"); group != "" && slices.ContainsFunc(listItems(lookUp(link, "neighbors")), isEveryGroup) {
 			hubs = append(hubs, group)
 		}
 	}
 	return hubs
 }
 
-// warnOfWeakHubs says where the loss of one machine would still stop the messages between sites.
+// warnOfWeakHubs warns if the loss of one machine could still stop the messages between sites: there is
+// only one hub, or a hub is named like a replica.
 func (d *directory) warnOfWeakHubs(hubs []string) {
 	if len(hubs) == 1 {
 		d.warnf("with one hub, all messages between sites stop while its machine is down: --hubs takes several names, with commas")
@@ -135,7 +137,7 @@ func (d *directory) warnOfWeakHubs(hubs []string) {
 	}
 }
 
-// without returns the entries of a list that another lacks.
+// without returns the entries of list that are not in others.
 func without(list, others []string) []string {
 	unwanted := map[string]bool{}
 	for _, other := range others {

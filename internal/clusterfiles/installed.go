@@ -11,8 +11,9 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// AsInstalled returns a context in which a replica's file in a generated directory finds the files of its
-// folder under /etc/slim-cp, as it will on its machine. For any other file it returns ctx.
+// AsInstalled returns a context in which reads below /etc/slim-cp go to the folder of path, if path is
+// a replica's file in a generated directory. The file can then be checked as if it were installed on
+// its machine. For any other path it returns ctx.
 func AsInstalled(ctx context.Context, path string) context.Context {
 	path, err := filepath.Abs(path)
 	folder := filepath.Dir(path)
@@ -20,10 +21,10 @@ func AsInstalled(ctx context.Context, path string) context.Context {
 	if err != nil || filepath.Base(replicas) != replicasFolder || !IsGenerated(filepath.Dir(replicas)) {
 		return ctx
 	}
-	return input.WithOverlay(ctx, installedAt, folder)
+	return input.WithOverlay(ctx, installDir, folder)
 }
 
-// IsSettings reports whether a file has the shared settings of a generated directory.
+// IsSettings reports whether path is the file of shared settings in a generated directory.
 func IsSettings(path string) bool {
 	return filepath.Base(path) == SettingsFile && IsGenerated(filepath.Dir(path))
 }
@@ -45,12 +46,12 @@ func settingsProblemsIn(ctx context.Context, root string) ([]config.Problem, err
 	if !d.has(SettingsFile) {
 		return nil, fs.ErrNotExist
 	}
-	// No real key is needed, so the check also works in a checkout from git.
+	// Use a dummy encryption key, so that the check also works in a checkout from git, which has no keys.
 	from := sources{encryptionKeys: []file{keyFile("key-1", make([]byte, encryptionKeyBytes))}}
 	if from.shared, err = d.openSettings(ctx); err != nil {
 		return nil, err
 	}
-	d.inventory.giveRoles(Request{}, ownRoles{shared: from.sharedRoles()}, &change{})
+	d.inventory.assignRoles(Request{}, handwrittenRoles{shared: from.sharedRoles()}, &inventoryChange{})
 	wanted, err := d.replicaFile(d.inventory.Replicas[0], from)
 	if err != nil {
 		return nil, err
@@ -58,21 +59,24 @@ func settingsProblemsIn(ctx context.Context, root string) ([]config.Problem, err
 	return d.settingsProblems(wanted, from), nil
 }
 
-// Invitations is what an operator's folder says about the way of sites to the cluster.
-type Invitations struct {
+// InvitationDefaults are the addresses and the CA by which sites reach the cluster, as stored in an
+// operator's folder.
+type InvitationDefaults struct {
 	Addresses []string `yaml:"addresses"`
 	CAFile    string   `yaml:"ca_file"`
 }
 
-// ReadInvitations reads the file of an operator's folder. The error is fs.ErrNotExist if it has none.
-func ReadInvitations(ctx context.Context, folder string) (Invitations, error) {
-	var found Invitations
+// ReadInvitationDefaults reads the InvitationsFile in an operator's folder. The error is fs.ErrNotExist if the
+// file is missing.
+func ReadInvitationDefaults(ctx context.Context, folder string) (InvitationDefaults, error) {
+	var found InvitationDefaults
 	path := filepath.Join(folder, InvitationsFile)
 	content, err := input.ReadFound(ctx, path, input.Settings)
 	if err != nil {
 		return found, err
 	}
-	// A key of a later version must not lock this one out, as it would in the file of contexts.
+	// Ignore unknown keys, so that a file from a later version stays readable. The contexts file, by
+	// contrast, must have no unknown keys.
 	if failures, _ := (input.Format{Syntax: input.Nowhere, IgnoreUnknown: true}).Decode(ctx, content, &found); len(failures) > 0 {
 		return found, fmt.Errorf("%s: %w", path, failures[0])
 	}

@@ -14,43 +14,46 @@ const (
 	inventoryFile = "inventory.json"
 	firstOperator = "admin"
 
-	// markedFormat is the format of a directory with roles or shared settings. Other directories name
-	// no format, and 0.4.0 can go on managing them.
-	markedFormat = 2
-	// mark keeps 0.4.0 out of such a directory, since its next run would strip the roles and settings from
-	// the replicas' files. That version ignores the format, but refuses an operator of this name, and quotes it.
-	mark = "NOT DAMAGED: this directory needs slim-cp 0.5.0 or later"
+	// guardedFormat is the format number of a directory with roles or shared settings. Other
+	// directories record no format, so version 0.4.0 can still manage them.
+	guardedFormat = 2
+	// oldVersionGuard is a fake operator name that makes version 0.4.0 refuse a directory with roles or
+	// shared settings, which its next run would strip from the replicas' files. That version ignores
+	// the format, but refuses an operator of this name, and quotes the name in its error.
+	oldVersionGuard = "NOT DAMAGED: this directory needs slim-cp 0.5.0 or later"
 )
 
 var errNewerFormat = errors.New("a newer slim-cp has written it: use that version")
 
-// inventory is what one run leaves for the next.
+// inventory is the state that "config generate" keeps between runs, in inventory.json.
 type inventory struct {
 	Format    int       `json:"format,omitempty"`
 	Replicas  []Replica `json:"replicas"`
 	Addresses []string  `json:"addresses,omitempty"`
 	// Kubernetes is nil unless the replicas are pods.
 	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
-	// Operators have a folder each, whatever their role.
+	// Operators are the users who have a folder, whatever their role.
 	Operators []string `json:"operators"`
-	// Roles has the role that runs have given to each operator. It is nil until a run needs roles.
+	// Roles maps each operator to the role that "config generate" has assigned. It is nil until a run
+	// needs roles.
 	Roles map[string]string `json:"roles,omitzero"`
-	// Settings says that the replicas' files have shared settings, which must not vanish with a lost file.
-	Settings bool `json:"settings,omitempty"`
-	// Digests has the SHA-256 of each generated file, and that of its version before. The inventory is
-	// written ahead of the files, so after an interrupted run neither version is taken for an edit.
+	// HasSharedSettings is true if the replicas' files include shared settings. A missing settings file
+	// is then an error, so that the next run does not silently drop those settings.
+	HasSharedSettings bool `json:"settings,omitempty"`
+	// Digests has the SHA-256 of each generated file, and of its previous version. The inventory is
+	// written before the files, so after an interrupted run neither version is mistaken for an edit.
 	Digests map[string][]string `json:"digests"`
 }
 
 func (v *inventory) decode(content []byte) error {
 	err := json.Unmarshal(input.Text(content), v)
-	if v.Format > markedFormat { // Another format may give a field another type.
+	if v.Format > guardedFormat { // Checked before err, since a newer format may change a field's type.
 		return errNewerFormat
 	}
 	if err != nil {
 		return err
 	}
-	v.Operators = slices.DeleteFunc(v.Operators, func(name string) bool { return name == mark })
+	v.Operators = slices.DeleteFunc(v.Operators, func(name string) bool { return name == oldVersionGuard })
 	if len(v.Replicas) == 0 || v.Digests == nil {
 		return errors.New("it lacks replicas or digests")
 	}
@@ -64,8 +67,8 @@ func (v *inventory) decode(content []byte) error {
 			return fmt.Errorf("it gives the role %.80q to %.80q, and does not know one of them", role, name)
 		}
 	}
-	if place := v.Kubernetes; place != nil {
-		if err := cmp.Or(CheckNamespace(place.Namespace), place.check()); err != nil {
+	if placement := v.Kubernetes; placement != nil {
+		if err := cmp.Or(CheckNamespace(placement.Namespace), placement.validate()); err != nil {
 			return err
 		}
 	}
@@ -76,9 +79,9 @@ func (v *inventory) decode(content []byte) error {
 func (v *inventory) encode() ([]byte, error) {
 	written := *v
 	written.Format = 0
-	if v.Roles != nil || v.Settings {
-		written.Format = markedFormat
-		written.Operators = slices.Concat(v.Operators, []string{mark})
+	if v.Roles != nil || v.HasSharedSettings {
+		written.Format = guardedFormat
+		written.Operators = slices.Concat(v.Operators, []string{oldVersionGuard})
 	}
 	content, err := json.MarshalIndent(written, "", "  ")
 	return append(content, '\n'), err
@@ -91,8 +94,8 @@ func (v *inventory) hosts() (hosts []string) {
 	return hosts
 }
 
-// dialledHosts returns the hosts that invitations name.
-func (v *inventory) dialledHosts() []string {
+// hostsForSites returns the hosts that invitations name.
+func (v *inventory) hostsForSites() []string {
 	switch {
 	case len(v.Addresses) > 0:
 		return v.Addresses
@@ -102,24 +105,25 @@ func (v *inventory) dialledHosts() []string {
 	return v.hosts()
 }
 
-// operatedHosts returns the hosts that the contexts of operators name. Pods are reached by a port-forward.
-func (v *inventory) operatedHosts() []string {
+// hostsForOperators returns the hosts that the contexts of operators name. Pods are reached by a port-forward.
+func (v *inventory) hostsForOperators() []string {
 	if v.Kubernetes != nil {
 		return []string{"127.0.0.1"}
 	}
 	return v.hosts()
 }
 
-// keysAt returns where a running replica has its certificates and keys.
-func (v *inventory) keysAt() string {
+// keysDir returns the directory in which a running replica finds its certificates and keys.
+func (v *inventory) keysDir() string {
 	if v.Kubernetes != nil {
-		return mountedAt
+		return podKeysDir
 	}
-	return installedAt
+	return installDir
 }
 
-// hasIssued reports whether an operator has ever had a folder. The digests outlive an operator's removal.
-func (v *inventory) hasIssued(operator string) bool {
+// everHadFolder reports whether a folder was ever generated for an operator, even a removed one: the
+// digests of its files stay in the inventory.
+func (v *inventory) everHadFolder(operator string) bool {
 	return v.Digests[OperatorFolder(operator)+"/"+ContextsFile] != nil
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// In Kubernetes the replicas are the pods of one StatefulSet. A request says how many there are, and this
+// In Kubernetes the replicas are the pods of one StatefulSet. A request gives their number, and this
 // file turns that into hosts, so that the rest of a run is the same as for machines.
 
 const (
@@ -21,19 +21,19 @@ const (
 	maxPods          = 9
 )
 
-// Whatever these accept is safe in a command, and between double quotes in YAML.
+// Any text that these patterns accept is safe in a shell command, and between double quotes in YAML.
 var (
 	validNamespace = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
 	validImage     = regexp.MustCompile(`^[a-z0-9][A-Za-z0-9._/:@-]{0,400}[A-Za-z0-9_]$`)
 )
 
-// Kubernetes says where the pods of a cluster run.
+// Kubernetes has the namespace and the image of a cluster's pods.
 type Kubernetes struct {
 	Namespace string `json:"namespace"`
 	Image     string `json:"image"`
 }
 
-// CheckNamespace refuses a name that Kubernetes would.
+// CheckNamespace returns an error if name is not a valid Kubernetes namespace.
 func CheckNamespace(name string) error {
 	if !validNamespace.MatchString(name) {
 		return fmt.Errorf("namespace %.80q: accepted are 1 to 63 lower-case letters, digits and '-', with a letter or digit at each end", name)
@@ -41,52 +41,54 @@ func CheckNamespace(name string) error {
 	return nil
 }
 
-// check accepts empty fields, which a request may leave to the directory.
-func (k Kubernetes) check() error {
+// validate checks the image and the namespace. It accepts empty fields, for which a request uses the
+// directory's values.
+func (k Kubernetes) validate() error {
 	if k.Image != "" && !validImage.MatchString(k.Image) {
 		return fmt.Errorf("image %.80q: accepted is a name such as registry.example.org/slim-cp:0.8.0", k.Image)
 	}
 	return CheckNamespace(cmp.Or(k.Namespace, defaultNamespace))
 }
 
-// serviceHost is the name at which the pods of this Kubernetes reach the replicas.
+// serviceHost returns the DNS name of the Service by which other pods reach the replicas.
 func (k Kubernetes) serviceHost() string { return Workload + "." + k.Namespace + ".svc" }
 
-// podDomain is the domain in which each replica has its name.
+// podDomain returns the DNS domain in which each replica's pod has its own name.
 func (k Kubernetes) podDomain() string { return Workload + "-replicas." + k.Namespace + ".svc" }
 
-// placePods records what a request says about Kubernetes, and returns it with the hosts of the pods.
-func (v *inventory) placePods(request Request) (Request, error) {
+// resolvePods records a request's Kubernetes options in the inventory. It returns the request with the
+// hosts of the pods added, and with the pods beyond the requested number listed in Remove.
+func (v *inventory) resolvePods(request Request) (Request, error) {
 	switch isNew := len(v.Replicas) == 0; {
 	case v.Kubernetes != nil:
 	case isNew && request.Kubernetes:
-		v.Kubernetes = &Kubernetes{Namespace: cmp.Or(request.Place.Namespace, defaultNamespace)}
+		v.Kubernetes = &Kubernetes{Namespace: cmp.Or(request.Placement.Namespace, defaultNamespace)}
 	case request.Kubernetes:
 		return request, errors.New("this directory has a cluster of machines: give one in Kubernetes another --dir")
-	case request.Place != Kubernetes{} || request.Pods != 0:
+	case request.Placement != Kubernetes{} || request.Pods != 0:
 		return request, errors.New("--image, --namespace and --replicas are for a cluster that is generated with --kubernetes")
 	default:
 		return request, nil
 	}
-	place := v.Kubernetes
-	place.Image = cmp.Or(request.Place.Image, place.Image)
+	placement := v.Kubernetes
+	placement.Image = cmp.Or(request.Placement.Image, placement.Image)
 	switch {
-	case place.Image == "":
+	case placement.Image == "":
 		return request, errors.New(`--kubernetes needs --image: where you have pushed the result of "make image"`)
-	case cmp.Or(request.Place.Namespace, place.Namespace) != place.Namespace:
-		return request, fmt.Errorf("this directory has the cluster in the namespace %s: give another cluster another --dir", place.Namespace)
-	case len(request.Hosts) > 0 || slices.ContainsFunc(request.Remove, v.namesReplica):
+	case cmp.Or(request.Placement.Namespace, placement.Namespace) != placement.Namespace:
+		return request, fmt.Errorf("this directory has the cluster in the namespace %s: give another cluster another --dir", placement.Namespace)
+	case len(request.Hosts) > 0 || slices.ContainsFunc(request.Remove, v.isReplicaNameOrHost):
 		return request, errors.New("in Kubernetes the replicas are numbered pods: say how many with --replicas, and name no host")
 	}
 	pods := cmp.Or(request.Pods, len(v.Replicas), defaultPods)
 	for number := range pods {
-		request.Hosts = append(request.Hosts, fmt.Sprintf("%s-%d.%s", Workload, number, place.podDomain()))
+		request.Hosts = append(request.Hosts, fmt.Sprintf("%s-%d.%s", Workload, number, placement.podDomain()))
 	}
 	request.Remove = slices.Concat(request.Remove, v.hosts()[min(pods, len(v.Replicas)):])
 	return request, nil
 }
 
-func (v *inventory) namesReplica(name string) bool {
+func (v *inventory) isReplicaNameOrHost(name string) bool {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	return v.hasReplica(name) || slices.Contains(v.hosts(), name)
 }

@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-var pods = Request{Kubernetes: true, Place: Kubernetes{Image: "registry.example.org:5000/slim-cp:1.2"}}
+var pods = Request{Kubernetes: true, Placement: Kubernetes{Image: "registry.example.org:5000/slim-cp:1.2"}}
 
 // value returns a text of values.yaml, or the texts of a list.
 func value(t *testing.T, path string) string {
@@ -72,7 +72,7 @@ func TestPodsGetTheKeysOfReplicasAndNoneOfACA(t *testing.T) {
 	wantTexts(t, files["operators/admin/"+ContextsFile], `"127.0.0.1:50051"`)
 	wantTexts(t, files["operators/admin/"+InvitationsFile], `"slim-control.slim.svc:50052"`)
 	wantTexts(t, files[".gitignore"], SecretFile)
-	wantTexts(t, files[inventoryFile], mark) // 0.4.0 would write the folders of machines.
+	wantTexts(t, files[inventoryFile], oldVersionGuard) // 0.4.0 would write the folders of machines.
 	if again := generate(t, Request{}); len(again.Written)+len(again.Warnings)+len(result.Warnings) > 0 {
 		t.Errorf("a second run writes %v, and the runs warn of %v", again.Written, slices.Concat(result.Warnings, again.Warnings))
 	}
@@ -91,8 +91,8 @@ func TestChangesReachTheValuesAndRestartPodsOnlyForNewKeys(t *testing.T) {
 		{Request{Remove: []string{"bob"}}, "config.northbound.roles.reader.names", "", false},
 		{Request{Renew: true}, "replicaCount", "5", true},
 		{Request{Addresses: []string{"cp.example.org"}}, "southboundService.enabled", "true", true},
-		{Request{Place: Kubernetes{Image: "slim-cp@sha256:0a1b"}}, "image.tag", "0a1b", false},
-		{Request{Place: Kubernetes{Image: "registry:5000/slim-cp"}}, "image.repository", "registry:5000/slim-cp", false},
+		{Request{Placement: Kubernetes{Image: "slim-cp@sha256:0a1b"}}, "image.tag", "0a1b", false},
+		{Request{Placement: Kubernetes{Image: "registry:5000/slim-cp"}}, "image.repository", "registry:5000/slim-cp", false},
 	} {
 		const sum = "podAnnotations.checksum/keys"
 		before, key := value(t, sum), secretFiles(t)["server.key"]
@@ -148,14 +148,14 @@ func TestEditedValuesOrSecretStopARun(t *testing.T) {
 func TestPodsAndMachinesDoNotMix(t *testing.T) {
 	t.Chdir(t.TempDir())
 	wantRefusal(t, Request{Kubernetes: true}, "needs --image")
-	wantRefusal(t, Request{Kubernetes: true, Place: Kubernetes{Image: `slim-cp" $(id)`}}, "accepted is a name such as")
-	wantRefusal(t, Request{Kubernetes: true, Place: Kubernetes{Image: "slim-cp", Namespace: "Prod"}}, "lower-case")
-	wantRefusal(t, Request{Kubernetes: true, Place: pods.Place, Pods: 10}, "1 to 9")
+	wantRefusal(t, Request{Kubernetes: true, Placement: Kubernetes{Image: `slim-cp" $(id)`}}, "accepted is a name such as")
+	wantRefusal(t, Request{Kubernetes: true, Placement: Kubernetes{Image: "slim-cp", Namespace: "Prod"}}, "lower-case")
+	wantRefusal(t, Request{Kubernetes: true, Placement: pods.Placement, Pods: 10}, "1 to 9")
 	wantRefusal(t, Request{Hosts: three.Hosts, Pods: 3}, "generated with --kubernetes")
 	generate(t, pods)
 	wantRefusal(t, three, "--replicas")
 	wantRefusal(t, Request{Remove: []string{"slim-control-1"}}, "--replicas")
-	wantRefusal(t, Request{Place: Kubernetes{Namespace: "other"}}, "in the namespace slim")
+	wantRefusal(t, Request{Placement: Kubernetes{Namespace: "other"}}, "in the namespace slim")
 
 	t.Chdir(t.TempDir())
 	generate(t, three)
@@ -164,7 +164,7 @@ func TestPodsAndMachinesDoNotMix(t *testing.T) {
 
 func TestSecretAndCertificatesAreForTheChosenNamespace(t *testing.T) {
 	t.Chdir(t.TempDir())
-	generate(t, Request{Kubernetes: true, Place: Kubernetes{Image: "slim-cp", Namespace: "control"}})
+	generate(t, Request{Kubernetes: true, Placement: Kubernetes{Image: "slim-cp", Namespace: "control"}})
 	wantTexts(t, contents(t)[SecretFile], `namespace: "control"`)
 	wantServedAs(t, "server", "slim-control.control.svc")
 	wantServedAs(t, "cluster", "slim-control-0.slim-control-replicas.control.svc")

@@ -10,16 +10,16 @@ import (
 	"time"
 )
 
-// expiryWarning is how long before its end a run warns of a certificate.
+// expiryWarning is how long before a certificate expires a run starts to warn of it.
 const expiryWarning = 30 * day
 
-// leaf describes the certificate in STEM.pem, whose key is STEM.key.
+// leaf describes a certificate to issue. It is stored in pathStem+".pem", and its key in pathStem+".key".
 type leaf struct {
-	stem    string
-	issuer  ca
-	subject string
-	hosts   []string
-	usages  []x509.ExtKeyUsage
+	pathStem string
+	issuer   ca
+	subject  string
+	hosts    []string
+	usages   []x509.ExtKeyUsage
 }
 
 func (l leaf) template() *x509.Certificate {
@@ -39,16 +39,16 @@ func (l leaf) template() *x509.Certificate {
 // updateLeaf issues a certificate that is missing, has other hosts, or is to be renewed. If the user
 // has replaced the certificate or its key, both stay.
 func (d *directory) updateLeaf(ctx context.Context, wanted leaf, renew bool) error {
-	certificate, certificateEdited, err := d.inspect(ctx, wanted.stem+".pem")
+	certificate, certificateEdited, err := d.readAndDetectEdit(ctx, wanted.pathStem+".pem")
 	if err != nil {
 		return err
 	}
-	key, keyEdited, err := d.inspect(ctx, wanted.stem+".key")
+	key, keyEdited, err := d.readAndDetectEdit(ctx, wanted.pathStem+".key")
 	if err != nil {
 		return err
 	}
 	if certificateEdited || keyEdited {
-		d.kept++
+		d.keptCerts++
 		d.warnf("%s or its key was edited, so both stay: delete them to get new ones", d.path(certificate.name))
 		return nil
 	}
@@ -66,7 +66,7 @@ func (d *directory) updateLeaf(ctx context.Context, wanted leaf, renew bool) err
 	if err != nil {
 		return err
 	}
-	d.issued++
+	d.issuedCerts++
 	d.replace(key, newKey)
 	d.replace(certificate, newChain)
 	return nil

@@ -11,17 +11,18 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// listener is a section of a replica's settings that has an endpoint. It is read as text, because
-// only a replica's machine can resolve the references in it.
+// listener is a section of a replica's settings that has an endpoint. Its values stay unparsed YAML,
+// because only a replica's machine can resolve references such as ${env:NAME}.
 type listener struct {
-	key      string // It is the path in the replica's file, such as southbound[1].
+	key      string // its path in the replica's file, such as southbound[1]
 	settings *yaml.Node
 }
 
-// listenersOf returns the listeners of some sections. The first of each is the generated one.
+// listenersOf returns the listeners in the given sections of a replica's settings, except a disabled
+// admin listener. The first listener of each section is the generated one.
 func listenersOf(settings *yaml.Node, sections ...string) (all []listener) {
 	for _, section := range sections {
-		for i, item := range items(lookUp(settings, section)) {
+		for i, item := range listItems(lookUp(settings, section)) {
 			key := section
 			if i > 0 {
 				key = input.ItemPath(section, i)
@@ -38,7 +39,8 @@ func (l listener) endpoint() string { return textAt(l.settings, "endpoint") }
 
 func (l listener) isSocket() bool { return strings.HasPrefix(l.endpoint(), "unix:") }
 
-// hostAndPort returns no port for a socket, or if a reference stands for it.
+// hostAndPort splits the listener's endpoint. The port is "" for a Unix socket, or if it is a reference
+// such as ${env:PORT}.
 func (l listener) hostAndPort() (host, port string) {
 	address := strings.TrimPrefix(strings.TrimPrefix(l.endpoint(), "http://"), "https://")
 	at := strings.LastIndex(address, ":")
@@ -52,16 +54,18 @@ func (l listener) hostAndPort() (host, port string) {
 	return host, port
 }
 
-// isLocal reports whether a replica takes all callers for users of its own machine. Those of a proxy are not.
+// isLocal reports whether a replica treats all callers as users of its own machine: the listener is a
+// Unix socket, or is on loopback and has no proxies.
 func (l listener) isLocal() bool {
 	host, port := l.hostAndPort()
 	onLoopback := config.Endpoint{Address: net.JoinHostPort(host, port)}.OnLoopback()
 	return l.isSocket() || onLoopback && !l.hasProxies()
 }
 
-func (l listener) hasProxies() bool { return len(items(lookUp(l.settings, "proxies"))) > 0 }
+func (l listener) hasProxies() bool { return len(listItems(lookUp(l.settings, "proxies"))) > 0 }
 
-// isReachable reports whether other machines may be able to connect. The default of admin.endpoint is loopback.
+// isReachable reports whether other machines may be able to connect to the listener. An admin listener
+// without an endpoint is not reachable, since it defaults to loopback.
 func (l listener) isReachable() bool {
 	if host, _ := l.hostAndPort(); strings.EqualFold(host, "localhost") {
 		return l.hasProxies()
@@ -69,14 +73,16 @@ func (l listener) isReachable() bool {
 	return !l.isLocal() && (l.endpoint() != "" || l.key != "admin")
 }
 
-// mayHave reports whether a switch is on, or depends on a reference.
-func (l listener) mayHave(path ...string) bool {
+// mayBeEnabled reports whether the boolean setting at path is true, or depends on a reference such as
+// ${env:NAME}.
+func (l listener) mayBeEnabled(path ...string) bool {
 	return !slices.Contains([]string{"", "false"}, strings.ToLower(textAt(l.settings, path...)))
 }
 
-func (l listener) isPlaintext() bool { return l.mayHave("tls", "insecure") }
+func (l listener) isPlaintext() bool { return l.mayBeEnabled("tls", "insecure") }
 
-// clientCA returns the type of the CA that callers need a certificate of, "" if they need none.
+// clientCA returns the type of the CA that must have signed callers' certificates, or "" if callers
+// need no certificate.
 func (l listener) clientCA() string {
 	if l.isPlaintext() {
 		return ""
@@ -84,4 +90,6 @@ func (l listener) clientCA() string {
 	return strings.TrimPrefix(textAt(l.settings, "tls", "client_ca", "type"), "none")
 }
 
-func (l listener) asksForProof() bool { return authOf(l.settings) != "" || l.clientCA() != "" }
+func (l listener) requiresAuthentication() bool {
+	return authType(l.settings) != "" || l.clientCA() != ""
+}

@@ -11,7 +11,8 @@ import (
 // patchKey marks a key for deletion, as in the patches of Talos and Kubernetes: {$patch: delete}.
 const patchKey = "$patch"
 
-// maxListeners is what a replica accepts for one API. Each item of a longer list could cost a merge.
+// maxListeners is the number of listeners that a replica accepts for one API. A longer list is refused
+// before it is merged, since each item could cost a merge.
 const maxListeners = 1000
 
 // merge lays a patch over a tree, and returns the result. It changes base, and shares no node with patch.
@@ -47,8 +48,8 @@ func merge(base, patch *yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Style: patch.Style, Tag: patch.Tag, Value: patch.Value}
 }
 
-// mergeKeys merges two maps, each given as its keys and values in turn. It passes over each of them a
-// fixed number of times, since a file may have very many keys.
+// mergeKeys merges two YAML maps, each given as alternating keys and values. It takes linear time,
+// since a file may have very many keys.
 func mergeKeys(base, patch []*yaml.Node) []*yaml.Node {
 	left := map[string]*yaml.Node{}
 	for pair := range slices.Chunk(patch, 2) {
@@ -62,15 +63,15 @@ func mergeKeys(base, patch []*yaml.Node) []*yaml.Node {
 		switch {
 		case value == nil:
 			merged = append(merged, key, present)
-		case deletes(value):
-		case isListeners(key.Value) && value.Kind == yaml.SequenceNode:
+		case isDeletion(value):
+		case isListenerSection(key.Value) && value.Kind == yaml.SequenceNode:
 			merged = append(merged, key, mergeListeners(present, value))
 		default:
 			merged = append(merged, key, merge(present, value))
 		}
 	}
 	for pair := range slices.Chunk(patch, 2) {
-		if value := left[pair[0].Value]; value != nil && !deletes(value) {
+		if value := left[pair[0].Value]; value != nil && !isDeletion(value) {
 			merged = append(merged, merge(nil, pair[0]), merge(nil, value))
 		}
 	}
@@ -81,12 +82,12 @@ func changesType(base, patch *yaml.Node) bool {
 	return lookUp(patch, "type") != nil && lookUp(base, "type") != nil && textAt(patch, "type") != textAt(base, "type")
 }
 
-func deletes(value *yaml.Node) bool { return textAt(value, patchKey) == "delete" }
+func isDeletion(value *yaml.Node) bool { return textAt(value, patchKey) == "delete" }
 
-func isListeners(key string) bool { return key == "northbound" || key == "southbound" }
+func isListenerSection(key string) bool { return key == "northbound" || key == "southbound" }
 
-// mergeListeners adds a list of listeners to the generated one. An item that has its endpoint, or none,
-// changes the generated listener.
+// mergeListeners merges a list of listeners with the generated listener. An item with the same
+// endpoint, or without an endpoint, changes the generated listener. Other items are appended.
 func mergeListeners(generated, patch *yaml.Node) *yaml.Node {
 	list := &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{generated}}
 	for _, item := range patch.Content {
@@ -104,8 +105,9 @@ func changesListener(generated, item *yaml.Node) bool {
 	return endpoint == "" || endpoint == textAt(generated, "endpoint")
 }
 
-// nest returns the patch that sets a value at a path.
-func nest(value *yaml.Node, path ...string) *yaml.Node {
+// nestUnderPath wraps a value in nested YAML maps, one for each key of path. As a patch for merge, the
+// result sets the value at that path.
+func nestUnderPath(value *yaml.Node, path ...string) *yaml.Node {
 	for _, key := range slices.Backward(path) {
 		value = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Value: key}, value}}
 	}
@@ -116,8 +118,8 @@ func isEmpty(node *yaml.Node) bool {
 	return node == nil || node.Kind == yaml.ScalarNode && node.ShortTag() == "!!null"
 }
 
-// indexOf returns the place of a key's value in a map, -1 if it is not there.
-func indexOf(node *yaml.Node, key string) int {
+// valueIndex returns the index of a key's value in node.Content, or -1 if node is not a map with that key.
+func valueIndex(node *yaml.Node, key string) int {
 	if node == nil || node.Kind != yaml.MappingNode {
 		return -1
 	}
@@ -132,7 +134,7 @@ func indexOf(node *yaml.Node, key string) int {
 // lookUp returns the value at a path, nil if it is missing or empty.
 func lookUp(node *yaml.Node, path ...string) *yaml.Node {
 	for _, key := range path {
-		at := indexOf(node, key)
+		at := valueIndex(node, key)
 		if at < 0 || isEmpty(node.Content[at]) {
 			return nil
 		}
@@ -148,8 +150,8 @@ func textAt(node *yaml.Node, path ...string) string {
 	return ""
 }
 
-// items returns those of a list. Any other value counts as a list of one.
-func items(node *yaml.Node) []*yaml.Node {
+// listItems returns the items of a YAML list. Any other value counts as a list of one item.
+func listItems(node *yaml.Node) []*yaml.Node {
 	switch {
 	case node == nil:
 		return nil
@@ -159,8 +161,9 @@ func items(node *yaml.Node) []*yaml.Node {
 	return []*yaml.Node{node}
 }
 
-// flatten returns the values of a tree by their paths, such as cluster.join. The first map in a list has
-// the path of the list, so that one listener and a list of one are the same.
+// flatten returns the values of a YAML tree by their dotted paths, such as cluster.join. The first map
+// in a list has the list's own path, without an index, so that a single listener and a list of one
+// listener give the same result.
 func flatten(node *yaml.Node) map[string][]string {
 	values := map[string][]string{}
 	var walk func(node *yaml.Node, path string)

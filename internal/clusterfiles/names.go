@@ -10,14 +10,14 @@ import (
 
 const maxHostLength = 253
 
-// Whatever these accept is safe in a path, and between double quotes in YAML.
+// Any text that these patterns accept is safe in a path, and between double quotes in YAML.
 var (
 	validLabel        = regexp.MustCompile(`^[a-z0-9]([a-z0-9_-]{0,61}[a-z0-9])?$`)
 	validReplicaName  = regexp.MustCompile(`^[a-z0-9][a-z0-9._-]{0,62}$`)
 	validOperatorName = regexp.MustCompile(`^[a-z0-9][a-z0-9._@-]{0,62}$`)
 )
 
-// parseHost returns the one spelling of a DNS name or an IP address.
+// parseHost validates a DNS name or an IP address, and returns its canonical form.
 func parseHost(text string) (string, error) {
 	if address, err := netip.ParseAddr(strings.Trim(text, "[]")); err == nil {
 		if address.Unmap().IsUnspecified() || address.IsMulticast() || address.Zone() != "" {
@@ -67,8 +67,9 @@ func checkOperators(names []string) error {
 	return nil
 }
 
-// replicaName returns the first label of a host's name, or the whole name if another host has that label
-// too. An address is spelled as a label, because the replica's certificate bears its name as a DNS name.
+// replicaName returns the first label of a host's name, or the whole name if another host has that
+// label too. An IP address becomes a label such as ip-10-0-0-1, because the replica's certificate bears
+// its name as a DNS name.
 func replicaName(host string, all []string) string {
 	if net.ParseIP(host) != nil {
 		if strings.HasSuffix(host, ":") {

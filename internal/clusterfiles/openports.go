@@ -8,31 +8,31 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// opening is a way in which a replica's settings let strangers in.
-type opening struct{ key, effect, remedy string }
+// exposure is a setting that leaves a replica's port unprotected, with its effect and its remedy.
+type exposure struct{ key, effect, remedy string }
 
-// warnOfOpenPorts names each protection of the generated files that the shared settings have taken away.
+// warnOfOpenPorts warns of each protection of the generated files that the shared settings have removed.
 func (d *directory) warnOfOpenPorts(settings *yaml.Node) {
-	for _, open := range d.openings(settings) {
+	for _, open := range d.exposures(settings) {
 		d.warnOfKey(open.key, "%s: %s", open.effect, open.remedy)
 	}
 }
 
-func (d *directory) openings(settings *yaml.Node) []opening {
-	return slices.Concat(northboundOpenings(settings), southboundOpenings(settings), d.clusterOpenings(settings))
+func (d *directory) exposures(settings *yaml.Node) []exposure {
+	return slices.Concat(northboundExposures(settings), southboundExposures(settings), d.clusterExposures(settings))
 }
 
-func northboundOpenings(settings *yaml.Node) (found []opening) {
+func northboundExposures(settings *yaml.Node) (found []exposure) {
 	north := listenersOf(settings, "northbound")
 	for _, l := range north {
-		if l.isReachable() && !l.asksForProof() {
-			found = append(found, opening{l.key, l.callersWithoutRoles(), "give that listener TLS with client_ca, or auth"})
+		if l.isReachable() && !l.requiresAuthentication() {
+			found = append(found, exposure{l.key, l.describeDefaultRole(), "give that listener TLS with client_ca, or auth"})
 		}
 	}
 	for _, admin := range listenersOf(settings, "admin") {
-		if followed := followedByAdmin(north); admin.isReachable() && !followed.asksForProof() {
-			found = append(found, opening{
-				admin.key, anybodyAt(admin) + " can read the metrics, and perhaps the console",
+		if followed := adminPolicyListener(north); admin.isReachable() && !followed.requiresAuthentication() {
+			found = append(found, exposure{
+				admin.key, describeAnyCaller(admin) + " can read the metrics, and perhaps the console",
 				"give " + followed.key + " TLS with client_ca, or auth, which this port follows",
 			})
 		}
@@ -40,8 +40,9 @@ func northboundOpenings(settings *yaml.Node) (found []opening) {
 	return found
 }
 
-// followedByAdmin returns the northbound listener whose rules a replica applies at an admin port for all hosts.
-func followedByAdmin(north []listener) listener {
+// adminPolicyListener returns the northbound listener whose access rules a replica applies to an admin
+// port that listens on all addresses.
+func adminPolicyListener(north []listener) listener {
 	for _, fits := range []func(listener) bool{
 		func(l listener) bool { return !l.isLocal() },
 		func(l listener) bool { return !l.isSocket() },
@@ -50,23 +51,23 @@ func followedByAdmin(north []listener) listener {
 			return north[at]
 		}
 	}
-	return north[0] // checkSettings has seen that there is one.
+	return north[0] // checkSettings has verified that there is a listener.
 }
 
-func southboundOpenings(settings *yaml.Node) (found []opening) {
+func southboundExposures(settings *yaml.Node) (found []exposure) {
 	for _, l := range listenersOf(settings, "southbound") {
 		if !l.isReachable() {
 			continue
 		}
 		if l.isPlaintext() {
-			found = append(found, opening{
+			found = append(found, exposure{
 				l.key, "anybody who sees the traffic of " + l.endpoint() + " can read and change it, and use the tokens of nodes",
 				"take tls.insecure out, which invited sites need too",
 			})
 		}
-		if registrationOf(settings) == noRegistration && !l.asksForProof() {
-			found = append(found, opening{
-				"topology.registration_auth", anybodyAt(l) + " can register as any group, unless an applied " + TopologyFile + " forbids it",
+		if registrationAuthType(settings) == noRegistration && !l.requiresAuthentication() {
+			found = append(found, exposure{
+				"topology.registration_auth", describeAnyCaller(l) + " can register as any group, unless an applied " + TopologyFile + " forbids it",
 				"keep the generated type shared_secret",
 			})
 		}
@@ -74,18 +75,18 @@ func southboundOpenings(settings *yaml.Node) (found []opening) {
 	return found
 }
 
-func (d *directory) clusterOpenings(settings *yaml.Node) []opening {
-	cluster := listenersOf(settings, "cluster")[0] // checkSettings has seen that it is there.
+func (d *directory) clusterExposures(settings *yaml.Node) []exposure {
+	cluster := listenersOf(settings, "cluster")[0] // checkSettings has verified that the section exists.
 	address := cmp.Or(cluster.endpoint(), "0.0.0.0:"+defaultPorts["cluster"])
 	switch {
 	case !cluster.isReachable():
-	case cluster.isPlaintext() || cluster.mayHave("insecure"):
-		return []opening{{
+	case cluster.isPlaintext() || cluster.mayBeEnabled("insecure"):
+		return []exposure{{
 			cluster.key, "anybody who reaches " + address + " can join as a replica, and so read and change everything", "take insecure out",
 		}}
-	// Pods share one certificate, so they never had this check.
+	// Pods share one certificate, so they cannot use peer_identity, and its absence is not reported.
 	case d.inventory.Kubernetes == nil && textAt(cluster.settings, "tls", "peer_identity", "mode") != "require":
-		return []opening{{
+		return []exposure{{
 			"cluster.tls.peer_identity", "anybody with a certificate of the cluster's CA can join at " + address + " under any name",
 			"keep the generated mode require",
 		}}
@@ -93,13 +94,13 @@ func (d *directory) clusterOpenings(settings *yaml.Node) []opening {
 	return nil
 }
 
-func anybodyAt(l listener) string { return "anybody who reaches " + l.endpoint() }
+func describeAnyCaller(l listener) string { return "anybody who reaches " + l.endpoint() }
 
-// callersWithoutRoles says who has which role at a northbound listener that lists none. It follows the table
-// in docs/security.md.
-func (l listener) callersWithoutRoles() string {
-	who, role := anybodyAt(l), roleOperator
-	switch auth := authOf(l.settings); {
+// describeDefaultRole describes who has which role at a northbound listener that lists no roles. It
+// follows the table in docs/security.md.
+func (l listener) describeDefaultRole() string {
+	who, role := describeAnyCaller(l), roleOperator
+	switch auth := authType(l.settings); {
 	case auth == "basic":
 		who, role = fmt.Sprintf("every user of %s.auth", l.key), roleAdmin
 	case auth != "":
@@ -112,7 +113,7 @@ func (l listener) callersWithoutRoles() string {
 		who, role = "whoever may open the socket", roleAdmin
 	case l.isLocal():
 		who, role = "every user of a replica's machine", roleAdmin
-	case l.mayHave("allow_anonymous_admin"):
+	case l.mayBeEnabled("allow_anonymous_admin"):
 		role = roleAdmin
 	}
 	return who + " has the role " + role

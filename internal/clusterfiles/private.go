@@ -14,33 +14,34 @@ import (
 	"github.com/slim-cp/slim-cp/internal/gitignore"
 )
 
-// ignored are the keys, and the other secrets that the guides write into the directory.
-var ignored = []string{"*.key", "*.key.*", "key-[0-9]*", "*.invitation", "*.secret", "*.snapshot"}
+// gitignorePatterns match the keys, and the other secrets that the guides write into the directory.
+var gitignorePatterns = []string{"*.key", "*.key.*", "key-[0-9]*", "*.invitation", "*.secret", "*.snapshot"}
 
 func isKey(name string) bool {
 	name = strings.TrimSuffix(path.Base(name), ".new")
 	return path.Ext(name) == ".key" || encryptionKeyName.MatchString(name) || name == SecretFile
 }
 
-// ignoreKeys keeps the keys out of git. The lines of a .gitignore that is there stay.
+// ignoreKeys adds the patterns of keys to .gitignore, and keeps that file's existing lines.
 func (d *directory) ignoreKeys(ctx context.Context) error {
 	present, err := d.read(ctx, gitignore.Name)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	const comment = "The keys of slim-cp stay out of git, so git is no backup of this directory."
-	patterns := ignored
+	patterns := gitignorePatterns
 	if d.inventory.Kubernetes != nil {
-		patterns = slices.Concat(ignored, []string{SecretFile + "*"})
+		patterns = slices.Concat(gitignorePatterns, []string{SecretFile + "*"})
 	}
 	if addition := gitignore.Addition(present, comment, patterns); addition != "" {
-		d.sources = append(d.sources, file{gitignore.Name, append(present, addition...)})
+		d.pendingSources = append(d.pendingSources, file{gitignore.Name, append(present, addition...)})
 	}
 	return nil
 }
 
-// isShielded reports whether the directory, or a folder in it, keeps other users away from a file.
-func (d *directory) isShielded(name string) bool {
+// isInPrivateFolder reports whether other users cannot reach a file, because they may not enter the directory
+// or one of the file's folders in it.
+func (d *directory) isInPrivateFolder(name string) bool {
 	for name != "." {
 		name = path.Dir(name)
 		if info, err := os.Stat(d.path(name)); err == nil && info.Mode().Perm()&0o011 == 0 {
@@ -50,14 +51,14 @@ func (d *directory) isShielded(name string) bool {
 	return false
 }
 
-// warnOfOpenKeys names the keys that other users can read, as after a copy that has lost the modes.
-func (d *directory) warnOfOpenKeys() {
+// warnOfReadableKeys warns of keys that other users can read, as after a copy that has lost the file modes.
+func (d *directory) warnOfReadableKeys() {
 	var open []string
 	for _, pattern := range []string{"*", "*/*/*"} {
 		names, _ := fs.Glob(os.DirFS(d.root), pattern) // The patterns are valid.
 		for _, name := range names {
 			info, err := os.Stat(d.path(name))
-			if err == nil && isKey(name) && info.Mode().Perm()&0o044 != 0 && !d.isShielded(name) {
+			if err == nil && isKey(name) && info.Mode().Perm()&0o044 != 0 && !d.isInPrivateFolder(name) {
 				open = append(open, name)
 			}
 		}
@@ -67,14 +68,15 @@ func (d *directory) warnOfOpenKeys() {
 	}
 }
 
-// write makes a file that only its owner can read. A file that it replaces keeps its mode, since the user may
-// have opened it to a container. A key does so only if its folders keep other users away.
+// write atomically writes a file. A new file is readable only by its owner. A replaced file keeps its
+// mode, since the user may have made it readable for a container. A key keeps its mode only if other
+// users cannot enter its folders.
 func (d *directory) write(f file) error {
 	target := d.path(f.name)
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
 		return err
 	}
-	keepsMode := !isKey(f.name) || d.isShielded(f.name)
+	keepsMode := !isKey(f.name) || d.isInPrivateFolder(f.name)
 	return durable.Replace(target, func(to *os.File) error {
 		if _, err := to.Write(f.content); err != nil {
 			return err

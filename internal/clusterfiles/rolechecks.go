@@ -14,12 +14,12 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// checkRoles refuses settings in which somebody has another role than the user means. That can happen
-// because the shared settings have the last word.
-func (d *directory) checkRoles(settings *yaml.Node, request Request, own ownRoles, c change) error {
+// checkRoles refuses settings in which somebody has another role than the user intends. That can happen
+// because the shared settings override the inventory.
+func (d *directory) checkRoles(settings *yaml.Node, request Request, own handwrittenRoles, c inventoryChange) error {
 	if d.inventory.Roles == nil {
 		for _, name := range d.inventory.formerOperators() {
-			if own.least(name) == roleAdmin {
+			if own.lowestRole(name) == roleAdmin {
 				d.warnf("%s was removed by an older version, and is still an administrator: use --remove %[1]s again", name)
 			}
 		}
@@ -35,7 +35,8 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own ownRole
 		}
 	}
 	for _, name := range request.Operators {
-		// This is no error, since it is the way to a certificate for the role operator.
+		// Only warn if the shared settings give a new administrator a lower role, since that is the way
+		// to get a certificate with the role operator.
 		if role := roleOf(settings, name); role != roleAdmin {
 			d.warnf("%s is no administrator: northbound.roles in %s gives that name the role %s", name, shared, role)
 		}
@@ -55,9 +56,9 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own ownRole
 	return nil
 }
 
-// warnOfUnknown names what --remove has not found. The shared settings may know such a name from a
-// certificate that was issued by hand, and its holder then keeps the access.
-func (d *directory) warnOfUnknown(names []string, settings *yaml.Node) {
+// warnOfUnknownNames warns of each name that --remove has not found. The shared settings may list such a
+// name for a certificate that was issued by hand, whose owner then keeps the access.
+func (d *directory) warnOfUnknownNames(names []string, settings *yaml.Node) {
 	for _, name := range names {
 		if role := listedRole(settings, name); role != "" {
 			d.warnf("%.80q keeps the role %s: take that name out of northbound.roles in %s", name, role, d.path(SettingsFile))
@@ -67,9 +68,10 @@ func (d *directory) warnOfUnknown(names []string, settings *yaml.Node) {
 	}
 }
 
-// listedRole returns a role under which a listener has that very name, "" if none has.
+// listedRole returns a role that a northbound listener grants to exactly that name, not counting "*",
+// or "" if there is none.
 func listedRole(settings *yaml.Node, name string) string {
-	for _, listener := range northbound(settings) {
+	for _, listener := range northboundListeners(settings) {
 		for _, grant := range grantsOf(listener) {
 			if slices.Contains(grant.Names, name) {
 				return grant.Role
@@ -79,13 +81,14 @@ func listedRole(settings *yaml.Node, name string) string {
 	return ""
 }
 
-// checkEverybodyHasARole keeps roles from vanishing or from leaving somebody out without a word.
+// checkEverybodyHasARole returns an error if the new settings would silently drop all roles, leave an
+// operator without a role or a listener without roles, or leave no administrator.
 func (d *directory) checkEverybodyHasARole(settings *yaml.Node) error {
-	shared, listeners := d.path(SettingsFile), northbound(settings)
+	shared, listeners := d.path(SettingsFile), northboundListeners(settings)
 	vanished := len(listeners) == 0 || len(grantsOf(listeners[0])) == 0
 	var without []string
 	for _, name := range d.inventory.Operators {
-		if vanished || cmp.Or(roleOf(nest(listeners[0], "northbound"), name), d.inventory.Roles[name]) == "" {
+		if vanished || cmp.Or(roleOf(nestUnderPath(listeners[0], "northbound"), name), d.inventory.Roles[name]) == "" {
 			without = append(without, name)
 		}
 	}
@@ -105,21 +108,21 @@ func (d *directory) checkEverybodyHasARole(settings *yaml.Node) error {
 	return nil
 }
 
-// formerOperators returns those who had a folder, and so may still have a valid certificate.
+// formerOperators returns the removed operators, who once had a folder and so may still have a valid certificate.
 func (v *inventory) formerOperators() (names []string) {
 	for _, file := range slices.Sorted(maps.Keys(v.Digests)) {
 		name := strings.TrimSuffix(strings.TrimPrefix(file, OperatorFolder("")), "/"+ContextsFile)
-		if v.hasIssued(name) && !slices.Contains(v.Operators, name) {
+		if v.everHadFolder(name) && !slices.Contains(v.Operators, name) {
 			names = append(names, name)
 		}
 	}
 	return names
 }
 
-// warnOfOtherName warns of an operator's own certificate that the roles do not know, since they go by
-// the names in a certificate and not by its folder.
-func (d *directory) warnOfOtherName(ctx context.Context, operator string, settings *yaml.Node) {
-	present, edited, _ := d.inspect(ctx, OperatorFolder(operator)+"/operator.pem") // updateLeaf has reported an error.
+// warnOfUnlistedCertificate warns if the user has replaced an operator's certificate by one whose names
+// have no role. Roles go by the names in a certificate, and not by its folder.
+func (d *directory) warnOfUnlistedCertificate(ctx context.Context, operator string, settings *yaml.Node) {
+	present, edited, _ := d.readAndDetectEdit(ctx, OperatorFolder(operator)+"/operator.pem") // updateLeaf has already returned any error.
 	chain, _ := input.Certificates(present.content)
 	if !edited || len(chain) == 0 {
 		return

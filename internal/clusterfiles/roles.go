@@ -14,32 +14,33 @@ const (
 	roleAdmin    = "admin"
 	roleOperator = "operator"
 	roleReader   = "reader"
-	// roleNone is in the inventory for an operator whom an edited file had locked out.
+	// roleNone is recorded in the inventory for an operator who had no role in an edited replica file.
 	roleNone = "none"
 
 	everybody = "*"
 )
 
-// rolesByRank begins with the role that may do most.
+// rolesByRank lists the roles from the most to the least privileged.
 var rolesByRank = []string{roleAdmin, roleOperator, roleReader}
 
-// Grant says who has a role at the replicas.
+// Grant lists who has one role at the replicas.
 type Grant struct {
-	Role   string
-	Names  []string
-	Claims bool // Tokens with certain claims have the role too.
+	Role      string
+	Names     []string
+	HasClaims bool // true if tokens with certain claims have the role too
 }
 
-// ownRoles are the roles that the user has written.
-type ownRoles struct {
-	// shared are those that the shared settings give to the generated listener.
+// handwrittenRoles are the roles that the user has written by hand, in the shared settings or in edited replica files.
+type handwrittenRoles struct {
+	// shared are the roles that the shared settings give to the generated listener.
 	shared []Grant
 	// edited are the settings of the replicas' edited files.
 	edited []*yaml.Node
 }
 
-// least returns the lowest role that an operator has at a replica whose file was edited.
-func (o ownRoles) least(name string) string {
+// lowestRole returns the lowest role that an operator has in any edited replica file, or roleAdmin if
+// no file was edited.
+func (o handwrittenRoles) lowestRole(name string) string {
 	least := roleAdmin
 	for _, settings := range o.edited {
 		if role := roleOf(settings, name); outranks(least, role) {
@@ -55,22 +56,24 @@ func outranks(role, other string) bool {
 	return slices.Index(ranks, role) < slices.Index(ranks, other)
 }
 
-// giveRoles records the roles that a request asks for.
+// assignRoles records in the inventory the roles that a request asks for.
 //
-// Without roles every certificate of the operators' CA is an administrator's, also one that was issued by
-// hand, and any roles lock those out. So a directory gets roles only when a request needs them. Its operators
-// then keep what they have, which is the role admin unless the user has written roles. A name that the shared
-// settings list has no role here, or it would get that one back when its line is deleted there.
-func (v *inventory) giveRoles(request Request, own ownRoles, c *change) {
+// Without roles, every certificate of the operators' CA has the role admin, even one that was issued by
+// hand. Listing any role locks such certificates out, so a directory gets roles only when a request
+// needs them. The existing operators then keep their access, which is the role admin unless the user
+// has written roles. An operator whom the shared settings list gets no role in the inventory. Otherwise
+// the operator would regain that role when deleted from the shared settings.
+func (v *inventory) assignRoles(request Request, own handwrittenRoles, c *inventoryChange) {
 	if v.Roles == nil {
-		// "helm rollback" can bring back any earlier values, so none for pods may take everybody for an administrator.
+		// A cluster of pods always gets roles: "helm rollback" can restore any earlier values, so no
+		// values may ever make everybody an administrator.
 		if len(request.Readers)+len(c.removedOperators)+len(own.shared) == 0 && v.Kubernetes == nil {
 			return
 		}
 		v.Roles = map[string]string{}
 		if len(own.shared) == 0 {
 			for _, name := range v.Operators {
-				v.Roles[name] = own.least(name)
+				v.Roles[name] = own.lowestRole(name)
 			}
 		}
 	}
@@ -78,7 +81,7 @@ func (v *inventory) giveRoles(request Request, own ownRoles, c *change) {
 		v.Roles[name] = roleAdmin
 	}
 	for _, name := range request.Readers {
-		if v.Roles[name] != roleReader || !v.hasIssued(name) {
+		if v.Roles[name] != roleReader || !v.everHadFolder(name) {
 			c.newReaders = append(c.newReaders, name)
 		}
 		v.Roles[name] = roleReader
@@ -95,7 +98,7 @@ func (s sources) sharedRoles() []Grant {
 		return nil
 	}
 	endpoint := &yaml.Node{Kind: yaml.ScalarNode, Value: "0.0.0.0:" + defaultPorts["northbound"]}
-	listeners := northbound(merge(nest(endpoint, "northbound", "endpoint"), s.shared))
+	listeners := northboundListeners(merge(nestUnderPath(endpoint, "northbound", "endpoint"), s.shared))
 	if len(listeners) == 0 {
 		return nil
 	}
@@ -104,7 +107,7 @@ func (s sources) sharedRoles() []Grant {
 
 // addRoles writes the inventory's roles into a replica's settings.
 func (v *inventory) addRoles(settings *yaml.Node) {
-	listeners := northbound(settings)
+	listeners := northboundListeners(settings)
 	if v.Roles == nil || len(listeners) == 0 {
 		return
 	}
@@ -115,21 +118,24 @@ func (v *inventory) addRoles(settings *yaml.Node) {
 				names.Content = append(names.Content, &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: name})
 			}
 		}
-		// A value that is no list stays, for the check of the settings to name.
+		// If the user's value is not a list, leave it, so that the check of the settings reports it.
 		if own := lookUp(listeners[0], "roles", role, "names"); len(names.Content) > 0 && (own == nil || own.Kind == yaml.SequenceNode) {
-			merge(listeners[0], nest(names, "roles", role, "names"))
+			merge(listeners[0], nestUnderPath(names, "roles", role, "names"))
 		}
 	}
-	// Without roles of its own, a further listener would make every reader an administrator.
+	// Copy the roles to each further listener that trusts the operators' CA and has no roles. It would
+	// otherwise make every reader an administrator.
 	for _, listener := range listeners[1:] {
 		if roles := lookUp(listeners[0], "roles"); roles != nil && trustsOperators(listener) && lookUp(listener, "roles") == nil {
-			merge(listener, nest(roles, "roles"))
+			merge(listener, nestUnderPath(roles, "roles"))
 		}
 	}
 }
 
-// northbound returns the northbound listeners of a replica's settings. The first is the generated one.
-func northbound(settings *yaml.Node) []*yaml.Node { return items(lookUp(settings, "northbound")) }
+// northboundListeners returns the northbound listeners of a replica's settings. The first is the generated one.
+func northboundListeners(settings *yaml.Node) []*yaml.Node {
+	return listItems(lookUp(settings, "northbound"))
+}
 
 // trustsOperators reports whether a listener names the file of the operators' CA.
 func trustsOperators(listener *yaml.Node) bool {
@@ -137,24 +143,24 @@ func trustsOperators(listener *yaml.Node) bool {
 	return strings.Contains(named, operatorCAName+".pem")
 }
 
-// mayAdmitOperators reports whether an operator's certificate alone may open a listener. Any file of CAs may
-// have the operators' among them.
+// mayAdmitOperators reports whether an operator's certificate alone may be enough to authenticate at a
+// listener. Any file of client CAs may include the operators' CA.
 func mayAdmitOperators(listener *yaml.Node) bool {
 	kind := textAt(listener, "tls", "client_ca", "type")
-	return (kind == "file" || kind == "pem") && authOf(listener) == ""
+	return (kind == "file" || kind == "pem") && authType(listener) == ""
 }
 
-func authOf(listener *yaml.Node) string {
+func authType(listener *yaml.Node) string {
 	return strings.TrimPrefix(textAt(listener, "auth", "type"), "none")
 }
 
 func grantsOf(listener *yaml.Node) (grants []Grant) {
 	for _, role := range rolesByRank {
-		grant := Grant{Role: role, Claims: lookUp(listener, "roles", role, "claims") != nil}
-		for _, name := range items(lookUp(listener, "roles", role, "names")) {
+		grant := Grant{Role: role, HasClaims: lookUp(listener, "roles", role, "claims") != nil}
+		for _, name := range listItems(lookUp(listener, "roles", role, "names")) {
 			grant.Names = append(grant.Names, name.Value)
 		}
-		if len(grant.Names) > 0 || grant.Claims {
+		if len(grant.Names) > 0 || grant.HasClaims {
 			grants = append(grants, grant)
 		}
 	}
@@ -164,7 +170,7 @@ func grantsOf(listener *yaml.Node) (grants []Grant) {
 // roleOf returns the highest role that an operator's certificate has at any listener, "" if it has none.
 func roleOf(settings *yaml.Node, name string) string {
 	for _, role := range rolesByRank {
-		for i, listener := range northbound(settings) {
+		for i, listener := range northboundListeners(settings) {
 			if i > 0 && !mayAdmitOperators(listener) {
 				continue
 			}
@@ -172,7 +178,7 @@ func roleOf(settings *yaml.Node, name string) string {
 			if len(grants) == 0 {
 				return roleAdmin
 			}
-			if slices.ContainsFunc(grants, func(g Grant) bool { return g.Role == role && g.has(name) }) {
+			if slices.ContainsFunc(grants, func(g Grant) bool { return g.Role == role && g.includes(name) }) {
 				return role
 			}
 		}
@@ -180,16 +186,17 @@ func roleOf(settings *yaml.Node, name string) string {
 	return ""
 }
 
-func (g Grant) has(name string) bool {
+func (g Grant) includes(name string) bool {
 	return slices.Contains(g.Names, name) || slices.Contains(g.Names, everybody)
 }
 
-// access describes who gets in at the listeners that ask for credentials, so that two files can be compared.
-// The order of names and listeners, and the paths of files, make no difference.
-func access(settings *yaml.Node) []string {
+// accessFingerprint returns the authentication type and the roles of each northbound listener that
+// requires credentials, in a form that can be compared between two files. The order of names and
+// listeners, and the paths of files, make no difference.
+func accessFingerprint(settings *yaml.Node) []string {
 	var all []string
-	for _, listener := range northbound(settings) {
-		auth := authOf(listener)
+	for _, listener := range northboundListeners(settings) {
+		auth := authType(listener)
 		if auth == "" && lookUp(listener, "tls", "client_ca") == nil {
 			continue
 		}
@@ -204,7 +211,7 @@ func access(settings *yaml.Node) []string {
 
 // clientCAs describes whose certificates the northbound listeners accept.
 func clientCAs(settings *yaml.Node) (all []string) {
-	for _, listener := range northbound(settings) {
+	for _, listener := range northboundListeners(settings) {
 		if source := lookUp(listener, "tls", "client_ca"); source != nil {
 			all = append(all, fmt.Sprint(flatten(source)))
 		}

@@ -56,7 +56,7 @@ func TestRolesBeginWithTheFirstReader(t *testing.T) {
 	wantRoles(t, "", "cp-1")
 
 	result := generate(t, Request{Readers: []string{"bob", "007"}})
-	if !result.AccessChanged || len(result.Restart) > 0 || fmt.Sprint(result.Readers) != "[bob 007]" {
+	if !result.AccessChanged || len(result.ReplicasToRestart) > 0 || fmt.Sprint(result.Readers) != "[bob 007]" {
 		t.Errorf("%+v", result)
 	}
 	generate(t, Request{Hosts: []string{"cp-4", "cp-5"}, Operators: []string{"dave"}})
@@ -110,7 +110,7 @@ func TestEditedRolesAreMovedWithoutPromotingAnybody(t *testing.T) {
 	grow, reader := Request{Hosts: []string{"cp-4"}}, Request{Readers: []string{"bob"}}
 	wantRefusal(t, grow, "cp-1/slim-cp.yaml", "cp-3/slim-cp.yaml", "move northbound.roles into all-replicas.yaml")
 	wantRefusal(t, reader, "would not make bob a reader", "move northbound.roles into all-replicas.yaml")
-	if renewed := generate(t, Request{Renew: true, Operators: []string{"carol"}}); renewed.Issued != 9 || len(renewed.OtherRoles) != 3 {
+	if renewed := generate(t, Request{Renew: true, Operators: []string{"carol"}}); renewed.IssuedCerts != 9 || len(renewed.ReplicasWithOtherRoles) != 3 {
 		t.Errorf("edited files must go on working: %+v", renewed)
 	}
 

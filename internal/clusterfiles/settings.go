@@ -18,10 +18,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/preflight"
 )
 
-// ownKeys differ from replica to replica, or follow from the list of replicas.
-var ownKeys = []string{"cluster.name", "cluster.advertise", "cluster.bootstrap_expect"}
+// perReplicaKeys are the settings that differ from replica to replica, or follow from the list of replicas.
+var perReplicaKeys = []string{"cluster.name", "cluster.advertise", "cluster.bootstrap_expect"}
 
-// inlinePEM matches the end of a key whose value is judged at the map above, as a certificate is with its key.
+// inlinePEM matches the end of the path of a setting that may contain PEM text. Such a setting is
+// validated at the enclosing map, since a certificate is validated together with its private key.
 var inlinePEM = regexp.MustCompile(`\.(cert|key|data)$`)
 
 // openSettings reads the shared settings, and returns nil if there are none.
@@ -31,7 +32,7 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 		d.warnf("%s is not read: its settings belong into %s", d.path(misnamed), SettingsFile)
 	}
 	if !d.has(SettingsFile) {
-		if d.inventory.Settings {
+		if d.inventory.HasSharedSettings {
 			return nil, fmt.Errorf("%s is missing, and the replicas would lose its settings: put it back, or make an empty one", path)
 		}
 		return nil, d.addSource(SettingsFile)
@@ -47,7 +48,7 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	if shared != nil && shared.Kind != yaml.MappingNode {
 		return nil, fmt.Errorf("%s: accepted is a map of settings, as in a replica's file", path)
 	}
-	for _, key := range ownKeys {
+	for _, key := range perReplicaKeys {
 		if lookUp(shared, strings.Split(key, ".")...) != nil {
 			return nil, fmt.Errorf("%s: %s follows from the list of replicas: take it out", path, key)
 		}
@@ -59,26 +60,27 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 		switch key := shared.Content[i]; {
 		case strings.Contains(key.Value, "."):
 			return nil, fmt.Errorf("%s: line %d: write %.80q as a key below a key, such as northbound: {roles: …}", path, key.Line, key.Value)
-		case isListeners(key.Value) && len(items(shared.Content[i+1])) > maxListeners:
+		case isListenerSection(key.Value) && len(listItems(shared.Content[i+1])) > maxListeners:
 			return nil, fmt.Errorf("%s: line %d: %s: accepted are at most %d listeners", path, key.Line, key.Value, maxListeners)
 		}
 	}
 	return shared, nil
 }
 
-// parseTree returns the tree of a file without aliases, nil if the file is empty. References stay as they
-// are written, since the replicas' machines have what they name.
+// parseTree parses a YAML file and expands its aliases. It returns nil for an empty file. References
+// such as ${env:NAME} stay unresolved, since only the replicas' machines can resolve them.
 func parseTree(content []byte) (root *yaml.Node, err error) {
 	if root, err = input.YAML(content, input.Configuration); root == nil {
 		return nil, err
 	}
 	fail := func(line int, _, text string) { err = cmp.Or[error](err, &input.LineError{Line: line, Text: text}) }
 	root, _ = input.Resolver{Syntax: input.Nowhere, Fail: fail, Warn: func(int, string, string) {}}.Resolve(root)
-	return root, cmp.Or(err, repeatedKey(root))
+	return root, cmp.Or(err, checkDuplicateKeys(root))
 }
 
-// repeatedKey finds a key that stands twice in a map, where a merge would silently keep the second value.
-func repeatedKey(node *yaml.Node) error {
+// checkDuplicateKeys returns an error for a key that occurs twice in a map, where a merge would
+// silently keep the second value.
+func checkDuplicateKeys(node *yaml.Node) error {
 	seen := map[string]bool{}
 	for i, child := range node.Content {
 		if node.Kind == yaml.MappingNode && i%2 == 0 {
@@ -87,7 +89,7 @@ func repeatedKey(node *yaml.Node) error {
 			}
 			seen[child.Value] = true
 		}
-		if err := repeatedKey(child); err != nil {
+		if err := checkDuplicateKeys(child); err != nil {
 			return err
 		}
 	}
@@ -97,8 +99,8 @@ func repeatedKey(node *yaml.Node) error {
 // replicaFile is the slim-cp.yaml that a replica should have.
 type replicaFile struct {
 	file
-	// plain is the template alone. settings has the shared settings and the roles too.
-	plain, settings *yaml.Node
+	// templateOnly is the parsed template. settings also has the shared settings and the roles merged in.
+	templateOnly, settings *yaml.Node
 }
 
 func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFile, err error) {
@@ -111,15 +113,15 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	wanted.content, err = render(replicaFileName, map[string]any{
 		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
 		"Advertise": net.JoinHostPort(replica.Host, port), "Join": withPort(d.inventory.hosts(), port),
-		"SiteAddress": d.siteAddress(replica, from), "KeysAt": d.inventory.keysAt(), "SharesKey": d.inventory.Kubernetes != nil,
+		"SiteAddress": d.siteAddress(replica, from), "KeysAt": d.inventory.keysDir(), "SharesKey": d.inventory.Kubernetes != nil,
 	})
 	if err != nil {
 		return wanted, err
 	}
-	if wanted.plain, err = parseTree(wanted.content); err != nil {
+	if wanted.templateOnly, err = parseTree(wanted.content); err != nil {
 		return wanted, err
 	}
-	wanted.settings = merge(nil, wanted.plain)
+	wanted.settings = merge(nil, wanted.templateOnly)
 	if from.shared == nil && d.inventory.Roles == nil {
 		return wanted, nil
 	}
@@ -129,7 +131,7 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	d.inventory.addRoles(wanted.settings)
 
 	var text bytes.Buffer
-	fmt.Fprintf(&text, "# The replica %s. This folder belongs at %s on %s.\n", replica.Name, installedAt, replica.Host)
+	fmt.Fprintf(&text, "# The replica %s. This folder belongs at %s on %s.\n", replica.Name, installDir, replica.Host)
 	fmt.Fprintf(&text, "# \"slim-cp config generate\" writes this file. Put your own settings into %s.\n", SettingsFile)
 	encoder := yaml.NewEncoder(&text)
 	encoder.SetIndent(2)
@@ -140,7 +142,8 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	return wanted, nil
 }
 
-// siteAddress is what a replica advertises to sites. It is empty behind a load balancer or a Service, which sites must not bypass.
+// siteAddress returns the address that a replica advertises to sites. It is empty behind a load
+// balancer or a Service, which sites must not bypass.
 func (d *directory) siteAddress(replica Replica, from sources) string {
 	if len(d.inventory.Addresses) > 0 || d.inventory.Kubernetes != nil {
 		return ""
@@ -148,21 +151,22 @@ func (d *directory) siteAddress(replica Replica, from sources) string {
 	return net.JoinHostPort(replica.Host, from.port("southbound"))
 }
 
-// settingsProblems returns what a replica would say of its file, as problems of the shared settings.
+// settingsProblems returns the errors and warnings that a replica would report for its generated file,
+// attributed to the shared settings.
 func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.Problem {
 	text := string(wanted.content)
 	for _, key := range from.encryptionKeys {
-		text = strings.ReplaceAll(text, "${file:"+d.inventory.keysAt()+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
+		text = strings.ReplaceAll(text, "${file:"+d.inventory.keysDir()+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
 	}
-	// Only a replica's machine can resolve the other references. They are read as plain text here, and what
-	// is said about their keys does not count.
-	unresolved, malformed := references(text)
+	// Only a replica's machine can resolve the remaining references. They are parsed as plain text
+	// here, and problems with their keys are dropped.
+	unresolved, malformed := findReferences(text)
 	settings, err := config.Parse("", []byte(strings.ReplaceAll(text, "${", "$${")))
-	problems, _ := errors.AsType[config.Errors](err) // Parse has no other error.
+	problems, _ := errors.AsType[config.Errors](err) // Parse returns no other type of error.
 	if settings != nil {
 		problems = slices.Concat(settings.Unserved(), preflight.Check("", settings))
 		for _, warning := range settings.Warnings {
-			_, text, _ := strings.Cut(warning, ": ") // It begins with a line of the merged file.
+			_, text, _ := strings.Cut(warning, ": ") // Drop the prefix, a line number of the merged file.
 			if key, _, found := strings.Cut(text, `: value "$${`); found && unresolved[key] {
 				continue
 			}
@@ -170,17 +174,18 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 		}
 	}
 	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] })
-	problems = slices.Concat(problems, malformed, d.unfitForAll(wanted.settings))
+	problems = slices.Concat(problems, malformed, d.clusterWideProblems(wanted.settings))
 	for i := range problems {
 		problems[i].File, problems[i].Line = d.path(SettingsFile), 0
 	}
 	return problems
 }
 
-// unfitForAll finds settings that are valid for one replica, and that break a cluster in which all have them.
-func (d *directory) unfitForAll(settings *yaml.Node) (problems []config.Problem) {
+// clusterWideProblems finds settings that are valid for one replica, but break a cluster if all
+// replicas have them.
+func (d *directory) clusterWideProblems(settings *yaml.Node) (problems []config.Problem) {
 	for _, section := range []string{"northbound", "southbound", "cluster"} {
-		listeners := items(lookUp(settings, section))
+		listeners := listItems(lookUp(settings, section))
 		if len(listeners) == 0 {
 			problems = append(problems, config.Problem{Key: section, Text: "the generated files need this section: do not delete it"})
 			continue
@@ -197,11 +202,12 @@ func (d *directory) unfitForAll(settings *yaml.Node) (problems []config.Problem)
 	return problems
 }
 
-// references returns the keys whose values depend on a reference, and the references that are malformed.
-func references(text string) (keys map[string]bool, malformed []config.Problem) {
+// findReferences returns the keys whose values depend on a reference such as ${env:NAME}, and a problem
+// for each malformed reference.
+func findReferences(text string) (keys map[string]bool, malformed []config.Problem) {
 	tree, err := parseTree([]byte(text))
 	if err != nil {
-		return nil, nil // The caller's own parser reports it.
+		return nil, nil // The caller parses the text too, and reports the error.
 	}
 	keys = map[string]bool{}
 	wellFormed := false
@@ -235,16 +241,17 @@ func (d *directory) checkSettings(wanted replicaFile, from sources) error {
 		return problems
 	}
 	d.warnings = append(d.warnings, problems.Warnings()...)
-	d.warnOfNulls(wanted.plain, from.shared, "")
+	d.warnOfNulls(wanted.templateOnly, from.shared, "")
 	return nil
 }
 
-// warnOfNulls names the generated keys that a patch sets to null. Helm would remove them, and merge keeps them.
+// warnOfNulls warns of each generated key that a patch sets to null. Helm would remove such a key, but
+// merge keeps it.
 func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
 	switch {
 	case generated == nil:
 	case isEmpty(patch):
-		// A section without any text is one whose keys were commented out.
+		// Do not warn of an empty section, whose keys were probably commented out.
 		if patch.Value != "" || generated.Kind == yaml.ScalarNode {
 			d.warnOfKey(path, "null or an empty value changes nothing: write {%s: delete} to take the generated key out", patchKey)
 		}
@@ -252,7 +259,7 @@ func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
 		for pair := range slices.Chunk(patch.Content, 2) {
 			d.warnOfNulls(lookUp(generated, pair[0].Value), pair[1], input.KeyPath(path, pair[0].Value))
 		}
-	case patch.Kind == yaml.SequenceNode && isListeners(path):
+	case patch.Kind == yaml.SequenceNode && isListenerSection(path):
 		for _, item := range patch.Content {
 			if changesListener(generated, item) {
 				d.warnOfNulls(generated, item, path)
@@ -261,7 +268,8 @@ func (d *directory) warnOfNulls(generated, patch *yaml.Node, path string) {
 	}
 }
 
-// warnOfKey is for a warning of "config generate" alone. "config check --strict" would fail on a problem.
+// warnOfKey adds a warning about a key of the shared settings. Only "config generate" shows it; it is
+// not a config.Problem, which would fail "config check --strict".
 func (d *directory) warnOfKey(key, format string, args ...any) {
 	d.warnf("%s: %s: %s", d.path(SettingsFile), key, fmt.Sprintf(format, args...))
 }

@@ -73,7 +73,7 @@ func TestWhichChangesNeedARestart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withOperators(t)
 			check(t, write(test.file, []byte(test.content)))
-			if got := generate(t, test.request).Restart; len(got) != test.restarts {
+			if got := generate(t, test.request).ReplicasToRestart; len(got) != test.restarts {
 				t.Errorf("these need a restart: %v", got)
 			}
 		})
@@ -136,7 +136,7 @@ func TestAddressesFollowThePortsOfTheSharedSettings(t *testing.T) {
 	withOperators(t)
 	share(t, `{northbound: {endpoint: "0.0.0.0:1"}, southbound: {endpoint: "0.0.0.0:443"}, cluster: {endpoint: "[::]:3"}}`)
 	generate(t, Request{})
-	invitations, err := ReadInvitations(t.Context(), "operators/admin")
+	invitations, err := ReadInvitationDefaults(t.Context(), "operators/admin")
 	check(t, err)
 	cluster := settingsOf(t, "replicas/cp-1").Cluster
 	wantTexts(t, contents(t)["operators/admin/contexts.yaml"], "cp-2.example.org:1,")

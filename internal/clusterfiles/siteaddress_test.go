@@ -23,8 +23,8 @@ func TestReplicasAdvertiseTheirHostsUnlessThereIsALoadBalancer(t *testing.T) {
 			t.Errorf("%s advertises %q behind a load balancer", replica.Name, got)
 		}
 	}
-	if len(result.Restart) > 0 {
-		t.Errorf("%v are to restart, although SIGHUP reads the address", result.Restart)
+	if len(result.ReplicasToRestart) > 0 {
+		t.Errorf("%v are to restart, although SIGHUP reads the address", result.ReplicasToRestart)
 	}
 }
 

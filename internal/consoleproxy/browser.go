@@ -12,7 +12,7 @@ import (
 	"strings"
 )
 
-// forwardingPage sends the browser on to a URL, and leaves no entry in its history.
+// forwardingPage is an HTML page that redirects the browser to a URL, and leaves no entry in its history.
 const forwardingPage = `<!doctype html>
 <meta charset="utf-8">
 <meta name="referrer" content="no-referrer">
@@ -23,8 +23,9 @@ const forwardingPage = `<!doctype html>
 
 var errNoDisplay = errors.New("there is no display, and BROWSER is not set")
 
-// Launch opens a URL in the user's browser, without showing it in the list of processes. It does not wait
-// for the browser: failed is told why none has opened. The caller calls remove when the URL is of no more use.
+// Launch opens a URL in the user's browser, without showing the URL in the process list. It does not
+// wait for the browser, and calls failed if the browser fails. The caller calls remove, which deletes
+// the forwarding page, when it has finished with the URL.
 func Launch(address string, failed func(error)) (remove func()) {
 	program, err := browserCommand()
 	if err != nil {
@@ -36,14 +37,14 @@ func Launch(address string, failed func(error)) (remove func()) {
 		failed(err)
 		return func() {}
 	}
-	if err := start(program, filepath.Join(folder, "open.html"), address, failed); err != nil {
+	if err := startBrowser(program, filepath.Join(folder, "open.html"), address, failed); err != nil {
 		failed(err)
 	}
-	return func() { _ = os.RemoveAll(folder) } // What is left has a secret that no longer works.
+	return func() { _ = os.RemoveAll(folder) } // A leftover file is harmless: its secret has expired.
 }
 
-// start writes the forwarding page, and starts the browser with it.
-func start(program []string, page, address string, failed func(error)) error {
+// startBrowser writes the forwarding page, and starts the browser with it.
+func startBrowser(program []string, page, address string, failed func(error)) error {
 	if err := os.WriteFile(page, fmt.Appendf(nil, forwardingPage, html.EscapeString(address)), 0o600); err != nil {
 		return err
 	}
@@ -61,10 +62,10 @@ func start(program []string, page, address string, failed func(error)) error {
 	return nil
 }
 
-// browserCommand returns a program and its arguments, after which a URL follows.
+// browserCommand returns the browser's program and arguments, to which the caller appends a URL.
 func browserCommand() ([]string, error) {
 	named := os.Getenv("BROWSER")
-	if _, err := exec.LookPath(named); err == nil { // Its path may have spaces.
+	if _, err := exec.LookPath(named); err == nil { // BROWSER may be one path that contains spaces.
 		return []string{named}, nil
 	}
 	switch words := strings.Fields(named); {

@@ -7,5 +7,6 @@ import (
 	"syscall"
 )
 
-// detach keeps the Ctrl-C that ends the proxy from ending the browser, with all its other tabs.
+// detach starts the browser in its own session, so that the Ctrl-C that ends the proxy does not close
+// the browser and all its tabs.
 func detach(browser *exec.Cmd) { browser.SysProcAttr = &syscall.SysProcAttr{Setsid: true} }

@@ -18,10 +18,11 @@ import (
 )
 
 const (
-	// requestTimeout is how long a browser may take to send a request, and maxHeaderBytes bounds that.
+	// requestTimeout is how long a browser may take to send a request. maxHeaderBytes bounds the
+	// request's headers.
 	requestTimeout = 5 * time.Second
 	maxHeaderBytes = 64 << 10
-	// writeTimeout is how long the replicas may take together, and the browser to read their answer.
+	// writeTimeout bounds the time for trying all replicas and writing the response to the browser.
 	writeTimeout = time.Minute
 	idleTimeout  = time.Minute
 )
@@ -29,8 +30,8 @@ const (
 // consolePath matches what may follow the secret: nothing for the page, one of its files, or a query.
 var consolePath = regexp.MustCompile(`^(|[\w-]+\.\w+|api/[\w-]+)$`)
 
-// passedHeaders are those of a replica's answer that the browser gets.
-var passedHeaders = []string{"Content-Type", "Content-Security-Policy", "Cache-Control", "Location"}
+// forwardedHeaders are the headers of a replica's response that are copied to the browser.
+var forwardedHeaders = []string{"Content-Type", "Content-Security-Policy", "Cache-Control", "Location"}
 
 // Proxy serves the console on loopback.
 type Proxy struct {
@@ -39,7 +40,7 @@ type Proxy struct {
 	secret   string
 }
 
-// Listen takes a port of 127.0.0.1, or any free one for 0.
+// Listen returns a Proxy that listens on a port of 127.0.0.1, or on any free port if port is 0.
 func Listen(port uint16, replicas *Replicas) (*Proxy, error) {
 	listener, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(int(port))))
 	if err != nil {
@@ -48,13 +49,13 @@ func Listen(port uint16, replicas *Replicas) (*Proxy, error) {
 	return &Proxy{replicas: replicas, listener: listener, secret: rand.Text()}, nil
 }
 
-// URL returns the address of the console. It holds the secret.
+// URL returns the address of the console, which contains the secret.
 func (p *Proxy) URL() string { return fmt.Sprintf("http://%s/%s/", p.listener.Addr(), p.secret) }
 
 // Close frees the port.
 func (p *Proxy) Close() { _ = p.listener.Close() }
 
-// Serve blocks until the context ends, which is no error.
+// Serve serves the console until the context ends, and then returns nil.
 func (p *Proxy) Serve(ctx context.Context) error {
 	server := &http.Server{
 		Handler:           http.HandlerFunc(p.handle),
@@ -70,7 +71,7 @@ func (p *Proxy) Serve(ctx context.Context) error {
 }
 
 func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Referrer-Policy", "no-referrer") // A link to another site must not tell it the secret.
+	w.Header().Set("Referrer-Policy", "no-referrer") // A link to another website must not leak the secret.
 	w.Header().Set("Cross-Origin-Resource-Policy", "same-origin")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	secret, path, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
@@ -84,21 +85,22 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "only GET and HEAD are served", http.StatusMethodNotAllowed)
 	case !consolePath.MatchString(path):
 		http.Error(w, "only the console is served", http.StatusNotFound)
-	// The files hold no data, and the browser comes to the page from the file of Launch, which is another site.
+	// Only API requests must be same-origin. The static files contain no data, and the browser reaches
+	// the page from Launch's local file, which is another origin.
 	case strings.HasPrefix(path, "api/") && sameorigin.FromOtherSite(r.Header):
 		http.Error(w, "requests of other sites are refused", http.StatusForbidden)
 	default:
-		p.passOn(w, r, path)
+		p.forward(w, r, path)
 	}
 }
 
-func (p *Proxy) passOn(w http.ResponseWriter, r *http.Request, path string) {
+func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, path string) {
 	got, err := p.replicas.get(r.Context(), path, r.URL.RawQuery)
-	if err != nil { // The page shows the text, and asks again.
+	if err != nil { // The page shows the error, and retries.
 		http.Error(w, err.Error(), http.StatusBadGateway)
 		return
 	}
-	for _, name := range passedHeaders {
+	for _, name := range forwardedHeaders {
 		if value := got.header.Get(name); value != "" {
 			w.Header().Set(name, value)
 		}

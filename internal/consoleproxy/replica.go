@@ -16,22 +16,23 @@ import (
 )
 
 const (
-	// connectTimeout leaves time for a second name server, within passOverAfter.
+	// connectTimeout leaves time to try a second DNS server, and is still below failoverTimeout.
 	connectTimeout = 3 * time.Second
-	// keepIdle is below the time after which a replica closes an idle connection.
-	keepIdle = 10 * time.Second
-	// maxConnections is as many as a browser would open. An admin listener has few.
+	// idleConnTimeout is shorter than the time after which a replica closes an idle connection.
+	idleConnTimeout = 10 * time.Second
+	// maxConnections limits the connections to one replica to as many as a browser would open. An admin
+	// listener accepts only a few.
 	maxConnections = 6
-	// maxAnswerBytes is several times the largest map.
+	// maxAnswerBytes bounds a replica's response. It is several times the size of the console's largest map.
 	maxAnswerBytes = 32 << 20
-	// maxQuoted bounds what an error quotes of an answer, in bytes.
-	maxQuoted = 300
+	// maxQuotedBytes bounds how much of a response's body an error quotes.
+	maxQuotedBytes = 300
 )
 
-// errLogin says that a replica does not accept the user's credentials.
+// errLogin means that a replica does not accept the user's credentials.
 var errLogin = errors.New("login failed")
 
-// replica is one admin listener.
+// replica is the HTTP client for one replica's admin listener.
 type replica struct {
 	endpoint  dial.Endpoint
 	base      url.URL
@@ -48,7 +49,7 @@ func newReplica(endpoint dial.Endpoint) *replica {
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
 			return (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, network, address)
 		},
-		TLSHandshakeTimeout: answerTimeout, IdleConnTimeout: keepIdle,
+		TLSHandshakeTimeout: answerTimeout, IdleConnTimeout: idleConnTimeout,
 		MaxConnsPerHost: maxConnections, MaxIdleConnsPerHost: maxConnections,
 	}
 	if endpoint.TLS != nil {
@@ -58,39 +59,40 @@ func newReplica(endpoint dial.Endpoint) *replica {
 	return r
 }
 
-// answer is what a replica has said. It is read whole, so that another replica can still be asked if it
-// breaks off.
-type answer struct {
-	from   string
-	status int
-	header http.Header
-	body   []byte
+// bufferedResponse is a replica's HTTP response. It is read completely before it is forwarded, so that
+// another replica can still be tried if it breaks off.
+type bufferedResponse struct {
+	replicaAddress string
+	status         int
+	header         http.Header
+	body           []byte
 }
 
-// text describes an answer for an error.
-func (a *answer) text() string {
-	return fmt.Sprintf("%s (status %d)", shorten.Text(strings.TrimSpace(string(a.body)), maxQuoted, "..."), a.status)
+// errorText returns the shortened body and the status of a response, for an error message.
+func (a *bufferedResponse) errorText() string {
+	return fmt.Sprintf("%s (status %d)", shorten.Text(strings.TrimSpace(string(a.body)), maxQuotedBytes, "..."), a.status)
 }
 
-// get returns an error where another replica may do better. It follows no redirect, so the credentials
-// go nowhere else.
-func (r *replica) get(ctx context.Context, limit time.Duration, path, query string) (*answer, error) {
+// get fetches a path of the console from this replica. It returns an error for any failure at which
+// another replica should be tried. It follows no redirect, so that the credentials go nowhere else.
+func (r *replica) get(ctx context.Context, limit time.Duration, path, query string) (*bufferedResponse, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, fmt.Errorf("no answer within %v", limit))
 	defer cancel()
 	target := r.base
 	target.Path, target.RawQuery = "/console/"+path, query
 	request := &http.Request{Method: http.MethodGet, URL: &target, Header: http.Header{"User-Agent": {r.endpoint.UserAgent}}}
-	// The proxy has ruled out DNS rebinding. Told so, a replica without TLS accepts any name for its host.
+	// This header makes a replica without TLS skip its check of the Host header. That is safe, since
+	// the proxy has already ruled out DNS rebinding.
 	request.Header.Set("Sec-Fetch-Site", "same-origin")
 	if r.endpoint.Authorization != "" {
 		request.Header.Set("Authorization", r.endpoint.Authorization)
 	}
 	response, err := r.transport.RoundTrip(request.WithContext(ctx))
 	if err != nil {
-		return nil, explained(err)
+		return nil, explainError(err)
 	}
 	defer response.Body.Close()
-	got := &answer{from: r.endpoint.Address, status: response.StatusCode, header: response.Header}
+	got := &bufferedResponse{replicaAddress: r.endpoint.Address, status: response.StatusCode, header: response.Header}
 	got.body, err = io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes+1))
 	switch {
 	case err != nil:
@@ -98,16 +100,16 @@ func (r *replica) get(ctx context.Context, limit time.Duration, path, query stri
 	case len(got.body) > maxAnswerBytes:
 		return nil, fmt.Errorf("the answer has more than %d bytes", maxAnswerBytes)
 	case got.status == http.StatusUnauthorized:
-		return nil, fmt.Errorf("%w: %s", errLogin, got.text())
+		return nil, fmt.Errorf("%w: %s", errLogin, got.errorText())
 	case got.status >= http.StatusInternalServerError:
-		return nil, errors.New(got.text())
+		return nil, errors.New(got.errorText())
 	}
 	return got, nil
 }
 
-// explained says what the failure of a request means, where its own words do not.
-func explained(err error) error {
-	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // The replica has ended TLS.
+// explainError rewrites the errors of a request whose own text is unclear: a TLS alert, and a closed connection.
+func explainError(err error) error {
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // The replica has sent a TLS alert.
 		return fmt.Errorf("%w: %w", errLogin, alert.Err)
 	}
 	if errors.Is(err, io.EOF) {

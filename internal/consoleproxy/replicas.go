@@ -14,35 +14,36 @@ import (
 )
 
 const (
-	// answerTimeout is above the time after which a replica says that it is busy, and below the 15 s
-	// that the page waits.
+	// answerTimeout is the timeout for the last replica that a request tries. It is above the time
+	// after which a replica reports that it is busy, and below the 15 s that the page waits.
 	answerTimeout = 12 * time.Second
-	// passOverAfter is how long a replica has while another can be asked. It is above the 3 s that a
-	// replica may spend on a query.
-	passOverAfter = 4 * time.Second
+	// failoverTimeout is the timeout for a replica while another replica remains to be tried. It is
+	// above the 3 s that a replica may spend on a query.
+	failoverTimeout = 4 * time.Second
 )
 
-// ErrUnavailable says that no replica serves the console at the addresses that were asked.
+// ErrUnavailable means that no replica serves the console at the addresses that were tried.
 var ErrUnavailable = errors.New("no replica serves the console")
 
 var errRefused = errors.New("no replica accepts the credentials")
 
-// Replicas are the admin listeners of a cluster. One of them is asked until it fails, and then the next.
+// Replicas are the admin listeners of a cluster. Requests go to one listener until it fails, and then
+// to the next.
 type Replicas struct {
-	resolve func() ([]dial.Endpoint, error)
+	resolveEndpoints func() ([]dial.Endpoint, error)
 
 	mu sync.Mutex // guards the following fields
-	// all is nil while the credentials must be read again.
+	// all has a client for each admin listener. It is nil if the credentials must be read again.
 	all []*replica
-	// current is the address at which the next request begins.
-	current string
+	// currentAddress is the address of the replica that the next request tries first.
+	currentAddress string
 }
 
-// NewReplicas takes a function that returns the admin listeners, one at least, with the user's
-// credentials. It is called again after all of them have failed, since a token or a certificate may
-// have been renewed. It is never called twice at once.
+// NewReplicas returns Replicas that get their admin listeners, with the user's credentials, from
+// resolve. resolve must return at least one listener, and is never called concurrently. It is called
+// again after all listeners have failed, since a token or a certificate may have been renewed.
 func NewReplicas(resolve func() ([]dial.Endpoint, error)) *Replicas {
-	return &Replicas{resolve: resolve}
+	return &Replicas{resolveEndpoints: resolve}
 }
 
 // Check returns the address of a replica that shows its console to the user.
@@ -52,28 +53,28 @@ func (r *Replicas) Check(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case got.status == http.StatusForbidden:
-		return "", fmt.Errorf("%s refuses: %s", got.from, got.text())
+		return "", fmt.Errorf("%s refuses: %s", got.replicaAddress, got.errorText())
 	case got.status != http.StatusOK:
-		return "", fmt.Errorf("%w: %s: %s", ErrUnavailable, got.from, got.text())
+		return "", fmt.Errorf("%w: %s: %s", ErrUnavailable, got.replicaAddress, got.errorText())
 	}
-	return got.from, nil
+	return got.replicaAddress, nil
 }
 
-// get asks for a path below the console's. It blocks until a replica has answered, or all have failed.
-func (r *Replicas) get(ctx context.Context, path, query string) (*answer, error) {
-	replicas, err := r.inOrder()
+// get fetches a path below /console/. It blocks until a replica has answered, or all replicas have failed.
+func (r *Replicas) get(ctx context.Context, path, query string) (*bufferedResponse, error) {
+	replicas, err := r.inFailoverOrder()
 	if err != nil {
 		return nil, err
 	}
 	var failures []string
 	cause := ErrUnavailable
 	for i, asked := range replicas {
-		limit := passOverAfter
+		limit := failoverTimeout
 		if i == len(replicas)-1 {
 			limit = answerTimeout
 		}
 		got, err := asked.get(ctx, limit, path, query)
-		if ctx.Err() != nil { // The browser has turned to another page, which says nothing of the replica.
+		if ctx.Err() != nil { // The browser has left the page, which is no failure of the replica.
 			return nil, ctx.Err()
 		}
 		if err == nil {
@@ -83,18 +84,18 @@ func (r *Replicas) get(ctx context.Context, path, query string) (*answer, error)
 			cause = errRefused
 		}
 		failures = append(failures, fmt.Sprintf("%s: %v", asked.endpoint.Address, err))
-		r.passOver(asked, replicas[(i+1)%len(replicas)])
+		r.failOver(asked, replicas[(i+1)%len(replicas)])
 	}
-	r.forget()
+	r.dropCredentials()
 	return nil, fmt.Errorf("%w: %s", cause, strings.Join(failures, "; "))
 }
 
-// inOrder returns the replicas, beginning with the current one.
-func (r *Replicas) inOrder() ([]*replica, error) {
+// inFailoverOrder returns the replicas, beginning with the current one.
+func (r *Replicas) inFailoverOrder() ([]*replica, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.all == nil {
-		endpoints, err := r.resolve()
+		endpoints, err := r.resolveEndpoints()
 		if err != nil {
 			return nil, err
 		}
@@ -102,22 +103,22 @@ func (r *Replicas) inOrder() ([]*replica, error) {
 			r.all = append(r.all, newReplica(endpoint))
 		}
 	}
-	first := max(0, slices.IndexFunc(r.all, func(each *replica) bool { return each.endpoint.Address == r.current }))
-	r.current = r.all[first].endpoint.Address
+	first := max(0, slices.IndexFunc(r.all, func(each *replica) bool { return each.endpoint.Address == r.currentAddress }))
+	r.currentAddress = r.all[first].endpoint.Address
 	return slices.Concat(r.all[first:], r.all[:first]), nil
 }
 
-// passOver has later requests begin at the next replica, unless another request has moved on already.
-func (r *Replicas) passOver(failed, next *replica) {
-	failed.transport.CloseIdleConnections() // They would hang too if its machine is gone.
+// failOver makes later requests begin at the next replica, unless another request has already failed over.
+func (r *Replicas) failOver(failed, next *replica) {
+	failed.transport.CloseIdleConnections() // Idle connections would hang too if the replica's machine is gone.
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.current == failed.endpoint.Address {
-		r.current = next.endpoint.Address
+	if r.currentAddress == failed.endpoint.Address {
+		r.currentAddress = next.endpoint.Address
 	}
 }
 
-func (r *Replicas) forget() {
+func (r *Replicas) dropCredentials() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.all = nil

@@ -12,32 +12,33 @@ import (
 
 const (
 	dialTimeout = time.Second
-	// acceptPause follows an error such as a lack of descriptors.
-	acceptPause = 100 * time.Millisecond
+	// acceptRetryDelay is the wait after Accept has failed, for example for lack of file descriptors.
+	acceptRetryDelay = 100 * time.Millisecond
 )
 
-// balance passes each connection to a replica that accepts it, until the context ends. A node
-// knows its control plane by one address, and a browser its console. With spread, the replicas
-// take turns; without, the first one that runs gets all.
-func balance(ctx context.Context, listener net.Listener, replicas []string, spread bool) {
+// balance proxies each connection to a replica that accepts it, until the context ends. It is needed
+// because a node has only one address for its control plane, and a browser one for the console. With
+// roundRobin it rotates over the replicas; otherwise the first running replica gets all connections.
+func balance(ctx context.Context, listener net.Listener, replicas []string, roundRobin bool) {
 	var open sync.WaitGroup
 	defer open.Wait()
 	context.AfterFunc(ctx, func() { _ = listener.Close() })
 	for first := 0; ctx.Err() == nil; {
 		client, err := listener.Accept()
 		if err != nil {
-			sleep.For(ctx, acceptPause)
+			sleep.For(ctx, acceptRetryDelay)
 			continue
 		}
 		order := append(append([]string{}, replicas[first:]...), replicas[:first]...)
 		open.Go(func() { forward(ctx, client, order) })
-		if spread {
+		if roundRobin {
 			first = (first + 1) % len(replicas)
 		}
 	}
 }
 
-// forward ends both connections as soon as one of them ends.
+// forward connects a client to the first replica that accepts, and copies bytes both ways. It closes
+// both connections as soon as either ends.
 func forward(ctx context.Context, client net.Conn, replicas []string) {
 	defer func() { _ = client.Close() }()
 	for _, address := range replicas {

@@ -27,72 +27,74 @@ import (
 )
 
 const (
-	// DefaultGroups is the size of the fleet where none is asked for or remembered.
+	// DefaultGroups is the number of simulated groups if neither the options nor the data directory give one.
 	DefaultGroups = 4
-	// NodesPerGroup gives each gateway a sibling.
+	// NodesPerGroup is the number of simulated nodes in a group. It gives each gateway a sibling.
 	NodesPerGroup = 2
 	namesPerGroup = 3
 
-	// patience bounds each wait.
-	patience     = 45 * time.Second
+	// waitTimeout bounds each wait of the dev cluster, such as for a leader or for the nodes to register.
+	waitTimeout  = 45 * time.Second
 	pollInterval = 50 * time.Millisecond
 )
 
-// Options say what to run. What is left zero is as in the last run on DataDir, or the default.
+// Options configures a dev cluster. If Port, Groups or Topology is zero, it keeps its value from the
+// last run on DataDir, or else gets the default.
 type Options struct {
-	// DataDir keeps the state; without one, nothing is kept.
+	// DataDir is the directory that keeps the state between runs. If it is empty, nothing is kept.
 	DataDir string
 	Port    int
 	Groups  int
 	NoFleet bool
 	// Topology is one of Topologies, or the path of a file for "topology apply".
 	Topology string
-	// Version is that of the program.
+	// Version is the program's version, which the simulated sidecars report.
 	Version string
-	// Ended is told of each replica that ends while the cluster runs.
-	Ended func(replica, how string)
+	// OnReplicaExit is called for each replica that exits while the cluster runs, with its exit status as text.
+	OnReplicaExit func(replica, how string)
 }
 
 // Cluster is a running dev cluster.
 type Cluster struct {
-	options Options
-	program string
-	started time.Time
-	// private is the folder of the sockets. Without a data directory, folder is the same.
-	private, folder string
-	ports           ports
-	kept            kept
-	processes       [3]atomic.Pointer[process]
-	ready           atomic.Bool
-	fleet           atomic.Pointer[simfleet.Fleet] // It is nil without simulated nodes.
-	forSidecars     simfleet.Cluster
-	running         sync.WaitGroup
+	options    Options
+	executable string
+	startedAt  time.Time
+	// socketDir is the private folder of the sockets. folder has the cluster's files, and equals
+	// socketDir if there is no data directory.
+	socketDir, folder string
+	ports             portRange
+	runState          runState
+	processes         [3]atomic.Pointer[process]
+	ready             atomic.Bool
+	fleet             atomic.Pointer[simfleet.Fleet] // nil without simulated nodes
+	sidecarTarget     simfleet.Cluster
+	goroutines        sync.WaitGroup
 }
 
 // Run runs a cluster until the context ends, and calls ready once it can be used. When Run
 // returns, all processes have ended, and only the data directory is left.
 func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err error) {
-	c := &Cluster{options: options, started: time.Now()}
-	if c.program, err = os.Executable(); err != nil {
+	c := &Cluster{options: options, startedAt: time.Now()}
+	if c.executable, err = os.Executable(); err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
 	if options.DataDir != "" {
 		if c.folder, err = filepath.Abs(options.DataDir); err != nil {
 			return fmt.Errorf("--data-dir: %w", err)
 		}
-		if c.kept, err = readKept(c.folder); err != nil {
+		if c.runState, err = readRunState(c.folder); err != nil {
 			return err
 		}
 	}
-	earlierRun := c.kept.Port != 0
+	earlierRun := c.runState.Port != 0
 	life, end := context.WithCancel(ctx)
 	defer func() {
 		end()
-		c.running.Wait()
+		c.goroutines.Wait()
 		if ctx.Err() != nil {
 			err = nil // Ctrl-C during the start is no failure
 		}
-		err = errors.Join(err, os.RemoveAll(c.private))
+		err = errors.Join(err, os.RemoveAll(c.socketDir))
 	}()
 	if err := c.start(life); err != nil {
 		return err
@@ -107,7 +109,7 @@ func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err 
 	if life.Err() != nil {
 		return nil
 	}
-	c.running.Go(func() { c.watchDepartures(life, earlierRun) })
+	c.goroutines.Go(func() { c.watchDepartures(life, earlierRun) })
 	c.ready.Store(true)
 	if err := ready(c); err != nil {
 		return err
@@ -116,20 +118,20 @@ func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err 
 	return nil
 }
 
-// start returns when three replicas vote and have the topology.
+// start launches the three replicas, and returns when they vote and have the topology.
 func (c *Cluster) start(life context.Context) error {
-	taken, held, err := takePorts(c.options.Port, c.kept.Port)
+	taken, frontListeners, err := reservePorts(c.options.Port, c.runState.Port)
 	if err != nil {
 		return err
 	}
-	c.ports, c.kept.Port, c.kept.Groups = taken, int(taken), cmp.Or(c.options.Groups, c.kept.Groups, DefaultGroups)
-	c.running.Go(func() { balance(life, held[0], taken.of(admin), false) })
-	c.running.Go(func() { balance(life, held[1], taken.of(southbound), true) })
+	c.ports, c.runState.Port, c.runState.Groups = taken, int(taken), cmp.Or(c.options.Groups, c.runState.Groups, DefaultGroups)
+	c.goroutines.Go(func() { balance(life, frontListeners[0], taken.replicaAddresses(admin), false) })
+	c.goroutines.Go(func() { balance(life, frontListeners[1], taken.replicaAddresses(southbound), true) })
 	private, socket, err := devsocket.Listen()
 	if err != nil {
 		return err
 	}
-	c.private, c.folder = private, cmp.Or(c.folder, private)
+	c.socketDir, c.folder = private, cmp.Or(c.folder, private)
 	c.serveControl(life, socket)
 	if err := c.writeFiles(); err != nil {
 		return fmt.Errorf("write the cluster's files: %w", err)
@@ -138,14 +140,14 @@ func (c *Cluster) start(life context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.forSidecars = simfleet.Cluster{
-		Address: taken.nodes(), TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13}, Version: c.options.Version,
+	c.sidecarTarget = simfleet.Cluster{
+		Address: taken.nodesAddress(), TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13}, Version: c.options.Version,
 	}
-	if _, err := c.revive(life, ""); err != nil {
+	if _, err := c.startReplicas(life, ""); err != nil {
 		return err
 	}
-	if c.options.Topology == "" && c.kept.Topology != "" {
-		return c.checkActiveAuth(life) // the state has it, with what was changed since
+	if c.options.Topology == "" && c.runState.Topology != "" {
+		return c.checkActiveAuth(life) // Apply no topology: the replicas' saved state has it, with any later changes.
 	}
 	return c.applyTopology(life, cmp.Or(c.options.Topology, "mesh"))
 }
@@ -157,26 +159,27 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 		err = c.write(topologyFile, text+"\n")
 	} else {
 		file, err = filepath.Abs(topology)
-		// A pipe can be read only once, so apply says what is wrong with it.
+		// Check only a regular file in advance. A pipe can be read only once, so "topology apply"
+		// reports its errors.
 		if info, failed := os.Stat(file); failed == nil && info.Mode().IsRegular() {
 			fleet, _, failed := fleetconfig.LoadContext(ctx, file)
 			if failed != nil {
-				return failed // It names the file.
+				return failed // The error already names the file.
 			}
 			err = c.checkAuth(fleet.GetRegistrationAuth())
 		}
 	}
 	if err == nil {
-		err = c.operate(ctx, nil, "topology", "apply", "--force", "--config", file)
+		err = c.runOperatorCommand(ctx, nil, "topology", "apply", "--force", "--config", file)
 	}
 	if err != nil {
 		return fmt.Errorf("--topology %s: %w", topology, err)
 	}
-	c.kept.Topology = topology
-	return c.kept.write(c.folder)
+	c.runState.Topology = topology
+	return c.runState.write(c.folder)
 }
 
-// checkAuth refuses a kind of registration with which no node would get in.
+// checkAuth refuses a type of registration authentication with which no node could register.
 func (c *Cluster) checkAuth(kind string) error {
 	switch {
 	case kind == string(config.RegistrationSPIRE):
@@ -189,7 +192,7 @@ func (c *Cluster) checkAuth(kind string) error {
 
 func (c *Cluster) checkActiveAuth(ctx context.Context) error {
 	var shown bytes.Buffer
-	if err := c.operate(ctx, &shown, "topology", "show"); err != nil {
+	if err := c.runOperatorCommand(ctx, &shown, "topology", "show"); err != nil {
 		return err
 	}
 	active, err := config.Parse("the active fleet configuration", shown.Bytes())
@@ -202,11 +205,11 @@ func (c *Cluster) checkActiveAuth(ctx context.Context) error {
 	return nil
 }
 
-// operate runs an operator's command against the cluster. Its output may be nil.
-func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string) error {
+// runOperatorCommand runs a slim-cp command against the cluster, as a child process. output may be nil.
+func (c *Cluster) runOperatorCommand(ctx context.Context, output io.Writer, args ...string) error {
 	var complaint strings.Builder
-	command := c.command(ctx, append(args, "--server", strings.Join(c.ports.of(northbound), ","))...)
-	command.Dir, command.Stderr = "", &complaint // a user's file may refer to others by relative paths
+	command := c.command(ctx, append(args, "--server", strings.Join(c.ports.replicaAddresses(northbound), ","))...)
+	command.Dir, command.Stderr = "", &complaint // Keep the working directory: a user's file may have relative paths.
 	command.Stdout = output
 	if err := command.Run(); err != nil {
 		return errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(complaint.String()), "Error: "), err.Error()))
@@ -214,35 +217,36 @@ func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string)
 	return nil
 }
 
-// startFleet returns when the simulated nodes are registered and, unless something keeps them
-// from it, hold their links and routes.
+// startFleet starts the simulated fleet. It returns when the nodes are registered and, unless something
+// prevents it, have their links and routes.
 func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
-	fleet, err := simfleet.New(dataplane.FleetOptions{Groups: c.kept.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup}, c.forSidecars)
+	fleet, err := simfleet.New(dataplane.FleetOptions{Groups: c.runState.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup}, c.sidecarTarget)
 	if err != nil {
 		return nil, err
 	}
-	stopControl, err := fleetcontrol.Serve(c.Describe().Fleet, fleet.Fleet, dataplane.Everything, false)
+	stopControl, err := fleetcontrol.Serve(c.Describe().FleetSocket, fleet.Fleet, dataplane.Everything, false)
 	if err != nil {
 		fleet.Close()
 		return nil, err
 	}
 	c.fleet.Store(fleet)
 	stop = func() { stopControl(); fleet.Close() }
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	if err := cmp.Or(fleet.Start(), fleet.WaitRegistered(ctx)); err != nil {
 		stop()
 		return nil, err
 	}
 	fleet.WaitAttached(ctx)
-	// A fleet that does not converge, as with the nodes of an earlier run missing, is still one
-	// to look at. A node announces its names after it has registered.
-	ctx, cancel = context.WithTimeout(ctx, patience/3)
+	// Wait until sample messages arrive, since a node announces its names only after it has registered.
+	// A timeout is no error: a fleet that does not converge, as when nodes of an earlier run are
+	// missing, can still be inspected.
+	ctx, cancel = context.WithTimeout(ctx, waitTimeout/3)
 	defer cancel()
-	for ctx.Err() == nil && c.Linked() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
+	for ctx.Err() == nil && c.IsFullyConnected() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
 		sleep.For(ctx, 4*pollInterval)
 	}
-	_ = c.operate(ctx, nil, "status", "--wait")
+	_ = c.runOperatorCommand(ctx, nil, "status", "--wait")
 	return stop, nil
 }
 
@@ -251,27 +255,27 @@ func (c *Cluster) Groups() int {
 	if c.options.NoFleet {
 		return 0
 	}
-	return c.kept.Groups
+	return c.runState.Groups
 }
 
-// Linked reports whether the cluster was given a topology in which all simulated groups reach
+// IsFullyConnected reports whether the cluster was given a topology in which all simulated groups reach
 // each other.
-func (c *Cluster) Linked() bool {
-	return c.Groups() > 1 && (c.kept.Topology == "mesh" || c.kept.Topology == "star")
+func (c *Cluster) IsFullyConnected() bool {
+	return c.Groups() > 1 && (c.runState.Topology == "mesh" || c.runState.Topology == "star")
 }
 
-// Describe says where the cluster is, and which replicas run.
+// Describe returns the cluster's addresses and files, and the process ids of the running replicas.
 func (c *Cluster) Describe() devsocket.Cluster {
 	described := devsocket.Cluster{
-		Started: c.started, Port: int(c.ports), Console: "http://" + c.ports.console() + "/console/",
-		Nodes: c.ports.nodes(), CAFile: filepath.Join(c.folder, selfsigned.AuthorityFile), Folder: c.folder,
+		StartedAt: c.startedAt, Port: int(c.ports), ConsoleURL: "http://" + c.ports.consoleAddress() + "/console/",
+		NodesEndpoint: c.ports.nodesAddress(), CAFile: filepath.Join(c.folder, selfsigned.AuthorityFile), Folder: c.folder,
 	}
 	if !c.options.NoFleet {
-		described.Fleet = filepath.Join(c.private, "fleet.sock")
+		described.FleetSocket = filepath.Join(c.socketDir, "fleet.sock")
 	}
 	for i, name := range replicaNames {
-		replica := devsocket.Replica{Name: name, Server: c.ports.of(northbound)[i]}
-		if process := c.processes[i].Load(); process.runs() {
+		replica := devsocket.Replica{Name: name, Server: c.ports.replicaAddresses(northbound)[i]}
+		if process := c.processes[i].Load(); process.isRunning() {
 			replica.PID = process.Pid
 		}
 		described.Replicas = append(described.Replicas, replica)

@@ -15,10 +15,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 )
 
-// serveControl answers other commands until the cluster's life ends.
+// serveControl serves the control socket, by which other commands find the cluster and kill or start
+// its parts, until life ends.
 func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
-	var acting sync.Mutex // one action at a time
-	act := func(do func(context.Context, string) (devsocket.Outcome, error), toNode func(*dataplane.Node)) http.HandlerFunc {
+	var acting sync.Mutex // allows one action at a time
+	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*dataplane.Node)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			acting.Lock()
 			defer acting.Unlock()
@@ -27,7 +28,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 			case !c.ready.Load():
 				http.Error(w, "the dev cluster is still starting", http.StatusServiceUnavailable)
 			case len(nodes) > 0:
-				outcome := devsocket.Outcome{Replicas: []string{}}
+				outcome := devsocket.ActionResult{Replicas: []string{}}
 				for _, node := range nodes {
 					toNode(node)
 					outcome.Nodes = append(outcome.Nodes, node.ID())
@@ -50,13 +51,13 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.Describe()) })
 	mux.HandleFunc("POST /kill", act(c.kill, (*dataplane.Node).Kill))
-	mux.HandleFunc("POST /start", act(c.revive, func(node *dataplane.Node) { _ = node.Start() })) // One that runs goes on.
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: patience}
-	c.running.Go(func() { _ = server.Serve(listener) })
-	c.running.Go(func() {
+	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *dataplane.Node) { _ = node.Start() })) // Start fails for a node that already runs, which is ignored.
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout}
+	c.goroutines.Go(func() { _ = server.Serve(listener) })
+	c.goroutines.Go(func() {
 		<-life.Done()
 		_ = server.Close()
-		acting.Lock() // an action under way may still be starting a process
+		acting.Lock() // Wait for an action in progress, which may still be starting a process.
 		defer acting.Unlock()
 		c.ready.Store(false)
 	})
@@ -64,14 +65,14 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 
 // awaitSidecars gives the sidecars time to attach, so that a ping works right after an action.
 func (c *Cluster) awaitSidecars(ctx context.Context) {
-	if fleet := c.fleet.Load(); fleet != nil && len(c.alive()) > len(replicaNames)/2 {
-		ctx, cancel := context.WithTimeout(ctx, patience/5)
+	if fleet := c.fleet.Load(); fleet != nil && len(c.runningReplicas()) > len(replicaNames)/2 {
+		ctx, cancel := context.WithTimeout(ctx, waitTimeout/5)
 		defer cancel()
 		fleet.WaitAttached(ctx)
 	}
 }
 
-// nodesOf returns the simulated nodes that the name of a group or a node stands for.
+// nodesOf returns the simulated node with that id, or the simulated nodes of the group with that name.
 func (c *Cluster) nodesOf(name string) []*dataplane.Node {
 	if fleet := c.fleet.Load(); fleet != nil {
 		return slices.DeleteFunc(slices.Clone(fleet.Nodes()), func(node *dataplane.Node) bool { return node.ID() != name && node.Group() != name })
@@ -79,10 +80,11 @@ func (c *Cluster) nodesOf(name string) []*dataplane.Node {
 	return nil
 }
 
-// kill ends a replica, by default the leader, and waits until the others have one.
-func (c *Cluster) kill(ctx context.Context, name string) (outcome devsocket.Outcome, err error) {
+// kill kills a replica, by default the leader, and waits until the remaining replicas have a leader or
+// are too few to elect one.
+func (c *Cluster) kill(ctx context.Context, name string) (outcome devsocket.ActionResult, err error) {
 	if name == "" {
-		if name, err = c.settle(ctx); err != nil {
+		if name, err = c.awaitLeader(ctx); err != nil {
 			return outcome, fmt.Errorf("find the leader: %w", err)
 		}
 		if name == "" {
@@ -90,23 +92,24 @@ func (c *Cluster) kill(ctx context.Context, name string) (outcome devsocket.Outc
 		}
 	}
 	victim := c.processes[slices.Index(replicaNames, name)].Load()
-	if !victim.runs() {
+	if !victim.isRunning() {
 		return outcome, fmt.Errorf("%s does not run", name)
 	}
 	victim.kill()
 	outcome.Replicas = []string{name}
-	if outcome.Leader, err = c.settle(ctx); err != nil {
+	if outcome.Leader, err = c.awaitLeader(ctx); err != nil {
 		return outcome, fmt.Errorf("%s was killed, and the others have not settled: %w", name, err)
 	}
 	return outcome, nil
 }
 
-// revive starts a replica, by default all that do not run, and waits until they have caught up.
-func (c *Cluster) revive(life context.Context, name string) (outcome devsocket.Outcome, err error) {
+// startReplicas starts the named replica, or by default all stopped replicas, and waits until they have
+// caught up.
+func (c *Cluster) startReplicas(life context.Context, name string) (outcome devsocket.ActionResult, err error) {
 	outcome.Replicas = []string{}
 	var started []int
 	for i, each := range replicaNames {
-		if c.processes[i].Load().runs() || name != "" && name != each {
+		if c.processes[i].Load().isRunning() || name != "" && name != each {
 			continue
 		}
 		if err := c.launch(life, i); err != nil {
@@ -114,6 +117,6 @@ func (c *Cluster) revive(life context.Context, name string) (outcome devsocket.O
 		}
 		started, outcome.Replicas = append(started, i), append(outcome.Replicas, each)
 	}
-	outcome.Leader, err = c.settle(life, started...)
+	outcome.Leader, err = c.awaitLeader(life, started...)
 	return outcome, err
 }

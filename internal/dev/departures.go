@@ -18,24 +18,26 @@ import (
 
 const departuresInterval = 2 * time.Second
 
-// watchDepartures lets the simulated nodes depart whose end no replica has heard of: those that were
-// killed during an outage, and those of an earlier run. They might stay cut off for sessions.hold.
+// watchDepartures periodically notifies the cluster of dead simulated nodes whose end no replica has
+// noticed: nodes that were killed during an outage, and nodes of an earlier run. They might otherwise
+// stay cut off for the hold time (sessions.hold).
 func (c *Cluster) watchDepartures(life context.Context, earlierRun bool) {
-	settled := map[string]bool{}
+	finished := map[string]bool{}
 	stopped := func(node *dataplane.Node) bool { return node.Phase() == dataplane.Stopped }
 	for sleep.For(life, departuresInterval) {
 		if fleet := c.fleet.Load(); earlierRun || fleet != nil && slices.ContainsFunc(fleet.Nodes(), stopped) {
-			c.reportDead(life, settled)
+			c.reportDeadNodes(life, finished)
 		}
 	}
 }
 
-// reportDead makes one round, and leaves what fails to the next. Nodes of an earlier run cannot
-// return, so it notes them as settled once they are not held.
-func (c *Cluster) reportDead(ctx context.Context, settled map[string]bool) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+// reportDeadNodes notifies the cluster of each dead simulated node that it still records as having a
+// sidecar. Failed reports are retried at the next call. A node of an earlier run cannot return, so once
+// it is recorded without a sidecar, it is added to finished and not checked again.
+func (c *Cluster) reportDeadNodes(ctx context.Context, finished map[string]bool) {
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	alive, fleet := c.alive(), c.fleet.Load()
+	alive, fleet := c.runningReplicas(), c.fleet.Load()
 	if len(alive) <= len(replicaNames)/2 {
 		return
 	}
@@ -44,22 +46,22 @@ func (c *Cluster) reportDead(ctx context.Context, settled map[string]bool) {
 		return
 	}
 	defer connection.Close()
-	for id, registration := range absentSimulated(ctx, connection) {
-		if settled[id] || fleet.Runs(id) {
+	for id, registration := range absentSimulatedNodes(ctx, connection) {
+		if finished[id] || fleet.IsRunning(id) {
 			continue
 		}
 		info, err := slimcppb.NewFleetServiceClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 		if info.GetHeld() {
-			_ = simfleet.ReportGone(ctx, c.forSidecars, fleet, registration) // The next round shows whether it was heard.
+			_ = simfleet.ReportGone(ctx, c.sidecarTarget, fleet, registration) // The next round retries if the report did not arrive.
 		} else if err == nil && !fleet.Has(id) {
-			settled[id] = true
+			finished[id] = true
 		}
 	}
 }
 
-// absentSimulated returns the registrations of the simulated nodes that are not connected, by id.
-// The endpoint tells them from real nodes, which may well be cut off and alive.
-func absentSimulated(ctx context.Context, connection *grpc.ClientConn) map[string]*controllerpb.RegisterNodeRequest {
+// absentSimulatedNodes returns the registrations of the simulated nodes that are not connected, by id. It
+// recognizes them by their endpoint, and so skips real nodes, which may be cut off but alive.
+func absentSimulatedNodes(ctx context.Context, connection *grpc.ClientConn) map[string]*controllerpb.RegisterNodeRequest {
 	list, err := controlplanepb.NewControlPlaneServiceClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
 	if err != nil {
 		return nil

@@ -1,3 +1,3 @@
-// Package dev runs a cluster to try things on: three replicas as child processes on loopback,
-// one address for nodes and one for the console in front of them, and a simulated fleet with sidecars.
+// Package dev runs a local cluster for experiments: three replicas as child processes on loopback, one
+// address for nodes and one for the console in front of them, and a simulated fleet with sidecars.
 package dev

@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// DefaultPort is the first port where none is asked for and it is free.
+	// DefaultPort is a cluster's first port, unless another is requested or its ports are in use.
 	DefaultPort = 14050
-	// Ports is how many consecutive ports a cluster takes: the console's, the nodes', and four
-	// for each replica.
+	// Ports is how many consecutive ports a cluster uses: one for the console, one for the nodes, and
+	// four for each replica.
 	Ports = 14
-	// portStep and portTries say which other ports are tried.
+	// If the default ports are in use, further ranges are tried, portStep ports apart, up to portTries
+	// ranges in all.
 	portStep, portTries = 20, 100
 
-	// keptFile marks a data directory as that of a dev cluster.
-	keptFile     = "dev.json"
+	// runStateFile stores the runState, and identifies a data directory as a dev cluster's.
+	runStateFile = "dev.json"
 	topologyFile = "topology.yaml"
-	// NodeFile is the configuration for a real node.
+	// NodeFile is the name of the sample configuration file for a real node.
 	NodeFile = "node.yaml"
 )
 
@@ -38,30 +39,30 @@ const (
 	southbound
 	clusterPort
 	admin
-	listeners
+	listenersPerReplica
 )
 
-// ports is the first port of a cluster.
-type ports int
+// portRange is the range of consecutive ports of a dev cluster, given by its first port.
+type portRange int
 
-func (p ports) at(offset int) string { return fmt.Sprintf("127.0.0.1:%d", int(p)+offset) }
-func (p ports) console() string      { return p.at(0) }
-func (p ports) nodes() string        { return p.at(1) }
+func (p portRange) addressAt(offset int) string { return fmt.Sprintf("127.0.0.1:%d", int(p)+offset) }
+func (p portRange) consoleAddress() string      { return p.addressAt(0) }
+func (p portRange) nodesAddress() string        { return p.addressAt(1) }
 
-// of returns the address of one listener at each replica.
-func (p ports) of(listener int) []string {
+// replicaAddresses returns the address of the given listener at each replica.
+func (p portRange) replicaAddresses(listener int) []string {
 	addresses := make([]string, len(replicaNames))
 	for i := range addresses {
-		addresses[i] = p.at(2 + i*listeners + listener)
+		addresses[i] = p.addressAt(2 + i*listenersPerReplica + listener)
 	}
 	return addresses
 }
 
-// take checks that all ports are free, and keeps those of the console and the nodes, by which
-// a second cluster sees that the others are spoken for.
-func (p ports) take() (kept []net.Listener, err error) {
+// reserve checks that all ports of the range are free. It returns open listeners for the console's and
+// the nodes' ports, which also keep a second cluster from choosing this range.
+func (p portRange) reserve() (kept []net.Listener, err error) {
 	for offset := range Ports {
-		listener, err := net.Listen("tcp", p.at(offset))
+		listener, err := net.Listen("tcp", p.addressAt(offset))
 		if err != nil {
 			for _, each := range kept {
 				_ = each.Close()
@@ -77,41 +78,43 @@ func (p ports) take() (kept []net.Listener, err error) {
 	return kept, nil
 }
 
-// takePorts takes the ports of an earlier run, else those that are asked for, else free ones.
-func takePorts(asked, earlier int) (p ports, held []net.Listener, err error) {
+// reservePorts reserves the ports of an earlier run if there was one, else the requested ports, else
+// the first free range.
+func reservePorts(asked, earlier int) (p portRange, frontListeners []net.Listener, err error) {
 	switch {
 	case earlier != 0 && asked != 0 && asked != earlier:
 		return 0, nil, fmt.Errorf("--port %d: the cluster in this data directory has port %d", asked, earlier)
 	case earlier != 0:
-		if held, err = ports(earlier).take(); err != nil {
+		if frontListeners, err = portRange(earlier).reserve(); err != nil {
 			err = fmt.Errorf("%w; the cluster in this data directory needs them, and may be running already", err)
 		}
-		return ports(earlier), held, err
+		return portRange(earlier), frontListeners, err
 	case asked != 0:
-		if held, err = ports(asked).take(); err != nil {
+		if frontListeners, err = portRange(asked).reserve(); err != nil {
 			err = fmt.Errorf("%w; without --port, free ones are chosen", err)
 		}
-		return ports(asked), held, err
+		return portRange(asked), frontListeners, err
 	}
 	for try := range portTries {
-		p = ports(DefaultPort + try*portStep)
-		if held, err = p.take(); err == nil {
+		p = portRange(DefaultPort + try*portStep)
+		if frontListeners, err = p.reserve(); err == nil {
 			break
 		}
 	}
-	return p, held, err
+	return p, frontListeners, err
 }
 
-// kept is what a data directory remembers beside the replicas' state.
-type kept struct {
+// runState has the options that a data directory keeps for the next run, beside the replicas' state.
+type runState struct {
 	Port   int `json:"port"`
 	Groups int `json:"groups"`
-	// Topology is the one that was applied last, empty before the first start is complete.
+	// Topology is the value of --topology that was applied last. It is empty until the first start is complete.
 	Topology string `json:"topology"`
 }
 
-// readKept refuses a directory with files of something else, which would be overwritten.
-func readKept(folder string) (k kept, err error) {
+// readRunState reads the runState of a data directory. It refuses a directory with unrelated files,
+// which would be overwritten.
+func readRunState(folder string) (k runState, err error) {
 	entries, err := os.ReadDir(folder)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(entries) == 0 {
 		return k, nil
@@ -119,7 +122,7 @@ func readKept(folder string) (k kept, err error) {
 	if err != nil {
 		return k, fmt.Errorf("--data-dir: %w", err)
 	}
-	text, err := os.ReadFile(filepath.Join(folder, keptFile))
+	text, err := os.ReadFile(filepath.Join(folder, runStateFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return k, fmt.Errorf("--data-dir %s holds other files than those of a dev cluster: name a new or empty directory", folder)
 	}
@@ -127,21 +130,21 @@ func readKept(folder string) (k kept, err error) {
 		err = json.Unmarshal(text, &k)
 	}
 	if err != nil {
-		return k, fmt.Errorf("--data-dir: %s: %w", filepath.Join(folder, keptFile), err)
+		return k, fmt.Errorf("--data-dir: %s: %w", filepath.Join(folder, runStateFile), err)
 	}
 	return k, nil
 }
 
-func (k kept) write(folder string) error {
+func (k runState) write(folder string) error {
 	text, err := json.Marshal(k)
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(folder, keptFile), text, 0o600)
+	return os.WriteFile(filepath.Join(folder, runStateFile), text, 0o600)
 }
 
-// replicaConfig has paths relative to the folder, which may then be moved. The topology is not
-// in it, so that a restart does not undo "topology apply".
+// replicaConfig is the format of a replica's configuration file. Its paths are relative, so that the
+// folder can be moved. It has no topology, so that a restart does not undo "topology apply".
 const replicaConfig = `northbound: {endpoint: %[2]q, tls: {insecure: true}}
 southbound:
   endpoint: %[3]q
@@ -178,7 +181,7 @@ const nodeConfig = `services:
 
 // NodeConfig returns the configuration of a real node of the cluster.
 func (c *Cluster) NodeConfig() string {
-	return fmt.Sprintf(nodeConfig, c.ports.nodes(), filepath.Join(c.folder, selfsigned.AuthorityFile))
+	return fmt.Sprintf(nodeConfig, c.ports.nodesAddress(), filepath.Join(c.folder, selfsigned.AuthorityFile))
 }
 
 // writeFiles writes what the replicas and a real node need.
@@ -186,16 +189,16 @@ func (c *Cluster) writeFiles() error {
 	if err := os.MkdirAll(c.folder, 0o700); err != nil {
 		return err
 	}
-	if err := c.kept.write(c.folder); err != nil {
+	if err := c.runState.write(c.folder); err != nil {
 		return err
 	}
 	problems := []error{c.write(NodeFile, c.NodeConfig())}
-	var leaves []selfsigned.Leaf // Those of an earlier run stay, since nodes trust them.
+	var leaves []selfsigned.Leaf // Certificates of an earlier run are kept, since nodes trust them.
 	p := c.ports
 	for i, name := range replicaNames {
 		leaves = append(leaves, selfsigned.Leaf{Name: name, Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, KeyMode: 0o600})
 		problems = append(problems, c.write(name+".yaml", fmt.Sprintf(replicaConfig, name,
-			p.of(northbound)[i], p.of(southbound)[i], p.of(clusterPort)[i], p.of(admin)[i], `"`+strings.Join(p.of(clusterPort), `", "`)+`"`)))
+			p.replicaAddresses(northbound)[i], p.replicaAddresses(southbound)[i], p.replicaAddresses(clusterPort)[i], p.replicaAddresses(admin)[i], `"`+strings.Join(p.replicaAddresses(clusterPort), `", "`)+`"`)))
 	}
 	return errors.Join(append(problems, selfsigned.Write(c.folder, "slim-cp dev authority", 0o600, leaves...))...)
 }
@@ -204,7 +207,7 @@ func (c *Cluster) write(name, text string) error {
 	return os.WriteFile(filepath.Join(c.folder, name), []byte(text), 0o600)
 }
 
-// Topologies are the built-in ones, by name. With "none", commands manage the topology.
+// Topologies has the YAML of the built-in topologies, by name. With "none", commands manage the topology.
 var Topologies = map[string]string{
 	"mesh": `topology: {links: [{group: "*", neighbors: ["*"]}]}`,
 	"star": `topology: {links: [{group: group-1, neighbors: ["*"]}]}`,

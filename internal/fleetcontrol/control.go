@@ -18,15 +18,15 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// ShownDefects is how many defects of a matrix are put into words.
+// ShownDefects is the maximum number of a delivery matrix's defects that a report describes.
 const ShownDefects = 20
 
 // controlServer lets slim-node ctl drive a fleet: HTTP and JSON over a unix
 // socket.
 type controlServer struct {
-	fleet   *dataplane.Fleet
-	allowed func(from, to string) bool
-	bridged bool
+	fleet               *dataplane.Fleet
+	mustReach           func(from, to string) bool
+	linksOtherProcesses bool
 }
 
 // NodeReport is one node as "ctl nodes" shows it.
@@ -47,7 +47,8 @@ type PairReport struct {
 	Expected  int    `json:"expected"`
 }
 
-// MatrixReport is the delivery matrix as "ctl matrix" shows it.
+// MatrixReport is the delivery matrix as "ctl matrix" shows it: whether the messages of each group
+// reach the names that they should.
 type MatrixReport struct {
 	Complete  bool         `json:"complete"`
 	Groups    []string     `json:"groups"`
@@ -55,15 +56,15 @@ type MatrixReport struct {
 	Defects   int          `json:"defects"`
 	Examples  []string     `json:"examples"` // the first defects, in words
 	GaveUp    []string     `json:"gave_up"`
-	Failing   []string     `json:"failing,omitempty"` // the names of the examples
+	Failing   []string     `json:"failing,omitempty"` // the SLIM names that the Examples are about
 	Announced int          `json:"announced_names"`
 	Checked   int          `json:"checked_names"`
 }
 
-// Serve serves the socket until the returned function is called. allowed says which groups
-// must reach which; a bridged fleet has links to other processes.
+// Serve serves the control socket of a fleet until stop is called. allowed reports whether one group
+// must reach another. bridged is true if the fleet has links to other processes.
 func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bool, bridged bool) (stop func(), err error) {
-	control := &controlServer{fleet: fleet, allowed: allowed, bridged: bridged}
+	control := &controlServer{fleet: fleet, mustReach: allowed, linksOtherProcesses: bridged}
 	listener, err := Listen(path)
 	if err != nil {
 		return nil, err
@@ -85,10 +86,10 @@ func (s *controlServer) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) { reply(w, s.nodes()) })
 	mux.HandleFunc("GET /matrix", s.serveMatrix)
-	mux.HandleFunc("POST /kill", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
-	mux.HandleFunc("POST /start", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
-	mux.HandleFunc("POST /announce", s.act(func(node *dataplane.Node, name *dataplanepb.Name) error { node.Announce(name); return nil }, true))
-	mux.HandleFunc("POST /withdraw", s.act(withdraw, true))
+	mux.HandleFunc("POST /kill", s.nodeHandler(func(node *dataplane.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
+	mux.HandleFunc("POST /start", s.nodeHandler(func(node *dataplane.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
+	mux.HandleFunc("POST /announce", s.nodeHandler(func(node *dataplane.Node, name *dataplanepb.Name) error { node.Announce(name); return nil }, true))
+	mux.HandleFunc("POST /withdraw", s.nodeHandler(withdraw, true))
 	return mux
 }
 
@@ -99,8 +100,9 @@ func withdraw(node *dataplane.Node, name *dataplanepb.Name) error {
 	return nil
 }
 
-// act makes a handler of something done to one node.
-func (s *controlServer) act(do func(*dataplane.Node, *dataplanepb.Name) error, named bool) http.HandlerFunc {
+// nodeHandler returns an HTTP handler that calls do for the request's node, and with the request's SLIM
+// name if named is true.
+func (s *controlServer) nodeHandler(do func(*dataplane.Node, *dataplanepb.Name) error, named bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		id := r.FormValue("node")
 		node := s.fleet.Node(id)
@@ -124,8 +126,8 @@ func (s *controlServer) act(do func(*dataplane.Node, *dataplanepb.Name) error, n
 	}
 }
 
-// parseName reads a name. One without instance gets an id that depends on the
-// name only, as the fleet's own names have it.
+// parseName parses a SLIM name. A name without an instance id gets an id that is derived from the name
+// alone, as the fleet's own names do.
 func parseName(text string) (*dataplanepb.Name, error) {
 	name, err := dataplane.ParseName(text)
 	if err != nil {
@@ -166,14 +168,15 @@ func (s *controlServer) nodes() []NodeReport {
 	return reports
 }
 
-// serveMatrix checks the names that a request lists, or else a sample, or else all.
+// serveMatrix serves the delivery matrix. It covers the names that the request lists, or a sample of
+// the requested size, or by default all names.
 func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 	senders, network := dataplane.EveryNode, s.fleet.Network
 	if r.FormValue("senders") == "one" {
 		senders = dataplane.OneNode
 	}
 	switch sample, _ := strconv.Atoi(r.FormValue("sample")); {
-	case s.bridged:
+	case s.linksOtherProcesses:
 		http.Error(w, `the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`, http.StatusConflict)
 	case r.Form.Has("name"):
 		reply(w, s.report(network.MatrixTo(senders, func(name string) bool { return slices.Contains(r.Form["name"], name) })))
@@ -185,10 +188,10 @@ func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
-	defects := matrix.Complete(s.allowed)
+	defects := matrix.Complete(s.mustReach)
 	report := MatrixReport{
 		Groups:    matrix.Groups,
-		Pairs:     countPairs(matrix, s.allowed),
+		Pairs:     countPairs(matrix, s.mustReach),
 		Defects:   len(defects),
 		Examples:  []string{},
 		GaveUp:    []string{},
@@ -206,21 +209,21 @@ func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
 	return report
 }
 
-// countPairs counts, per pair of groups, the announced names that are due and
-// those that arrive exactly once.
+// countPairs counts, for each pair of groups, the announced names that must be reached and the names
+// that are reached exactly once.
 func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []PairReport {
-	pairs, places := []PairReport{}, map[[2]string]int{}
+	pairs, pairIndex := []PairReport{}, map[[2]string]int{}
 	for _, from := range matrix.Groups {
 		for _, to := range matrix.Groups {
-			places[[2]string{from, to}] = len(pairs)
+			pairIndex[[2]string{from, to}] = len(pairs)
 			pairs = append(pairs, PairReport{From: from, To: to})
 		}
 	}
 	for _, cell := range matrix.Cells {
 		for _, arrivals := range cell.Announcers {
-			at, known := places[[2]string{cell.From, arrivals.Group}]
+			at, known := pairIndex[[2]string{cell.From, arrivals.Group}]
 			if !known {
-				continue // started after the groups were counted
+				continue // The pair includes a group that started after the groups were listed.
 			}
 			if cell.From == arrivals.Group || allowed(cell.From, arrivals.Group) {
 				pairs[at].Expected++
@@ -233,8 +236,7 @@ func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []P
 	return pairs
 }
 
-// Listen listens on a unix socket. The file of a process that is gone is
-// replaced.
+// Listen listens on a Unix socket. It replaces a socket file on which no process listens.
 func Listen(path string) (net.Listener, error) {
 	listener, err := net.Listen("unix", path)
 	if err == nil {

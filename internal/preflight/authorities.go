@@ -10,8 +10,8 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// SharedAuthorities warns of each northbound listener at which a site's certificate would make its
-// holder an administrator. A file that cannot be read gives no warning.
+// SharedAuthorities warns of each northbound listener that shares a CA with a southbound listener, so
+// that a site's certificate would have the role admin. A file that cannot be read gives no warning.
 func SharedAuthorities(ctx context.Context, file string, settings *config.Config) (warnings []config.Problem) {
 	read := func(path, text string) []*x509.Certificate {
 		certificates, _ := input.Certificates([]byte(text))

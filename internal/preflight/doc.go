@@ -1,3 +1,3 @@
-// Package preflight finds the reasons in a valid configuration file for which a replica would
-// still not start. It opens no other file and no port, so it may run on any machine.
+// Package preflight finds the reasons why a replica would not start although its configuration file is
+// valid. Check opens no other file and no port, so it can run on any machine.
 package preflight

@@ -22,14 +22,14 @@ import (
 )
 
 const (
-	// maxCommandBytes is cluster.MaxCommandBytes. Importing that would link Raft into slimctl.
+	// maxCommandBytes is a copy of cluster.MaxCommandBytes. Importing that package would link Raft into slimctl.
 	maxCommandBytes = 512 << 10
-	// envelopeBytes is room for what a command holds beside a fleet configuration.
+	// envelopeBytes is the allowance for the other fields of a Raft command that carries a fleet configuration.
 	envelopeBytes = 512
-	// An encrypted secret has a key's id in hex, and a nonce and a tag beside its value.
+	// The bytes that encryption adds to a secret: the key's id in hex, and a nonce and a tag.
 	keyIDBytes      = 16
 	encryptionBytes = chacha20poly1305.NonceSizeX + chacha20poly1305.Overhead
-	// maxSocketPath is what Linux takes for a Unix socket.
+	// maxSocketPath is the longest path of a Unix socket on Linux, in bytes.
 	maxSocketPath = 107
 )
 
@@ -37,115 +37,116 @@ const (
 type checker struct {
 	file     string
 	problems []config.Problem
-	bound    []binding
+	bindings []binding
 }
 
 // binding is a TCP port that a replica listens on.
 type binding struct{ key, host, port string }
 
-// Check returns the problems of the settings that a file gave.
+// Check returns the problems that would keep a replica with these settings from starting. file is named
+// in each problem.
 func Check(file string, settings *config.Config) []config.Problem {
 	c := &checker{file: file}
 	for _, listener := range slices.Concat(settings.Northbound, settings.Southbound) {
-		c.endpoint(listener.Key, listener.Endpoint)
-		c.tls(listener.Key+".tls", listener.TLS)
-		c.auth(listener.Key+".auth", listener.Auth)
+		c.checkEndpoint(listener.Key, listener.Endpoint)
+		c.checkTLS(listener.Key+".tls", listener.TLS)
+		c.checkAuth(listener.Key+".auth", listener.Auth)
 	}
 	if cluster := settings.Cluster; cluster != nil {
-		c.endpoint("cluster", cluster.Endpoint)
-		c.tls("cluster.tls", cluster.TLS)
+		c.checkEndpoint("cluster", cluster.Endpoint)
+		c.checkTLS("cluster.tls", cluster.TLS)
 	}
 	if settings.Admin.Enabled && settings.Admin.Named {
-		c.endpoint("admin", settings.Admin.Endpoint)
+		c.checkEndpoint("admin", settings.Admin.Endpoint)
 	}
 	if collector := settings.Tracing.OpenTelemetry; collector != nil {
-		c.authorities("tracing.opentelemetry.grpc.tls.ca_source", collector.CA)
+		c.checkCASource("tracing.opentelemetry.grpc.tls.ca_source", collector.CA)
 	}
 	if socket := settings.RegistrationAuth.SocketPath; socket != config.Keep {
-		c.socket("topology.registration_auth", socket)
+		c.checkSPIRESocket("topology.registration_auth", socket)
 	}
-	c.fleet(settings)
+	c.checkFleetConfig(settings)
 	return c.problems
 }
 
-func (c *checker) fail(key string, err error) {
+func (c *checker) addProblem(key string, err error) {
 	if err != nil {
 		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": "), Warning: input.Skipped(err)})
 	}
 }
 
-func (c *checker) endpoint(key string, endpoint config.Endpoint) {
+func (c *checker) checkEndpoint(key string, endpoint config.Endpoint) {
 	if endpoint.Network == "unix" {
 		if len(endpoint.Address) > maxSocketPath {
-			c.fail(key+".endpoint", fmt.Errorf("the path of a socket has %d bytes: accepted: at most %d", len(endpoint.Address), maxSocketPath))
+			c.addProblem(key+".endpoint", fmt.Errorf("the path of a socket has %d bytes: accepted: at most %d", len(endpoint.Address), maxSocketPath))
 		}
 		return
 	}
-	host, port, _ := net.SplitHostPort(endpoint.Address) // The file was checked.
+	host, port, _ := net.SplitHostPort(endpoint.Address) // The address was validated when the file was loaded.
 	if port = strings.TrimLeft(port, "0"); port == "" {
-		return // The system chooses one.
+		return // For port 0 the system chooses a free port.
 	}
 	if address, err := netip.ParseAddr(host); err == nil && address.IsUnspecified() {
 		host = ""
 	} else if strings.EqualFold(host, "localhost") {
 		host = "127.0.0.1"
 	}
-	if at := slices.IndexFunc(c.bound, func(b binding) bool { return b.port == port && (b.host == host || b.host == "" || host == "") }); at >= 0 {
-		c.fail(key+".endpoint", fmt.Errorf("%s is the port of %s, and their addresses overlap: accepted: another port", port, c.bound[at].key))
+	if at := slices.IndexFunc(c.bindings, func(b binding) bool { return b.port == port && (b.host == host || b.host == "" || host == "") }); at >= 0 {
+		c.addProblem(key+".endpoint", fmt.Errorf("%s is the port of %s, and their addresses overlap: accepted: another port", port, c.bindings[at].key))
 		return
 	}
-	c.bound = append(c.bound, binding{key, host, port})
+	c.bindings = append(c.bindings, binding{key, host, port})
 }
 
-func (c *checker) tls(key string, settings config.ServerTLS) {
+func (c *checker) checkTLS(key string, settings config.ServerTLS) {
 	if settings.Insecure {
 		return
 	}
 	if source := settings.Source; source.Type == config.SourcePEM {
 		_, err := input.KeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
-		c.fail(key+".source", err)
+		c.addProblem(key+".source", err)
 	}
-	c.socket(key+".source", settings.Source.SPIRE.SocketPath)
-	c.authorities(key+".client_ca", settings.ClientCA)
+	c.checkSPIRESocket(key+".source", settings.Source.SPIRE.SocketPath)
+	c.checkCASource(key+".client_ca", settings.ClientCA)
 }
 
-func (c *checker) authorities(key string, source config.CASource) {
+func (c *checker) checkCASource(key string, source config.CASource) {
 	if source.Type == config.SourcePEM {
 		_, err := input.Certificates([]byte(source.PEM))
-		c.fail(key, err)
+		c.addProblem(key, err)
 	}
-	c.spire(key, source.SPIRE)
+	c.checkSPIRE(key, source.SPIRE)
 }
 
-func (c *checker) auth(key string, settings config.Auth) {
+func (c *checker) checkAuth(key string, settings config.Auth) {
 	if settings.Type == config.AuthJWT && settings.JWT.Key.Data != "" {
 		settings.JWT.CAFile = ""
 		_, err := login.New(key, settings, nil, hclog.NewNullLogger())
-		c.fail(key+".key", err)
+		c.addProblem(key+".key", err)
 	}
-	c.spire(key, settings.SPIRE)
+	c.checkSPIRE(key, settings.SPIRE)
 }
 
-func (c *checker) spire(key string, settings config.SPIRE) {
-	c.socket(key, settings.SocketPath)
+func (c *checker) checkSPIRE(key string, settings config.SPIRE) {
+	c.checkSPIRESocket(key, settings.SocketPath)
 	for _, name := range settings.TrustDomains {
 		if _, err := spiffeid.TrustDomainFromString(name); err != nil {
-			c.fail(key+".trust_domains", fmt.Errorf("value %.80q: %w", name, err))
+			c.addProblem(key+".trust_domains", fmt.Errorf("value %.80q: %w", name, err))
 		}
 	}
 }
 
-func (c *checker) socket(key, address string) {
+func (c *checker) checkSPIRESocket(key, address string) {
 	if address != "" && workloadapi.ValidateAddress(address) != nil {
-		c.fail(key+".socket_path", fmt.Errorf("value %.80q: accepted: /PATH, unix:///PATH, tcp://IP:PORT", address))
+		c.addProblem(key+".socket_path", fmt.Errorf("value %.80q: accepted: /PATH, unix:///PATH, tcp://IP:PORT", address))
 	}
 }
 
-// fleet measures the fleet configuration as it would enter the log.
-func (c *checker) fleet(settings *config.Config) {
+// checkFleetConfig validates the fleet configuration, and checks that it fits into one command of the Raft log.
+func (c *checker) checkFleetConfig(settings *config.Config) {
 	fleet := fleetdoc.WithStandIns(fleetconfig.FromSettings(settings))
 	for _, problem := range fsm.FleetProblems(fleet) {
-		c.fail("topology", fmt.Errorf("%s", problem))
+		c.addProblem("topology", fmt.Errorf("%s", problem))
 	}
 	if len(settings.EncryptionKeys) > 0 {
 		for _, secret := range fleet.GetSecrets() {
@@ -153,7 +154,7 @@ func (c *checker) fleet(settings *config.Config) {
 		}
 	}
 	if size := proto.Size(fleet) + envelopeBytes; size > maxCommandBytes {
-		c.fail("topology", fmt.Errorf("the fleet configuration has %d bytes: accepted: %d KiB; "+
+		c.addProblem("topology", fmt.Errorf("the fleet configuration has %d bytes: accepted: %d KiB; "+
 			`write segments with $group or a template, or add secrets with "slim-cp group add"`, size, maxCommandBytes>>10))
 	}
 }

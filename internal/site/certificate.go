@@ -13,12 +13,13 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// minRSABits is the least that the nodes' TLS library accepts.
+// minRSABits is the smallest RSA key size that the nodes' TLS library accepts.
 const minRSABits = 2048
 
-// JudgeCertificate looks at the certificate for the external endpoint as a dialling node will. What
-// every node refuses is an error. What depends on the other sites' CAs is a warning.
-func (s Site) JudgeCertificate(pair tls.Certificate, now time.Time) (warnings []string, err error) {
+// ValidateCertificate checks the certificate for the external endpoint as a dialling node will. A
+// defect that every node refuses is an error. A problem that depends on the other sites' CAs is a
+// warning.
+func (s Site) ValidateCertificate(pair tls.Certificate, now time.Time) (warnings []string, err error) {
 	leaf := pair.Leaf
 	host, _, _ := net.SplitHostPort(s.External)
 	if err := checkLeaf(leaf, host, now); err != nil {

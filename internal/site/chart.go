@@ -15,11 +15,11 @@ import (
 const (
 	// ValuesFile has the values for the chart slim-site.
 	ValuesFile = "site-values.yaml"
-	// OwnValuesFile has those of the user.
+	// OwnValuesFile is the file for the user's own Helm values.
 	OwnValuesFile = "own-values.yaml"
 
-	// maxNamespace is the length that Kubernetes allows.
-	maxNamespace = 63
+	// maxNamespaceLength is the longest name of a namespace that Kubernetes allows.
+	maxNamespaceLength = 63
 )
 
 var (
@@ -30,9 +30,9 @@ var (
 // FitsChart reports whether the chart slim-site can run the site. Its pods always have a sidecar with mTLS.
 func (s Site) FitsChart() bool { return s.Kubernetes && s.HasMTLS() }
 
-// offerOwnValues makes the file for the user's values, unless it is there. No later join compares it, so
-// the values outlast a change of flags, and --force.
-func (s Site) offerOwnValues() error {
+// ensureOwnValuesFile creates the file for the user's Helm values if it is missing. A later "group
+// join" never replaces it, so the values survive a change of flags and --force.
+func (s Site) ensureOwnValuesFile() error {
 	if _, err := os.Lstat(filepath.Join(s.Dir, OwnValuesFile)); !s.FitsChart() || !errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -43,23 +43,23 @@ func (s Site) offerOwnValues() error {
 	return s.write(files, []string{OwnValuesFile})
 }
 
-// PublishesLinks reports whether a hub gets a load balancer. One whose node admits anybody gets none, and
-// neither does one that is dialled by the name of its Service.
+// PublishesLinks reports whether a hub gets a load balancer for its links. It gets none if its node
+// accepts links from anybody, or if it is dialled by the name of its Service.
 func (s Site) PublishesLinks() bool {
 	host, _, _ := net.SplitHostPort(s.External)
 	return s.LinkListen != "" && !serviceName.MatchString(host)
 }
 
-// Namespace returns the default namespace of a group's site, such as slim-berlin. Two groups never share
-// one, since the second would replace the Secret of the first. So a name that Kubernetes would refuse gets
-// a digest: EU_West has slim-eu-west- and six digits.
+// Namespace returns the default namespace of a group's site, such as slim-berlin. Two groups never
+// share a namespace, since the second would replace the Secret of the first. So a name that Kubernetes
+// would refuse gets a digest: EU_West has slim-eu-west- and six hex digits.
 func Namespace(group string) string {
 	const digestLength = 6
 	exact := "slim-" + group
 	name := strings.TrimRight(notInNamespace.ReplaceAllString(strings.ToLower(exact), "-"), "-")
-	if name == exact && len(name) <= maxNamespace {
+	if name == exact && len(name) <= maxNamespaceLength {
 		return name
 	}
 	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(group)))
-	return name[:min(len(name), maxNamespace-digestLength-1)] + "-" + digest[:digestLength]
+	return name[:min(len(name), maxNamespaceLength-digestLength-1)] + "-" + digest[:digestLength]
 }

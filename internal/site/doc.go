@@ -1,3 +1,3 @@
-// Package site has the line that invites a site, and the files that the site makes of it for a node
-// and its sidecar.
+// Package site encodes, decodes and redeems the invitation of a site, and writes the files for the
+// site's node and its sidecar.
 package site

@@ -17,55 +17,63 @@ import (
 	"text/template"
 )
 
-// Site says what the files of a site are made of.
+// Site has the settings from which the files of a site are generated.
 type Site struct {
 	Group, NodeID, Secret string
-	// Addresses are those of the control plane. The authorities are in DER; none stands for the system's.
+	// Addresses are the control plane's southbound addresses. Authorities and LinkAuthorities are the
+	// CAs for the control plane and for links, in DER; an empty list means the system's CAs.
 	Addresses                    []string
 	Authorities, LinkAuthorities [][]byte
-	// MTLSOnly says that the node trusts no CA on links, only the keys of its neighbours.
+	// MTLSOnly is true if the node trusts no CA on links, only the keys of its neighbours.
 	MTLSOnly bool
-	// Via is where the invitation is redeemed in place of Addresses, such as a port-forward. No file names it.
+	// Via is an address, such as a port-forward, at which the invitation is redeemed in place of
+	// Addresses. It is written to no file.
 	Via string
-	// Dir is the absolute path of the files.
+	// Dir is the absolute path of the directory for the site's files.
 	Dir string
-	// Listen is where applications connect, and Sidecar where the node does; empty: it has no sidecar.
+	// Listen is the address at which applications connect to the node. Sidecar is the address at which
+	// the node connects to its sidecar, and is empty if there is no sidecar.
 	Listen, Sidecar string
-	// External is where other groups connect; empty: the node only dials.
+	// External is the endpoint that other groups dial, and is empty if the node only dials. CertFile
+	// and KeyFile are set if the node terminates TLS there itself.
 	External, CertFile, KeyFile string
-	// LinkListen is the node's listener behind a sidecar that accepts links. It is empty with CertFile.
+	// LinkListen is the node's listener to which the sidecar passes the links that it accepts. It is
+	// empty if CertFile is set.
 	LinkListen string
-	// DualStack says that a listener for IPv6 on this machine also takes IPv4.
+	// DualStack is true if an IPv6 listener on this machine also accepts IPv4.
 	DualStack bool
-	// Tunnel says that the node dials its links through its sidecar, since it would misread the proxy variables.
+	// Tunnel is true if the node dials its links through its sidecar, because the node itself would
+	// misread this machine's environment variables for an HTTP proxy.
 	Tunnel bool
-	// Service is the user of the packaged units, if they are to run the site.
+	// Service is the system account of the packaged systemd units if they will run the site, and otherwise nil.
 	Service *Account
-	// Kubernetes asks for manifests. They hold Cert and Key, and name the sidecar's Image.
+	// Kubernetes is true to generate manifests. They contain Cert and Key, and name the sidecar's Image.
 	Kubernetes bool
 	Cert, Key  []byte
 	Image      string
 }
 
-// Files are contents by name.
+// Files maps the name of a file to its content.
 type Files map[string][]byte
 
 //go:embed templates
 var templates embed.FS
 
-// layout is a site with the places at which its programs find their files.
+// layout is the data of the templates: a site, and the directories in which its programs find their files.
 type layout struct {
 	Site
 	NodeDir, SettingsDir, SidecarDir string
 	NodeFile                         string
-	// SettingsSum is a digest of what a pod reads from its Secrets only at its start.
+	// SettingsSum is a digest of sidecar.yaml and the node's certificate, which a pod reads from its
+	// Secrets only at its start.
 	SettingsSum string
 }
 
 const (
 	// SidecarDir is the directory below Dir for the certificates of node and sidecar.
 	SidecarDir = "sidecar"
-	// StateDir takes its place under systemd and in a pod.
+	// StateDir is the directory for the certificates of node and sidecar under systemd and in a pod, in
+	// place of SidecarDir.
 	StateDir = "/var/lib/slim-cp-sidecar"
 
 	secretFile = "secret"
@@ -73,8 +81,8 @@ const (
 	firstUnprivilegedPort = 1024
 	// podLinkPort is where a pod accepts links. Its Service has the port of the external endpoint.
 	podLinkPort = 46359
-	// sparePodLinkPort takes its place if applications have that port.
-	sparePodLinkPort = 46362
+	// fallbackPodLinkPort replaces podLinkPort if applications use that port.
+	fallbackPodLinkPort = 46362
 )
 
 // LinkPort returns the port on which the site listens for links, or 0.
@@ -83,12 +91,12 @@ func (s Site) LinkPort() uint16 {
 	case !s.HasLinksService():
 		return portOf(s.External)
 	case portOf(s.Listen) == podLinkPort:
-		return sparePodLinkPort
+		return fallbackPodLinkPort
 	}
 	return podLinkPort
 }
 
-// HasLinksService reports whether the site accepts links through a Service of their own.
+// HasLinksService reports whether the site accepts links through a separate Kubernetes Service.
 func (s Site) HasLinksService() bool { return s.Kubernetes && s.External != "" && !s.HasOldLayout() }
 
 // TrustsSystemCAs reports whether the node trusts the CAs of its system when it dials.
@@ -99,15 +107,15 @@ func (s Site) HasPrivilegedPort() bool {
 	return s.External != "" && s.LinkPort() < firstUnprivilegedPort
 }
 
-// portOf returns 0 for a wrong address.
+// portOf returns the port of a HOST:PORT, or 0 if the address is malformed.
 func portOf(address string) uint16 {
 	_, port, _ := net.SplitHostPort(address)
 	number, _ := strconv.ParseUint(port, 10, 16)
 	return uint16(number)
 }
 
-// AnyAddress is where a node that terminates TLS itself listens. A name may stand for addresses of
-// either family.
+// AnyAddress returns the wildcard address on which a node that terminates TLS itself listens. For a DNS
+// name, which may resolve to either family, it returns the IPv6 wildcard if that also accepts IPv4.
 func (l layout) AnyAddress() string {
 	host, _, _ := net.SplitHostPort(l.External)
 	if address, err := netip.ParseAddr(host); address.Is6() || err != nil && l.DualStack {
@@ -118,7 +126,7 @@ func (l layout) AnyAddress() string {
 
 // Files returns all files of the site.
 func (s Site) Files() (Files, error) {
-	// Nodes replace ${…} in every value, and Helm runs {{…}}. No quoting keeps either from it.
+	// Refuse braces: nodes expand ${…} in every value, Helm runs {{…}}, and no quoting prevents either.
 	for _, text := range append([]string{s.Group, s.NodeID, s.Dir, s.Listen, s.External, s.CertFile, s.KeyFile}, s.Addresses...) {
 		if strings.ContainsAny(text, "{}") {
 			return nil, fmt.Errorf("%q has a brace, which the file of a node cannot hold", text)
@@ -144,7 +152,8 @@ func (s Site) Files() (Files, error) {
 	return files, l.render(files, names...)
 }
 
-// manifests gives the group's secret to the sidecar alone, if there is one.
+// manifests returns the files of a site in Kubernetes. If there is a sidecar, only the sidecar gets the
+// group's secret.
 func (s Site) manifests() (Files, error) {
 	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: StateDir}
 	files, ofNode, credentials := Files{}, Files{}, Files{secretFile: []byte(s.Secret)}
@@ -192,10 +201,10 @@ func (f Files) asSecret(name string) []byte {
 	return text
 }
 
-// render adds the results of templates to some files.
+// render executes the named templates, and adds the results to files.
 func (l layout) render(files Files, names ...string) error {
 	parsed, err := template.New("").Funcs(template.FuncMap{
-		"quote": strconv.Quote, "join": strings.Join, // Go's escapes are also YAML's.
+		"quote": strconv.Quote, "join": strings.Join, // Go's escapes are valid in YAML too.
 		"indent": func(text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n    ") },
 		"port":   portOf,
 		"trust": func(authorities [][]byte, dir, name string) string {

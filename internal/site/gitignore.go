@@ -12,24 +12,24 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// DraftPrefix and an invitation's id name the file of the secret that was made for it.
+// DraftPrefix, followed by an invitation's id, names the file that saves the secret made for that invitation.
 const DraftPrefix = ".secret-"
 
-// privatePatterns match the files with secrets and keys, and what Save and a crash leave beside them.
-// Dir may be a folder of the user's, so they match nothing else.
+// privatePatterns are the .gitignore patterns for the files with secrets and keys, and for their .old
+// and temporary copies. They match nothing else, since Dir may also have the user's own files.
 var privatePatterns = []string{
 	"/" + DraftPrefix + "*", "/secret", "/secret.old", "/secret.*.tmp",
 	"/secret.yaml", "/secret.yaml.old", "/secret.yaml.*.tmp", "/" + SidecarDir + "/",
 }
 
-// KeepOutOfGit adds to the .gitignore of Dir what that lacks. It keeps the user's own lines, so the
-// file never counts as edited. If it has made the file, undo removes it.
+// KeepOutOfGit adds the missing privatePatterns to the .gitignore in Dir. It keeps the user's own
+// lines, so the file never counts as edited. If it has created the file, undo removes it.
 func (s Site) KeepOutOfGit() (undo func(), err error) {
 	path := filepath.Join(s.Dir, gitignore.Name)
 	present, err := input.ReadFound(context.Background(), path, input.Configuration)
 	undo = func() {}
 	if errors.Is(err, fs.ErrNotExist) {
-		undo = func() { _ = os.Remove(path) } // A file that stays does no harm.
+		undo = func() { _ = os.Remove(path) } // A leftover .gitignore does no harm.
 	} else if err != nil {
 		return undo, fmt.Errorf("keep the secret out of git: %w", err)
 	}

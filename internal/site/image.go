@@ -6,7 +6,8 @@ import (
 	"strings"
 )
 
-// The minor versions of 0.x that brought the sidecar, its settings for links with mTLS, and what the chart asks of it.
+// The minor versions of 0.x that introduced the sidecar, its settings for links with mTLS, and the
+// hooks that the Helm chart uses.
 const (
 	sidecarMinor = 3
 	mtlsMinor    = 4
@@ -16,12 +17,12 @@ const (
 // versionTag matches the end of an image whose tag begins like 0.3.0, v0.3 or 0.3.0-dev.7.
 var versionTag = regexp.MustCompile(`:v?(\d{1,6})\.(\d{1,6})(?:[._-][^:/]*)?$`)
 
-// ImageKind says what the sidecar of an image can read, as far as its tag tells.
+// ImageKind classifies a sidecar's image by the features that it supports, as far as its tag shows.
 type ImageKind int
 
-// These are the kinds of images. An untold one is taken for a current one.
+// The kinds of images. An image of unknown version gets the files of a current image.
 const (
-	ImageUntold ImageKind = iota
+	ImageUnknown ImageKind = iota
 	ImageWithoutMTLS
 	ImageWithoutHooks
 	ImageCurrent
@@ -32,9 +33,9 @@ func (s Site) ImageKind() ImageKind {
 	tagged, _, _ := strings.Cut(s.Image, "@")
 	version := versionTag.FindStringSubmatch(tagged)
 	if version == nil {
-		return ImageUntold
+		return ImageUnknown
 	}
-	major, _ := strconv.Atoi(version[1]) // The pattern admits only small numbers.
+	major, _ := strconv.Atoi(version[1]) // The pattern matches at most six digits, so parsing cannot fail.
 	minor, _ := strconv.Atoi(version[2])
 	switch {
 	case major > 0 || minor >= hooksMinor:
@@ -44,15 +45,15 @@ func (s Site) ImageKind() ImageKind {
 	case minor >= sidecarMinor:
 		return ImageWithoutMTLS
 	}
-	return ImageUntold // No release with such a number has a sidecar, so a team counts its own images.
+	return ImageUnknown // No release below 0.3 has a sidecar, so the tag must be the user's own numbering.
 }
 
-// HasOldLayout reports whether the site gets the files of 0.3.0, since its image is older than mTLS.
-// The node then trusts link-ca.pem itself, and a hub has its port on the chart's Service. A hub
-// without a certificate has no such files, so it gets the current ones.
+// HasOldLayout reports whether the site gets the files of version 0.3.0, because its image predates
+// mTLS. The node then trusts link-ca.pem itself, and a hub has its port on the chart's Service. Version
+// 0.3.0 had no files for a hub without its own certificate, so such a hub gets the current files.
 func (s Site) HasOldLayout() bool {
 	return s.ImageKind() == ImageWithoutMTLS && s.LinkListen == ""
 }
 
-// HasMTLS reports whether the node dials with the files of its sidecar.
+// HasMTLS reports whether the node dials its links with mTLS, using the certificate files of its sidecar.
 func (s Site) HasMTLS() bool { return s.Sidecar != "" && !s.HasOldLayout() }

@@ -9,7 +9,7 @@ import (
 func TestTagTellsTheKindOfAnImage(t *testing.T) {
 	const digest = "@sha256:0123456789abcdef"
 	for want, images := range map[site.ImageKind][]string{
-		site.ImageUntold: {
+		site.ImageUnknown: {
 			"", "slim-cp", "slim-cp:latest", "slim-cp:a81c7be", "registry:5000/slim-cp", "10.0.3.1:5000/slim-cp", "slim-cp" + digest,
 			"slim-cp:0.2.0", "team/sidecar:0.1.7", "sidecar:v0.0.1", // No release with such a number has a sidecar.
 		},

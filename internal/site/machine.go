@@ -14,7 +14,8 @@ import (
 const (
 	// ServiceDir is where the packaged units read a site's files.
 	ServiceDir = "/etc/slim"
-	// ServiceUser runs the sidecar's unit. The node's unit is in the group of that name.
+	// ServiceUser is the system user that runs the sidecar's unit. The node's unit runs in the group of
+	// the same name.
 	ServiceUser = "slim-cp-sidecar"
 
 	sidecarUnit, nodeUnit = "slim-cp-sidecar", "slim-cp-node"
@@ -40,14 +41,15 @@ func (s *Site) FitToMachine() {
 		return
 	}
 	if account, err := user.Lookup(ServiceUser); err == nil {
-		uid, _ := strconv.Atoi(account.Uid) // They are numbers on every system that has a root.
+		uid, _ := strconv.Atoi(account.Uid) // UID and GID are numeric on every system that has a root user.
 		gid, _ := strconv.Atoi(account.Gid)
 		s.Service = &Account{UID: uid, GID: gid}
 	}
 }
 
-// LacksNodeProgram returns where the program of the node is missing, or "" if it is there or not needed.
-func (s Site) LacksNodeProgram() string {
+// MissingNodeProgramPath checks that the node's executable can be found. If not, it returns words for a
+// warning that name the PATH that was searched. It returns "" if the executable is found or not needed.
+func (s Site) MissingNodeProgramPath() string {
 	if s.Service == nil {
 		if _, err := exec.LookPath(nodeProgram); err == nil || s.Kubernetes {
 			return ""
@@ -62,7 +64,7 @@ func (s Site) LacksNodeProgram() string {
 	return "the PATH of its unit"
 }
 
-// ServiceCommands start the site under systemd.
+// ServiceCommands returns the shell commands that start the site under systemd.
 func (s Site) ServiceCommands() []string {
 	start := "systemctl enable --now " + sidecarUnit + " " + nodeUnit
 	if !s.HasPrivilegedPort() {

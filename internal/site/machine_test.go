@@ -11,13 +11,13 @@ import (
 func TestMissingProgramOfTheNodeIsNoticed(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir)
-	if (site.Site{}).LacksNodeProgram() == "" || (site.Site{Kubernetes: true}).LacksNodeProgram() != "" {
+	if (site.Site{}).MissingNodeProgramPath() == "" || (site.Site{Kubernetes: true}).MissingNodeProgramPath() != "" {
 		t.Error("only a site on this machine lacks the program")
 	}
 	if err := os.WriteFile(filepath.Join(dir, "slim"), nil, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if place := (site.Site{}).LacksNodeProgram(); place != "" {
+	if place := (site.Site{}).MissingNodeProgramPath(); place != "" {
 		t.Errorf("the program is missed in %s", place)
 	}
 }

@@ -19,17 +19,18 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// connectTimeout is how long one of several replicas has to take a connection.
+// connectTimeout is how long one of several replicas has to accept a connection.
 const connectTimeout = 2 * time.Second
 
-// Redemption says whom a site has asked last, by which route, and what the answer was.
+// Redemption describes the last attempt to redeem an invitation: the address, how it was reached
+// (directly or through a proxy), and the response.
 type Redemption struct {
 	Address, Route string
 	Answer         *slimcppb.RedeemResponse
 }
 
-// Redeem offers the site's secret to one replica after the other, until one is available. The error
-// is a gRPC status, unless the invitation's CAs cannot be read.
+// Redeem sends the invitation's code and the site's secret to one replica after the other, until a
+// replica is available. The error is a gRPC status, unless the invitation's CAs cannot be parsed.
 func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err error) {
 	common := dial.Endpoint{TLS: &tls.Config{MinVersion: tls.VersionTLS12}, UserAgent: "slim-cp"}
 	if len(s.Authorities) > 0 {
@@ -42,12 +43,12 @@ func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err err
 	err = status.Error(codes.InvalidArgument, "the invitation has no address")
 	for i, address := range s.Addresses {
 		last = Redemption{Address: address}
-		if s.Via != "" { // It leads to any one of the replicas, whose certificate must have a name of the invitation.
+		if s.Via != "" { // Dial Via instead. It may lead to any replica, so verify the certificate against each host of the invitation in turn.
 			common.ServerName, _, _ = net.SplitHostPort(address)
 			last.Address, address = s.Via+" as "+common.ServerName, s.Via
 		}
 		var connection *grpc.ClientConn
-		connection, last.Route, err = dial.Cluster{Addresses: []string{address}, Common: common}.Connect(ctx, s.patience(ctx, i)...)
+		connection, last.Route, err = dial.Cluster{Addresses: []string{address}, Common: common}.Connect(ctx, s.connectOptions(ctx, i)...)
 		if err == nil {
 			last.Answer, err = slimcppb.NewSiteServiceClient(connection).Redeem(ctx, &slimcppb.RedeemRequest{Code: code, Secret: s.Secret})
 			_ = connection.Close()
@@ -59,8 +60,9 @@ func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err err
 	return last, err
 }
 
-// patience bounds the connecting to one of several replicas. The last has longer, since a proxy may be slow for all.
-func (s Site) patience(ctx context.Context, index int) []grpc.DialOption {
+// connectOptions returns the dial options that bound connecting to one of several replicas. The last
+// replica gets more time, since a slow proxy would affect all of them.
+func (s Site) connectOptions(ctx context.Context, index int) []grpc.DialOption {
 	if len(s.Addresses) == 1 {
 		return nil
 	}

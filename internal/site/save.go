@@ -16,24 +16,26 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// sumsFile has the checksums of the files as they were written. It tells an edit from a change of flags.
+// sumsFile has the checksums of the files as they were written. It distinguishes a user's edit from a
+// change of flags.
 const sumsFile = ".sha256sums"
 
-// Outcome names the files that Save found with another content.
-type Outcome struct{ Edited, Replaced []string }
+// SaveResult names the files whose content differed: Edited files were kept, and Replaced files were overwritten.
+type SaveResult struct{ Edited, Replaced []string }
 
-// Save writes the files into Dir. If any was edited, it writes only the secret and the missing ones,
-// since the files of node and sidecar must fit each other. If it is forced, it keeps an edit as NAME.old.
-func (s Site) Save(force bool) (Outcome, error) {
+// Save writes the site's files into Dir. If the user has edited any of them, it writes only the secret
+// and the missing files, since the files of node and sidecar must match. With force it replaces edited
+// files too, and keeps each as NAME.old.
+func (s Site) Save(force bool) (SaveResult, error) {
 	files, err := s.Files()
 	if err == nil {
-		err = s.offerOwnValues()
+		err = s.ensureOwnValuesFile()
 	}
 	if err != nil {
-		return Outcome{}, err
+		return SaveResult{}, err
 	}
 	sumsPath := filepath.Join(s.Dir, sumsFile)
-	written, _ := input.ReadFound(context.Background(), sumsPath, input.Settings) // Without it, every difference counts as an edit.
+	written, _ := input.ReadFound(context.Background(), sumsPath, input.Settings) // Without checksums, every difference counts as an edit.
 	names := slices.Sorted(maps.Keys(files))
 	var missing, edited, replaced []string
 	var sums []byte
@@ -43,13 +45,13 @@ func (s Site) Save(force bool) (Outcome, error) {
 		case errors.Is(err, fs.ErrNotExist):
 			missing = append(missing, name)
 		case err != nil:
-			return Outcome{}, err
+			return SaveResult{}, err
 		case bytes.Equal(present, files[name]):
 		case bytes.Contains(written, sumLine(name, present)):
 			replaced = append(replaced, name)
 		case force:
 			if err := durable.WriteFile(filepath.Join(s.Dir, name+".old"), present); err != nil {
-				return Outcome{}, err
+				return SaveResult{}, err
 			}
 			replaced = append(replaced, name)
 		default:
@@ -57,23 +59,24 @@ func (s Site) Save(force bool) (Outcome, error) {
 		}
 	}
 	if len(edited) > 0 {
-		if slices.Contains(replaced, secretFile) { // The cluster has just accepted the new one.
+		if slices.Contains(replaced, secretFile) { // Write the new secret despite the edits, since the cluster has just accepted it.
 			missing = append(missing, secretFile)
 		}
 		for _, name := range missing {
 			written = append(written, sumLine(name, files[name])...)
 		}
-		return Outcome{Edited: edited}, errors.Join(s.write(files, missing), durable.WriteFile(sumsPath, written))
+		return SaveResult{Edited: edited}, errors.Join(s.write(files, missing), durable.WriteFile(sumsPath, written))
 	}
-	// A file that stays as it is keeps its owner and mode, unless the site is being handed to the units.
+	// An unchanged file is not rewritten, and keeps its owner and mode, unless the site is being set up
+	// for the systemd units.
 	due := slices.Concat(missing, replaced)
 	if s.Service != nil && (force || !bytes.Equal(written, sums)) {
-		due, err = names, s.Service.letEnter(s.Dir)
+		due, err = names, s.Service.grantGroupAccess(s.Dir)
 	}
 	if err := errors.Join(err, s.write(files, due)); err != nil {
-		return Outcome{}, err
+		return SaveResult{}, err
 	}
-	return Outcome{Replaced: replaced}, durable.WriteFile(sumsPath, sums)
+	return SaveResult{Replaced: replaced}, durable.WriteFile(sumsPath, sums)
 }
 
 func sumLine(name string, content []byte) []byte {
@@ -86,7 +89,7 @@ func (s Site) write(files Files, names []string) error {
 			if _, err := file.Write(files[name]); err != nil || s.Service == nil {
 				return err
 			}
-			if name == secretFile { // The node is in the group, and has no use for the secret.
+			if name == secretFile { // Only the sidecar's user may read the secret. The node is in its group, and does not need it.
 				return file.Chown(s.Service.UID, s.Service.GID)
 			}
 			return errors.Join(file.Chown(-1, s.Service.GID), file.Chmod(0o640))
@@ -98,8 +101,8 @@ func (s Site) write(files Files, names []string) error {
 	return nil
 }
 
-// letEnter opens a directory to the account's group, unless it is open to all.
-func (a *Account) letEnter(dir string) error {
+// grantGroupAccess lets the account's group enter and read a directory, unless everybody can already enter it.
+func (a *Account) grantGroupAccess(dir string) error {
 	if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 != 0 {
 		return err
 	}

@@ -68,7 +68,7 @@ func generateForKubernetes(t *testing.T) string {
 	write(t, folder, clusterfiles.SettingsFile, `
 cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}, tls: {peer_identity: {mode: off}}}`)
 	_, err := clusterfiles.Generate(t.Context(), folder, clusterfiles.Request{
-		Kubernetes: true, Place: clusterfiles.Kubernetes{Namespace: namespace, Image: "slim-cp:1"}, Addresses: []string{"cp.example.org"},
+		Kubernetes: true, Placement: clusterfiles.Kubernetes{Namespace: namespace, Image: "slim-cp:1"}, Addresses: []string{"cp.example.org"},
 	})
 	check(t, err)
 	return folder

@@ -22,31 +22,32 @@ const (
 	socketName   = "dev.sock"
 	// findTimeout bounds the wait for a cluster whose process is suspended.
 	findTimeout = 2 * time.Second
-	// actTimeout is above the time after which a cluster itself gives up an action.
+	// actTimeout bounds a "kill" or "start" request. It is longer than the cluster's own timeout for an action.
 	actTimeout = 2 * time.Minute
-	// maxAnswer has room for the matrix of a simulated fleet with 2,000 groups.
-	maxAnswer = 512 << 20
+	// maxResponseBytes bounds a response. It is enough for the delivery matrix of a simulated fleet
+	// with 2,000 groups.
+	maxResponseBytes = 512 << 20
 )
 
 // Cluster describes a running cluster.
 type Cluster struct {
-	Started  time.Time `json:"started" yaml:"started"`
-	Port     int       `json:"port" yaml:"port"` // the first one, by which a user names the cluster
-	Console  string    `json:"console" yaml:"console"`
-	Nodes    string    `json:"nodes_endpoint" yaml:"nodes_endpoint"`
-	CAFile   string    `json:"ca_file" yaml:"ca_file"`
-	Folder   string    `json:"data_dir" yaml:"data_dir"`
-	Fleet    string    `json:"fleet_socket" yaml:"fleet_socket"` // for "slim-node ctl"; empty without a fleet
-	Replicas []Replica `json:"replicas" yaml:"replicas"`
+	StartedAt     time.Time `json:"started" yaml:"started"`
+	Port          int       `json:"port" yaml:"port"` // the cluster's first port, by which a user selects it
+	ConsoleURL    string    `json:"console" yaml:"console"`
+	NodesEndpoint string    `json:"nodes_endpoint" yaml:"nodes_endpoint"`
+	CAFile        string    `json:"ca_file" yaml:"ca_file"`
+	Folder        string    `json:"data_dir" yaml:"data_dir"`
+	FleetSocket   string    `json:"fleet_socket" yaml:"fleet_socket"` // for "slim-node ctl"; empty without a fleet
+	Replicas      []Replica `json:"replicas" yaml:"replicas"`
 
 	socket string
 }
 
-// Replica describes one of its replicas.
+// Replica describes one replica of a dev cluster.
 type Replica struct {
 	Name   string `json:"name" yaml:"name"`
 	Server string `json:"server" yaml:"server"`
-	PID    int    `json:"pid" yaml:"pid"` // 0 while it does not run
+	PID    int    `json:"pid" yaml:"pid"` // 0 while the replica is not running
 }
 
 // Servers returns the replicas' addresses for operators.
@@ -58,11 +59,11 @@ func (c Cluster) Servers() []string {
 	return servers
 }
 
-// Outcome says what an action did.
-type Outcome struct {
-	Replicas []string `json:"replicas" yaml:"replicas"`               // that were killed or started
-	Leader   string   `json:"leader" yaml:"leader"`                   // afterwards; empty without a quorum
-	Nodes    []string `json:"nodes,omitempty" yaml:"nodes,omitempty"` // that were killed or started in place of replicas
+// ActionResult is the result of the action "kill" or "start".
+type ActionResult struct {
+	Replicas []string `json:"replicas" yaml:"replicas"`               // the replicas that were killed or started
+	Leader   string   `json:"leader" yaml:"leader"`                   // the leader after the action; empty without a quorum
+	Nodes    []string `json:"nodes,omitempty" yaml:"nodes,omitempty"` // the simulated nodes that were killed or started, if the action named nodes
 }
 
 // Listen makes the folder of a new cluster, which the caller removes, and listens in it. It also
@@ -73,7 +74,7 @@ func Listen() (folder string, listener net.Listener, err error) {
 		if err == nil {
 			_ = conn.Close()
 		} else if errors.Is(err, syscall.ECONNREFUSED) {
-			_ = os.RemoveAll(old) // the next start tries again
+			_ = os.RemoveAll(old) // If this fails, the next start tries again.
 		}
 	}
 	if folder, err = os.MkdirTemp("", folderPrefix); err != nil {
@@ -85,10 +86,10 @@ func Listen() (folder string, listener net.Listener, err error) {
 	return folder, listener, nil
 }
 
-// ownFolders leaves out every folder that another user owns or can enter: such a user must not
-// be able to name the servers that get this one's commands.
+// ownFolders returns the folders of this user's dev clusters. It skips any folder that another user
+// owns or can enter: that user must not be able to choose the servers that get this user's commands.
 func ownFolders() (folders []string) {
-	entries, _ := os.ReadDir(os.TempDir()) // what cannot be read holds no cluster
+	entries, _ := os.ReadDir(os.TempDir()) // An unreadable directory counts as having no clusters.
 	for _, entry := range entries {
 		if !entry.IsDir() || !strings.HasPrefix(entry.Name(), folderPrefix) {
 			continue
@@ -112,19 +113,19 @@ func Find(ctx context.Context) (clusters []Cluster) {
 			clusters = append(clusters, cluster)
 		}
 	}
-	slices.SortFunc(clusters, func(a, b Cluster) int { return a.Started.Compare(b.Started) })
+	slices.SortFunc(clusters, func(a, b Cluster) int { return a.StartedAt.Compare(b.StartedAt) })
 	return clusters
 }
 
-// Act asks for the action "kill" or "start". Without the name of a replica, the first is about
-// the leader, and the second about all that do not run.
-func (c Cluster) Act(ctx context.Context, action, replica string) (outcome Outcome, err error) {
+// Act requests the action "kill" or "start". If replica is empty, "kill" applies to the leader, and
+// "start" to all stopped replicas.
+func (c Cluster) Act(ctx context.Context, action, replica string) (outcome ActionResult, err error) {
 	err = Call(ctx, c.socket, actTimeout, http.MethodPost, "/"+action+"?replica="+url.QueryEscape(replica), &outcome)
 	return outcome, err
 }
 
-// Call asks the HTTP server on a Unix socket, and decodes its JSON. A refusal is an error with the
-// server's own text.
+// Call sends a request to the HTTP server on a Unix socket, and decodes the JSON response. A status
+// other than 200 becomes an error with the server's text.
 func Call(ctx context.Context, socket string, limit time.Duration, method, path string, into any) error {
 	client := &http.Client{Timeout: limit, Transport: &http.Transport{
 		DisableKeepAlives: true,
@@ -141,7 +142,7 @@ func Call(ctx context.Context, socket string, limit time.Duration, method, path 
 		return fmt.Errorf("no answer on %s: %w", socket, errors.Unwrap(err))
 	}
 	defer func() { _ = response.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes))
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the answer on %s: %w", socket, err)

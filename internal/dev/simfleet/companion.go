@@ -15,14 +15,15 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 )
 
-// bufferSize keeps hundreds of sidecars in one process small, in bytes.
+// bufferSize is the buffer of a sidecar's in-memory connection, in bytes. It is small, since one
+// process runs hundreds of sidecars.
 const bufferSize = 16 << 10
 
-// Cluster says where sidecars connect.
+// Cluster has the address and the TLS settings with which the sidecars connect to the control plane.
 type Cluster struct {
 	Address string
 	TLS     *tls.Config
-	// Version is the one that the sidecars report.
+	// Version is the program version that the sidecars report.
 	Version string
 }
 
@@ -30,20 +31,20 @@ func (c Cluster) connect(_ context.Context, options ...grpc.DialOption) (*grpc.C
 	return grpc.NewClient("passthrough:///"+c.Address, append(options, grpc.WithTransportCredentials(credentials.NewTLS(c.TLS)), grpc.WithNoProxy())...)
 }
 
-// companion is a sidecar that listens in memory, so it needs no port and no certificates.
-type companion struct {
+// memorySidecar is a sidecar that listens in memory, so it needs no port and no certificates.
+type memorySidecar struct {
 	*sidecar.Sidecar
 	listener *bufconn.Listener
 	stop     func()
 }
 
-func startCompanion(cluster Cluster, pings ping.Opener) *companion {
+func startMemorySidecar(cluster Cluster, pings ping.Opener) *memorySidecar {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan struct{})
-	c := &companion{
+	c := &memorySidecar{
 		Sidecar:  sidecar.New(sidecar.Options{Connect: cluster.connect, OpenPing: pings, Version: cluster.Version, Logger: hclog.NewNullLogger()}),
 		listener: bufconn.Listen(bufferSize),
-		stop:     func() { cancel(); <-stopped }, // Serve bounds its own end.
+		stop:     func() { cancel(); <-stopped }, // This wait is bounded: Serve has a timeout for its shutdown.
 	}
 	go func() {
 		defer close(stopped)
@@ -52,6 +53,6 @@ func startCompanion(cluster Cluster, pings ping.Opener) *companion {
 	return c
 }
 
-func (c *companion) dial(ctx context.Context, _ string) (net.Conn, error) {
+func (c *memorySidecar) dial(ctx context.Context, _ string) (net.Conn, error) {
 	return c.listener.DialContext(ctx)
 }

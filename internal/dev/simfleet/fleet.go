@@ -10,26 +10,27 @@ import (
 )
 
 const (
-	// attachGap is longer than a sidecar pauses between two attempts.
-	attachGap    = 5 * time.Second
-	pollInterval = 50 * time.Millisecond
+	// attachTimeout is how long to wait for the next sidecar to attach to a replica. It is longer than
+	// a sidecar's delay between two attempts.
+	attachTimeout = 5 * time.Second
+	pollInterval  = 50 * time.Millisecond
 )
 
-// Fleet is a simulated fleet with sidecars. A sidecar outlives its node, and so tells the cluster
-// when that is killed.
+// Fleet is a simulated fleet with sidecars. A sidecar outlives its node, and so reports to the cluster
+// when the node is killed.
 type Fleet struct {
 	*dataplane.Fleet
-	sidecars map[string]*companion
+	sidecars map[string]*memorySidecar
 }
 
 // New makes stopped nodes, and starts their sidecars. The caller must close the fleet.
 func New(options dataplane.FleetOptions, cluster Cluster) (*Fleet, error) {
-	f := &Fleet{sidecars: map[string]*companion{}}
+	f := &Fleet{sidecars: map[string]*memorySidecar{}}
 	options.Network = dataplane.NewNetwork(dataplane.NetworkOptions{})
-	messages := &carrier{network: options.Network}
+	messages := &pingRouter{network: options.Network}
 	options.Adjust = func(node *dataplane.NodeOptions) {
 		id := node.Group + "/" + node.ID
-		f.sidecars[id] = startCompanion(cluster, messages.opener(id))
+		f.sidecars[id] = startMemorySidecar(cluster, messages.opener(id))
 		node.Servers, node.Dialer = []dataplane.Server{{"sidecar"}}, f.sidecars[id].dial
 	}
 	var err error
@@ -40,10 +41,11 @@ func New(options dataplane.FleetOptions, cluster Cluster) (*Fleet, error) {
 	return f, nil
 }
 
-// WaitAttached waits until the cluster serves all nodes that run, which a node's own registration
-// does not show. It gives up when no more follow, since a limit or an eviction may keep some out.
+// WaitAttached waits until the sidecars of all running nodes are attached to a replica, which a node's
+// own registration does not show. It gives up after attachTimeout without progress, since a limit or an
+// eviction may keep some nodes out.
 func (f *Fleet) WaitAttached(ctx context.Context) {
-	for fewest, since := len(f.sidecars), time.Now(); time.Since(since) < attachGap; {
+	for fewest, since := len(f.sidecars), time.Now(); time.Since(since) < attachTimeout; {
 		waiting := 0
 		for _, node := range f.Nodes() {
 			if node.Phase() != dataplane.Stopped && !f.sidecars[node.ID()].Status().Attached {

@@ -13,27 +13,30 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// ReportGone tells the cluster that a simulated node does not run. A sidecar says that only of a node
-// that ends while it is attached, so this registers in the node's place and then ends. The fleet may
-// be nil or lack the node.
+// ReportGone reports to the cluster that a simulated node is not running. A sidecar sends that report
+// only if its node's stream ends while the sidecar is attached to a replica. So ReportGone registers at
+// a sidecar as the node, and then closes the stream. The fleet may be nil or lack the node.
 func ReportGone(ctx context.Context, cluster Cluster, fleet *Fleet, node *controllerpb.RegisterNodeRequest) error {
-	// The node's own sidecar serves one stream at a time, so a start of the node cannot be overtaken.
+	// Use the node's own sidecar if there is one. It serves one stream at a time, so this report cannot
+	// overtake a restart of the node.
 	if id := node.GetDomainName() + "/" + node.GetNodeId(); fleet.Has(id) {
-		return fleet.sidecars[id].standIn(ctx, node)
+		return fleet.sidecars[id].registerAsNode(ctx, node)
 	}
-	c := startCompanion(cluster, func(context.Context) ping.Port { return closedPort{} })
+	c := startMemorySidecar(cluster, func(context.Context) ping.Port { return noopPingPort{} })
 	defer c.stop()
-	return c.standIn(ctx, node)
+	return c.registerAsNode(ctx, node)
 }
 
 // Has reports whether a node belongs to the fleet, which may be nil.
 func (f *Fleet) Has(id string) bool { return f != nil && f.sidecars[id] != nil }
 
-// Runs reports whether a node belongs to the fleet and has not been killed.
-func (f *Fleet) Runs(id string) bool { return f.Has(id) && f.Node(id).Phase() != dataplane.Stopped }
+// IsRunning reports whether a node belongs to the fleet and has not been killed.
+func (f *Fleet) IsRunning(id string) bool {
+	return f.Has(id) && f.Node(id).Phase() != dataplane.Stopped
+}
 
-func (c *companion) standIn(ctx context.Context, node *controllerpb.RegisterNodeRequest) error {
-	ctx, cancel := context.WithTimeout(ctx, attachGap)
+func (c *memorySidecar) registerAsNode(ctx context.Context, node *controllerpb.RegisterNodeRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, attachTimeout)
 	defer cancel()
 	connection, err := grpc.NewClient("passthrough:///sidecar", grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(c.dial))
 	if err != nil {
@@ -55,8 +58,9 @@ func (c *companion) standIn(ctx context.Context, node *controllerpb.RegisterNode
 	return nil
 }
 
-// closedPort keeps a ping from dialling the made-up listener of a node that does not exist.
-type closedPort struct{}
+// noopPingPort is a ping.Port that does nothing. It keeps a ping from dialling the made-up listener of a
+// node that does not exist.
+type noopPingPort struct{}
 
-func (closedPort) Serve(*dataplanepb.Name, func(ping.Message)) {}
-func (closedPort) Send(ping.Message)                           {}
+func (noopPingPort) Serve(*dataplanepb.Name, func(ping.Message)) {}
+func (noopPingPort) Send(ping.Message)                           {}

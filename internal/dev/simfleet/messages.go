@@ -11,33 +11,33 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// carrier takes the messages of pings to where the nodes' tables lead them.
-type carrier struct {
+// pingRouter delivers the messages of pings in memory, following the routing tables of the simulated nodes.
+type pingRouter struct {
 	network *dataplane.Network
-	ports   sync.Map // It has the *port of each address.
+	ports   sync.Map // maps an address to its *port
 }
 
-// address is an application at a node.
-type address struct{ node, name string }
+// appAddress identifies an application by its node and its SLIM name.
+type appAddress struct{ node, name string }
 
-// port implements ping.Port at a simulated node.
-type port struct {
-	*carrier
+// pingPort implements ping.Port at a simulated node.
+type pingPort struct {
+	*pingRouter
 	node  *dataplane.Node
 	ended <-chan struct{}
 	inbox chan ping.Message
 }
 
-// opener returns how applications connect to a node.
-func (c *carrier) opener(id string) ping.Opener {
+// opener returns the ping.Opener by which a sidecar opens a port at the given simulated node.
+func (c *pingRouter) opener(id string) ping.Opener {
 	return func(ctx context.Context) ping.Port {
-		return &port{carrier: c, node: c.network.Node(id), ended: ctx.Done(), inbox: make(chan ping.Message, 2*note.MaxPings)}
+		return &pingPort{pingRouter: c, node: c.network.Node(id), ended: ctx.Done(), inbox: make(chan ping.Message, 2*note.MaxPings)}
 	}
 }
 
 // Serve implements ping.Port.
-func (p *port) Serve(name *dataplanepb.Name, take func(ping.Message)) {
-	at := address{p.node.ID(), dataplane.FormatName(name)}
+func (p *pingPort) Serve(name *dataplanepb.Name, handle func(ping.Message)) {
+	at := appAddress{p.node.ID(), dataplane.FormatName(name)}
 	p.ports.Store(at, p)
 	defer p.ports.Delete(at)
 	p.node.Announce(name)
@@ -45,23 +45,24 @@ func (p *port) Serve(name *dataplanepb.Name, take func(ping.Message)) {
 	for {
 		select {
 		case m := <-p.inbox:
-			take(m)
+			handle(m)
 		case <-p.ended:
 			return
 		}
 	}
 }
 
-// Send implements ping.Port. A node with a good route and a bad one loses a share of the messages.
-func (p *port) Send(m ping.Message) {
+// Send implements ping.Port. It delivers the message with the probability that the nodes' tables give:
+// a node with one working and one broken route loses a share of the messages.
+func (p *pingPort) Send(m ping.Message) {
 	share, nodes := p.network.Serve(p.node.ID(), m.To)
 	if rand.Float64() >= share {
 		return
 	}
-	if to, ok := p.ports.Load(address{nodes[0], dataplane.FormatName(m.To)}); ok {
+	if to, ok := p.ports.Load(appAddress{nodes[0], dataplane.FormatName(m.To)}); ok {
 		select {
-		case to.(*port).inbox <- m:
-		default: // To wait could block two applications that answer each other.
+		case to.(*pingPort).inbox <- m:
+		default: // Drop the message: waiting could deadlock two applications that answer each other.
 		}
 	}
 }

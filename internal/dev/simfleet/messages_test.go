@@ -16,7 +16,7 @@ func TestPingFollowsTheTablesOfTheNodes(t *testing.T) {
 		t.Run(forgetful, func(t *testing.T) {
 			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 				w.SetTopology(world.Segment("all", "a~b"))
-				carrier := &carrier{network: w.Network}
+				carrier := &pingRouter{network: w.Network}
 				a, b := w.Join("a", "1"), w.Join("b", "1")
 				apps := map[*dataplane.Node]*ping.Apps{a: {Open: carrier.opener(a.ID())}, b: {Open: carrier.opener(b.ID())}}
 				for node, at := range apps {

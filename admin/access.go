@@ -60,7 +60,7 @@ func rejectUnsafeRequests(next http.Handler, loopback bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = connOf(r).tlsState()
 		switch {
-		case loopback && r.TLS == nil && !sameorigin.NamesLoopback(r.Host):
+		case loopback && r.TLS == nil && !sameorigin.IsLoopbackHost(r.Host):
 			http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
 		case sameorigin.FromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
 			http.Error(w, "requests of other sites are refused", http.StatusForbidden)

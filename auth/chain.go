@@ -12,19 +12,20 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// usages are what a certificate may be needed for, by the names that openssl gives them.
-var usages = map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "serverAuth", x509.ExtKeyUsageClientAuth: "clientAuth"}
+// keyUsageNames maps the extended key usages that a certificate may need to their names in openssl.
+var keyUsageNames = map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "serverAuth", x509.ExtKeyUsageClientAuth: "clientAuth"}
 
-// judge says why the other side of a connection would not accept the credentials, nil if it
-// would. It also returns the certificate of their chain that expires first. Other replicas are
-// taken to trust the authorities that this one does; those of clients are not known here.
-func (s *Security) judge(c *credentials, now time.Time) (first *x509.Certificate, err error) {
-	path, needed := pathOf(c.chain), []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
+// validateChain returns an error if the other side of a connection would reject the credentials. It
+// also returns the certificate of their chain that expires first. For other replicas, it assumes that
+// they trust the same CAs as this replica. For clients, whose CAs are unknown, it can check only the
+// chain itself.
+func (s *Security) validateChain(c *credentials, now time.Time) (first *x509.Certificate, err error) {
+	path, needed := issuerPath(c.chain), []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	options := x509.VerifyOptions{Roots: input.Pool(path[len(path)-1:]), Intermediates: input.Pool(c.chain[1:]), CurrentTime: now}
-	if s.mutual {
+	if s.betweenReplicas {
 		options.Roots, needed = c.server.ClientCAs, append(needed, x509.ExtKeyUsageClientAuth)
-		if c.client.VerifyConnection == nil { // SPIFFE ids take the place of names.
-			options.DNSName = s.host
+		if c.client.VerifyConnection == nil { // With SPIRE, SPIFFE ids are verified instead of the host name.
+			options.DNSName = s.advertisedHost
 		}
 	}
 	first = firstToExpire(path)
@@ -32,40 +33,41 @@ func (s *Security) judge(c *credentials, now time.Time) (first *x509.Certificate
 		options.KeyUsages = []x509.ExtKeyUsage{usage}
 		chains, err := c.leaf.Verify(options)
 		if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.IncompatibleUsage {
-			err = fmt.Errorf("its extended key usage lacks %s", usages[usage])
+			err = fmt.Errorf("its extended key usage lacks %s", keyUsageNames[usage])
 		}
 		if err != nil {
-			return first, s.unacceptable(err)
+			return first, s.rejectionError(err)
 		}
 		first = firstToExpire(slices.MaxFunc(chains, func(a, b []*x509.Certificate) int { return byExpiry(firstToExpire(a), firstToExpire(b)) }))
 	}
-	if s.mutual && c.client.VerifyConnection != nil {
+	if s.betweenReplicas && c.client.VerifyConnection != nil {
 		err = c.client.VerifyConnection(tls.ConnectionState{PeerCertificates: c.chain})
 	}
-	if named := s.named.Load(); err == nil && named != nil {
+	if named := s.checkName.Load(); err == nil && named != nil {
 		err = (*named)(c.leaf)
 	}
 	if err != nil {
-		return first, s.unacceptable(err)
+		return first, s.rejectionError(err)
 	}
 	return first, nil
 }
 
-func (s *Security) unacceptable(cause error) error {
+func (s *Security) rejectionError(cause error) error {
 	who := "clients"
-	if s.mutual {
+	if s.betweenReplicas {
 		who = "other replicas"
 	}
-	// The library's message has the present time in it, which would make it news at every reading.
+	// Reword the x509 error about expiry: it contains the current time, so it would look like a new
+	// error at every refresh.
 	if invalid, ok := errors.AsType[x509.CertificateInvalidError](cause); ok && invalid.Reason == x509.Expired {
 		cause = fmt.Errorf("%q is valid from %s to %s", invalid.Cert.Subject, invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
 	}
-	return fmt.Errorf("%s.source: %s would not accept the certificate: %w", s.key, who, cause)
+	return fmt.Errorf("%s.source: %s would not accept the certificate: %w", s.configKey, who, cause)
 }
 
-// pathOf returns a leaf and the intermediates above it. Clients have their own copy of a root,
-// and pass over certificates that lead nowhere.
-func pathOf(chain []*x509.Certificate) []*x509.Certificate {
+// issuerPath returns the leaf of a chain and the intermediate CAs above it. It omits the root, of which
+// clients have their own copy, and unrelated certificates, which clients ignore.
+func issuerPath(chain []*x509.Certificate) []*x509.Certificate {
 	path := []*x509.Certificate{chain[0]}
 	for {
 		issuers := slices.DeleteFunc(slices.Clone(chain), func(c *x509.Certificate) bool {
@@ -84,11 +86,11 @@ func firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	return slices.MinFunc(chain, byExpiry)
 }
 
-// VouchesFor reports whether the authorities in use would accept a client that shows a chain.
+// VouchesFor reports whether the current client CAs would accept a client that presents the chain.
 func (s *Security) VouchesFor(chain []*x509.Certificate, now time.Time) bool {
 	current := s.current.Load()
 	if current == nil {
-		return true // The listener is closed, which is said elsewhere.
+		return true // This listener has no valid certificate and so accepts nobody, which is reported elsewhere.
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{
 		Roots: current.server.ClientCAs, Intermediates: input.Pool(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},

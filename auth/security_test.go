@@ -38,7 +38,7 @@ func TestCertificatesAreJudgedAtTheStart(t *testing.T) {
 		{"missing file", config.ServerTLS{Source: missing}, false, "", "/not/there.pem"},
 		{"missing authority", config.ServerTLS{Source: own.source(), ClientCA: config.CASource{Type: config.SourceFile, File: "/not/ca.pem"}}, false, "", "/not/ca.pem"},
 	} {
-		security, err := newSecurity(&Security{key: "x.tls", settings: c.settings, mutual: c.mutual})
+		security, err := newSecurity(&Security{configKey: "x.tls", settings: c.settings, betweenReplicas: c.mutual})
 		if !said(err, c.start) {
 			t.Errorf("%s: %v", c.name, err)
 		}

@@ -9,8 +9,8 @@ import (
 
 const nonceBytes = 12
 
-// SignToken makes a token as a node does, a different one with each call. The
-// error wraps ErrShortSecret, or ErrMalformed if a token cannot name the node.
+// SignToken creates a registration token as a node does. Each call returns a different token. The error
+// wraps ErrShortSecret, or ErrMalformed if the group or node name cannot appear in a token.
 func SignToken(secret []byte, group, node string, at time.Time) (string, error) {
 	if len(secret) < MinSecretBytes {
 		return "", ErrShortSecret

@@ -14,31 +14,31 @@ import (
 	"github.com/slim-cp/slim-cp/spire"
 )
 
-// ServerTLS makes the transport security of a listener, nil for plaintext. With
-// authorities for clients it asks each one for a certificate. Key is where the
-// file describes the settings; errors name it and what is wrong. Agents may be nil
-// without a source of type spire. A PEM block that cannot be read is left out.
+// ServerTLS returns the TLS configuration of a listener, or nil for plaintext. If client CAs are
+// configured, it requires a certificate from each client. key is the path of the settings in the
+// configuration file, and errors name it. agents may be nil if no source has the type spire. Unreadable
+// PEM blocks are skipped.
 func ServerTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
-	return new(damage).serverTLS(key, settings, agents)
+	return new(skippedPEM).serverTLS(key, settings, agents)
 }
 
-// damage remembers the first PEM block that was left out of files whose rest can be used.
-type damage struct{ first error }
+// skippedPEM records the first unreadable PEM block that was skipped in otherwise usable files.
+type skippedPEM struct{ firstErr error }
 
-// tolerate returns an error unless it only names such a block.
-func (d *damage) tolerate(err error) error {
-	if !input.Skipped(err) {
+// tolerate returns err, unless err only reports a skipped PEM block. Then it records err and returns nil.
+func (d *skippedPEM) tolerate(err error) error {
+	if !input.IsSkippedBlock(err) {
 		return err
 	}
-	d.first = cmp.Or(d.first, err)
+	d.firstErr = cmp.Or(d.firstErr, err)
 	return nil
 }
 
-func (d *damage) serverTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
+func (d *skippedPEM) serverTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
 	if settings.Insecure {
 		return nil, nil
 	}
-	certificate, err := certificate(key+".source", settings.Source, agents)
+	certificate, err := loadCertificate(key+".source", settings.Source, agents)
 	if d.tolerate(err) != nil {
 		return nil, err
 	}
@@ -49,23 +49,25 @@ func (d *damage) serverTLS(key string, settings config.ServerTLS, agents *spire.
 	all, trusted, err := clientAuthorities(key+".client_ca", settings.ClientCA, agents)
 	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, input.Pool(all)
 	if trusted != nil {
-		// The pool would let the authority of one trust domain speak for another.
+		// Verify each client against the CAs of its own SPIFFE trust domain. ClientCAs alone would let
+		// the CA of one trust domain issue certificates for another domain.
 		server.VerifyConnection = trusted.Verify(nil)
 	}
 	return server, d.tolerate(err)
 }
 
-// PeerTLS makes both sides of the mutual TLS between replicas, nil for plaintext.
-// Each replica has one certificate; the same authorities vouch for it whichever side
-// dialled. With authorities from files it is good for the name at which the others reach
-// it, which the caller sets for each connection. SPIRE vouches for every process of a
-// trust domain, and its certificates need not hold that name: a SPIFFE id that a replica
-// may have by the names, where {name} is any name, takes its place.
+// PeerTLS returns the server and client configurations for mutual TLS between replicas, or nil for
+// plaintext. Each replica has one certificate, and the same CAs verify it whichever side dialled.
+//
+// With CAs from files, the certificate must be valid for the host at which other replicas reach it,
+// which the caller sets for each connection. SPIRE issues certificates to every process of a trust
+// domain, and they need not contain that host. So with SPIRE the SPIFFE id must instead match one of
+// names, where {name} matches any replica name.
 func PeerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
-	return new(damage).peerTLS(key, settings, names, agents)
+	return new(skippedPEM).peerTLS(key, settings, names, agents)
 }
 
-func (d *damage) peerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
+func (d *skippedPEM) peerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
 	if server, err = d.serverTLS(key, settings, agents); err != nil || server == nil {
 		return nil, nil, err
 	}
@@ -78,36 +80,36 @@ func (d *damage) peerTLS(key string, settings config.ServerTLS, names []string, 
 		if err != nil {
 			return nil, nil, err
 		}
-		server.VerifyConnection = trusted.Verify(replicaIDs(names))
-		client.InsecureSkipVerify, client.VerifyConnection = true, server.VerifyConnection // which checks the chain, too
+		server.VerifyConnection = trusted.Verify(replicaIDMatcher(names))
+		client.InsecureSkipVerify, client.VerifyConnection = true, server.VerifyConnection // VerifyConnection also checks the chain
 	}
 	return server, client, nil
 }
 
-// ClientTLS makes the transport security of a client, from files or PEM text. Without
-// authorities it trusts those of the system. A PEM block that cannot be read is left out.
+// ClientTLS returns the TLS configuration of a client, from files or PEM text. Without CAs it trusts
+// the system's CAs. Unreadable PEM blocks are skipped.
 func ClientTLS(key string, ca config.CASource, source config.CertificateSource) (client *tls.Config, err error) {
 	client = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca.Type != config.SourceNone {
 		all, err := readAuthorities(key+".ca_source", ca)
-		if err != nil && !input.Skipped(err) {
+		if err != nil && !input.IsSkippedBlock(err) {
 			return nil, err
 		}
 		client.RootCAs = input.Pool(all)
 	}
 	if source.Type != config.SourceNone {
-		// Read for each connection, so that a renewed certificate is used.
+		// The certificate is read for each connection, so that a renewed certificate is used.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			pair, err := certificate(key+".source", source, nil)
-			return &pair, new(damage).tolerate(err)
+			pair, err := loadCertificate(key+".source", source, nil)
+			return &pair, new(skippedPEM).tolerate(err)
 		}
 	}
 	return client, nil
 }
 
-// replicaIDs accepts what one of the names may stand for. Which replica it is shows
-// behind the handshake.
-func replicaIDs(names []string) func(id string) bool {
+// replicaIDMatcher returns a function that reports whether a SPIFFE id matches one of the name
+// patterns. Which replica has connected is checked only after the TLS handshake.
+func replicaIDMatcher(names []string) func(id string) bool {
 	patterns := make([]string, len(names))
 	for i, name := range names {
 		patterns[i] = strings.ReplaceAll(regexp.QuoteMeta(name), regexp.QuoteMeta("{name}"), "[^/]+")
@@ -117,12 +119,12 @@ func replicaIDs(names []string) func(id string) bool {
 
 func minVersion(settings config.ServerTLS) uint16 { return max(settings.Version, tls.VersionTLS12) }
 
-func certificate(key string, source config.CertificateSource, agents *spire.Agents) (pair tls.Certificate, err error) {
+func loadCertificate(key string, source config.CertificateSource, agents *spire.Agents) (pair tls.Certificate, err error) {
 	switch source.Type {
 	case config.SourceFile:
 		pair, err = input.ReadKeyPair(context.Background(), source.CertFile, source.KeyFile)
 	case config.SourcePEM:
-		pair, err = input.KeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
+		pair, err = input.ParseKeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
 	case config.SourceSPIRE:
 		var agent *spire.Agent
 		if agent, err = agents.Agent(source.SPIRE.SocketPath); err == nil {
@@ -137,7 +139,8 @@ func certificate(key string, source config.CertificateSource, agents *spire.Agen
 	return pair, err
 }
 
-// clientAuthorities returns the authorities of a client_ca and, if they are SPIRE's, what verifies by them.
+// clientAuthorities returns the CA certificates of a client_ca setting. If they come from SPIRE, it
+// also returns the verifier that uses them.
 func clientAuthorities(key string, source config.CASource, agents *spire.Agents) (all []*x509.Certificate, trusted *spire.Authorities, err error) {
 	if source.Type != config.SourceSPIRE {
 		all, err = readAuthorities(key, source)
@@ -158,7 +161,7 @@ func readAuthorities(key string, source config.CASource) (all []*x509.Certificat
 	case config.SourceFile:
 		all, err = input.ReadCertificates(context.Background(), source.File)
 	case config.SourcePEM:
-		all, err = input.Certificates([]byte(source.PEM))
+		all, err = input.ParseCertificates([]byte(source.PEM))
 	default:
 		return nil, fmt.Errorf("%s.type %q: accepted: %s, %s, %s", key, source.Type, config.SourceFile, config.SourcePEM, config.SourceSPIRE)
 	}

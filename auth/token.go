@@ -21,20 +21,21 @@ import (
 const (
 	// MaxAge is how old a token may be (protocol A6).
 	MaxAge = time.Hour
-	// MaxAhead is how far in the future a token may have been made: clocks of
-	// nodes differ (protocol A6).
+	// MaxAhead is how far in the future a token's timestamp may be, to allow for the clock skew of
+	// nodes (protocol A6).
 	MaxAhead = 5 * time.Minute
-	// MinSecretBytes is the shortest secret that nodes can use.
+	// MinSecretBytes is the minimum length of a secret that nodes can use.
 	MinSecretBytes = 32
 
-	// maxTokenBytes is many times what nodes send: ids of 253 bytes and a key.
+	// maxTokenBytes limits the size of a token. A node's token is far smaller: it has ids of at most
+	// 253 bytes, and a key.
 	maxTokenBytes = 16 << 10
-	parts         = 5
-	macBytes      = 43 // of 32 bytes in base64url
+	tokenParts    = 5
+	macBytes      = 43 // the length of 32 bytes in base64url
 	suffixBytes   = 8
 )
 
-// Why a token is refused. Errors of this package wrap one of them.
+// Reasons why a token is rejected. Errors of this package wrap one of them.
 var (
 	ErrNoToken     = errors.New("credentials are required and were not given")
 	ErrNoSecret    = errors.New("no registration secret is known for the group")
@@ -46,101 +47,101 @@ var (
 	ErrIdentity    = errors.New("token is of another node")
 )
 
-// encoding takes one spelling only for the same bytes.
+// encoding is strict base64url, so the same bytes have only one accepted encoding.
 var encoding = base64.RawURLEncoding.Strict()
 
-// Proof is what is left of a token that was accepted.
+// Proof describes a token that was accepted, without containing the token.
 type Proof struct {
-	// Hash tells the token from others. A token cannot be spelled in two ways.
+	// Hash identifies the token. It is unique, since a token has only one valid encoding.
 	Hash [sha256.Size]byte
-	// Expires is when no replica accepts the token any more, whose clocks may
-	// differ by MaxAhead.
+	// Expires is the time after which no replica accepts the token, allowing for a clock skew of
+	// MaxAhead between replicas.
 	Expires time.Time
 	// Secret is the Fingerprint of the secret that the token was made with.
 	Secret string
 }
 
-// Verifier checks tokens with the secrets of a lookup, which is called once a
-// token. The zero value knows no secret.
+// Verifier checks registration tokens. It looks up the group's secret once per token. The zero value
+// has no secrets.
 type Verifier struct {
-	secret func(group string) ([]byte, bool)
+	lookupSecret func(group string) ([]byte, bool)
 }
 
 // NewVerifier returns a verifier for the secrets of groups.
 func NewVerifier(secret func(group string) ([]byte, bool)) Verifier {
-	return Verifier{secret: secret}
+	return Verifier{lookupSecret: secret}
 }
 
-// Verify checks that a token proves that its bearer is this node of this group,
-// at a time which is when the token was received. The error wraps one of the
-// errors above and says more.
+// Verify checks that a token authenticates its bearer as the given node of the given group. at is when
+// the token was received. The error wraps one of this package's Err values, and adds details.
 func (v Verifier) Verify(group, node, token string, at time.Time) (Proof, error) {
 	if token == "" {
 		return Proof{}, ErrNoToken
 	}
-	if v.secret == nil {
+	if v.lookupSecret == nil {
 		return Proof{}, ErrNoSecret
 	}
-	secret, ok := v.secret(group)
+	secret, ok := v.lookupSecret(group)
 	switch {
 	case !ok:
 		return Proof{}, ErrNoSecret
 	case len(secret) < MinSecretBytes:
 		return Proof{}, ErrShortSecret
 	}
-	parsed, err := parse(token)
+	parsed, err := parseToken(token)
 	if err != nil {
 		return Proof{}, err
 	}
 	if err := parsed.check(secret, at); err != nil {
 		return Proof{}, err
 	}
-	if !isOf(parsed.id, group, node) {
+	if !idMatchesNode(parsed.id, group, node) {
 		return Proof{}, fmt.Errorf("%w: it is for %q, the node is %q of group %q", ErrIdentity, parsed.id, node, group)
 	}
 	return Proof{
 		Hash:    sha256.Sum256([]byte(token)),
-		Expires: time.Unix(parsed.signed, 0).Add(MaxAge + MaxAhead),
+		Expires: time.Unix(parsed.signedAt, 0).Add(MaxAge + MaxAhead),
 		Secret:  Fingerprint(secret),
 	}, nil
 }
 
-// Fingerprint tells the secrets of a group apart, in whichever spelling. Its 32 bits are of no use
-// against a random secret.
+// Fingerprint returns a short hash that distinguishes the secrets of a group. It ignores what an editor
+// may add to a secret, such as a final newline. Its 32 bits do not help an attacker to guess a random
+// secret.
 func Fingerprint(secret []byte) string {
-	sum := sha256.Sum256([]byte("slim-cp fingerprint " + input.Bare(string(input.Text(secret)))))
+	sum := sha256.Sum256([]byte("slim-cp fingerprint " + input.TrimBOMAndNewline(string(input.ToUTF8(secret)))))
 	return hex.EncodeToString(sum[:4])
 }
 
-// token is one that has been taken apart.
+// token is a parsed registration token.
 type token struct {
-	id     string
-	signed int64 // Unix seconds
-	claims string
-	mac    string
-	// authentic is what the MAC is of.
-	authentic string
+	id       string
+	signedAt int64 // Unix seconds
+	claims   string
+	mac      string
+	// signedText is the part of the token that the MAC covers.
+	signedText string
 }
 
-func parse(text string) (token, error) {
+func parseToken(text string) (token, error) {
 	if len(text) > maxTokenBytes {
 		return token{}, fmt.Errorf("%w: %d bytes, at most %d are accepted", ErrMalformed, len(text), maxTokenBytes)
 	}
 	fields := strings.Split(text, ":")
-	if len(fields) != parts {
-		return token{}, fmt.Errorf("%w: expected %d parts, got %d", ErrMalformed, parts, len(fields))
+	if len(fields) != tokenParts {
+		return token{}, fmt.Errorf("%w: expected %d parts, got %d", ErrMalformed, tokenParts, len(fields))
 	}
 	t := token{id: fields[0], claims: fields[3], mac: fields[4]}
 	if !validID(t.id) {
 		return token{}, fmt.Errorf("%w: the id is empty, has white space in it or is not UTF-8", ErrMalformed)
 	}
-	// Two bits short of an int64, so that differences of times do not overflow.
+	// The timestamp is limited to 62 bits, so that differences of times do not overflow an int64.
 	signed, err := strconv.ParseUint(fields[1], 10, 62)
 	if err != nil {
 		return token{}, fmt.Errorf("%w: the time is not a number of seconds", ErrMalformed)
 	}
-	t.signed = int64(signed)
-	t.authentic = text[:len(text)-len(t.mac)-1]
+	t.signedAt = int64(signed)
+	t.signedText = text[:len(text)-len(t.mac)-1]
 	return t, nil
 }
 
@@ -151,24 +152,25 @@ func validID(id string) bool {
 func (t token) check(secret []byte, at time.Time) error {
 	now := at.Unix()
 	switch {
-	case t.signed < now && now-t.signed > int64(MaxAge/time.Second):
-		return fmt.Errorf("%w: %d seconds, at most %d are accepted", ErrExpired, now-t.signed, int64(MaxAge/time.Second))
-	case t.signed > now && t.signed-now > int64(MaxAhead/time.Second):
-		return fmt.Errorf("%w: %d seconds ahead, at most %d are accepted", ErrNotYetValid, t.signed-now, int64(MaxAhead/time.Second))
+	case t.signedAt < now && now-t.signedAt > int64(MaxAge/time.Second):
+		return fmt.Errorf("%w: %d seconds, at most %d are accepted", ErrExpired, now-t.signedAt, int64(MaxAge/time.Second))
+	case t.signedAt > now && t.signedAt-now > int64(MaxAhead/time.Second):
+		return fmt.Errorf("%w: %d seconds ahead, at most %d are accepted", ErrNotYetValid, t.signedAt-now, int64(MaxAhead/time.Second))
 	case len(t.mac) != macBytes:
 		return fmt.Errorf("%w: the MAC has %d characters, expected %d", ErrMalformed, len(t.mac), macBytes)
 	}
-	// The encoded MACs are compared: of those that decode to the same bytes only
-	// one is right, or a used token could come again in another spelling.
-	if !slices.ContainsFunc(input.Spellings(secret, MinSecretBytes), func(secret []byte) bool {
-		return hmac.Equal([]byte(t.mac), []byte(mac(secret, t.authentic)))
+	// Compare the MACs in encoded form. If several encodings of one MAC were accepted, a used token
+	// could be replayed in another encoding.
+	if !slices.ContainsFunc(input.SecretVariants(secret, MinSecretBytes), func(secret []byte) bool {
+		return hmac.Equal([]byte(t.mac), []byte(mac(secret, t.signedText)))
 	}) {
 		return ErrBadMAC
 	}
 	return checkClaims(t.claims)
 }
 
-// checkClaims refuses what no node sends; the claims themselves are not used.
+// checkClaims rejects claims that are neither empty nor a JSON object in base64url, since no node sends
+// such claims. Their content is not used.
 func checkClaims(text string) error {
 	if text == "" {
 		return nil
@@ -184,9 +186,9 @@ func checkClaims(text string) error {
 	return nil
 }
 
-// isOf reports whether an id is of a node. Any text behind "_" would let the
-// holder of "node_1" pass for "node".
-func isOf(id, group, node string) bool {
+// idMatchesNode reports whether a token's id names the given node. The suffix must have its exact form:
+// if any text after "_" were accepted, "node_1" could impersonate "node".
+func idMatchesNode(id, group, node string) bool {
 	suffix, ok := strings.CutPrefix(id, group+"/"+node)
 	if !ok {
 		return false

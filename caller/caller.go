@@ -7,16 +7,16 @@ import (
 	"slices"
 )
 
-// Proof says how a caller proved its name.
+// Proof is the authentication method by which a caller proved its name.
 type Proof uint8
 
-// Proofs. The zero value is None.
+// Authentication methods. The zero value is None.
 const (
-	None        Proof = iota // nothing was proved
+	None        Proof = iota // not authenticated
 	Unix                     // the caller may open the Unix socket of the listener
-	Certificate              // a client certificate that the listener's authorities vouch for
+	Certificate              // a client certificate verified by the listener's CAs
 	Basic                    // user and password
-	JWT                      // a token by a key of the configuration
+	JWT                      // a token accepted by the listener's jwt settings
 	OIDC                     // a token of an OpenID provider
 	SPIRE                    // a JWT-SVID
 )
@@ -24,9 +24,9 @@ const (
 var proofNames = []string{"none", "unix", "certificate", "basic", "jwt", "oidc", "spire"}
 
 // String implements fmt.Stringer.
-func (p Proof) String() string { return nameOf(proofNames, int(p)) }
+func (p Proof) String() string { return enumName(proofNames, int(p)) }
 
-// Role says what a caller may do. A higher one may do all that a lower one may.
+// Role determines what a caller may do. A higher role may do everything that a lower role may.
 type Role uint8
 
 // Roles, in ascending order. The zero value is NoRole.
@@ -40,9 +40,9 @@ const (
 var roleNames = []string{"none", "reader", "operator", "admin"}
 
 // String implements fmt.Stringer.
-func (r Role) String() string { return nameOf(roleNames, int(r)) }
+func (r Role) String() string { return enumName(roleNames, int(r)) }
 
-// ParseRole returns the role of a name.
+// ParseRole returns the role with the given name.
 func ParseRole(name string) (Role, error) {
 	at := slices.Index(roleNames, name)
 	if at < 0 {
@@ -51,31 +51,31 @@ func ParseRole(name string) (Role, error) {
 	return Role(at), nil
 }
 
-func nameOf(names []string, at int) string {
+func enumName(names []string, at int) string {
 	if at >= len(names) {
 		return fmt.Sprintf("unknown(%d)", at)
 	}
 	return names[at]
 }
 
-// Caller is who makes a call.
+// Caller identifies who makes a call.
 type Caller struct {
-	// Name is the one that was proved, of at most MaxNameBytes: a user, a token's
-	// subject, a SPIFFE id, or a name of a certificate. Empty if Proof is None.
+	// Name is the authenticated name, of at most MaxNameBytes: a user, a token's subject, a SPIFFE id,
+	// or a name from a certificate. It is empty if Proof is None.
 	Name  string
 	Proof Proof
 	// Address is where the call came from, of at most MaxAddressBytes.
 	Address string
-	// Role is NoRole until the roles of the listener were applied.
+	// Role is what the caller may do. It is NoRole until the listener has looked the caller up in its grants.
 	Role Role
-	// Local callers came through a Unix socket, or from loopback to a listener that is
+	// Local is true if the call came through a Unix socket, or from loopback to a listener that is
 	// bound to loopback.
 	Local bool
 
-	// Names are all that were proved, Name among them: a certificate may have several.
-	// They and Claims are for the roles of the listener, and do not travel.
+	// Names are all authenticated names, including Name: a certificate may have several. Names and
+	// Claims only determine the role, and are not forwarded to other replicas.
 	Names []string
-	// Claims are the values of those of a token, nested ones by their dotted paths.
+	// Claims maps the claims of the caller's token to their values. Nested claims have dotted paths as keys.
 	Claims map[string][]string
 }
 

@@ -1,6 +1,5 @@
-// Package caller says who makes a call: by what name, how that was proved, from where,
-// and which role it has.
+// Package caller identifies who makes a call: the name, the authentication method, the address and the role.
 //
-// Who authenticates callers makes a Caller and puts it into the context of the call.
-// Who serves the call asks the context. Between replicas a Caller travels as one header.
+// The code that authenticates a call puts a Caller into the call's context, and the handler reads it
+// from there. Between replicas a Caller is forwarded as one header.
 package caller

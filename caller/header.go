@@ -12,27 +12,27 @@ import (
 const HeaderKey = "slimcp-caller"
 
 const (
-	// MaxNameBytes bounds a name: that of the longest SPIFFE id.
+	// MaxNameBytes limits a caller's name to the length of the longest SPIFFE id.
 	MaxNameBytes = 2048
-	// MaxAddressBytes bounds an address, an IPv6 one with zone and port or the path of a
-	// Unix socket.
+	// MaxAddressBytes limits a caller's address, which may be an IPv6 address with zone and port, or
+	// the path of a Unix socket.
 	MaxAddressBytes = 253
-	// maxHeaderBytes bounds the encoding of a Caller: each byte of a name may take three.
+	// maxHeaderBytes bounds an encoded Caller. Escaping may turn each byte of a name into three.
 	maxHeaderBytes = 8 << 10
 )
 
-// headerVersion begins a header. A later version may mean something else by the rest.
+// headerVersion is the first field of a header. Another version may give the remaining fields other meanings.
 const headerVersion = "1"
 
-// Places of a header.
+// Positions of the fields in a header.
 const (
 	fieldVersion = iota
 	fieldRole
 	fieldProof
-	fieldPlace
+	fieldLocality
 	fieldName
 	fieldAddress
-	fields
+	fieldCount
 )
 
 const (
@@ -43,25 +43,26 @@ const (
 // ErrHeader is wrapped by the errors of Header and ParseHeader.
 var ErrHeader = errors.New("wrong header of a caller")
 
-// Header returns the value of HeaderKey for a caller.
+// Header encodes the caller as the value of the gRPC metadata key HeaderKey.
 func (c Caller) Header() (string, error) {
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return "", err
 	}
 	return c.encode(), nil
 }
 
 func (c Caller) encode() string {
-	place := remote
+	locality := remote
 	if c.Local {
-		place = local
+		locality = local
 	}
-	parts := [fields]string{headerVersion, c.Role.String(), c.Proof.String(), place, url.QueryEscape(c.Name), url.QueryEscape(c.Address)}
+	parts := [fieldCount]string{headerVersion, c.Role.String(), c.Proof.String(), locality, url.QueryEscape(c.Name), url.QueryEscape(c.Address)}
 	return strings.Join(parts[:], " ")
 }
 
-// check refuses what no caller can be.
-func (c Caller) check() error {
+// validate rejects a Caller with an unknown role or authentication method, an overlong name or address,
+// or a name that contradicts its method.
+func (c Caller) validate() error {
 	switch {
 	case int(c.Role) >= len(roleNames):
 		return fmt.Errorf("%w: role %s", ErrHeader, c.Role)
@@ -77,14 +78,13 @@ func (c Caller) check() error {
 	return nil
 }
 
-// ParseHeader reads what Header returned. A header is taken whole or refused: nothing of
-// one with a value that is not known here is believed.
+// ParseHeader decodes the result of Header. It rejects the whole header if any of its values is unknown.
 func ParseHeader(header string) (Caller, error) {
 	if len(header) > maxHeaderBytes {
 		return Caller{}, fmt.Errorf("%w: %d bytes, accepted are %d", ErrHeader, len(header), maxHeaderBytes)
 	}
 	parts := strings.Split(header, " ")
-	if len(parts) != fields || parts[fieldVersion] != headerVersion {
+	if len(parts) != fieldCount || parts[fieldVersion] != headerVersion {
 		return Caller{}, fmt.Errorf("%w: %.64q", ErrHeader, header)
 	}
 	role, err := ParseRole(parts[fieldRole])
@@ -95,17 +95,17 @@ func ParseHeader(header string) (Caller, error) {
 	if proof < 0 {
 		return Caller{}, fmt.Errorf("%w: proof %.64q", ErrHeader, parts[fieldProof])
 	}
-	c := Caller{Role: role, Proof: Proof(proof), Local: parts[fieldPlace] == local}
+	c := Caller{Role: role, Proof: Proof(proof), Local: parts[fieldLocality] == local}
 	if c.Name, err = url.QueryUnescape(parts[fieldName]); err == nil {
 		c.Address, err = url.QueryUnescape(parts[fieldAddress])
 	}
 	if err != nil {
 		return Caller{}, fmt.Errorf("%w: %w", ErrHeader, err)
 	}
-	if err := c.check(); err != nil {
+	if err := c.validate(); err != nil {
 		return Caller{}, err
 	}
-	if c.encode() != header { // each caller has one encoding
+	if c.encode() != header { // accept only the canonical encoding
 		return Caller{}, fmt.Errorf("%w: %.64q", ErrHeader, header)
 	}
 	return c, nil

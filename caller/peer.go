@@ -9,16 +9,16 @@ import (
 	"google.golang.org/grpc/peer"
 )
 
-// localUser is the name of those who come through a Unix socket: of their names the
-// system tells gRPC nothing.
+// localUser is the name of every caller on a Unix socket, since gRPC does not learn their user names
+// from the system.
 const localUser = "local user"
 
-// FromPeer returns who is at the other end of a call's connection: the holder of a client
-// certificate, a user of this machine behind a Unix socket, or, with an address only,
-// anybody. Role and Local are left to the listener.
+// FromPeer returns the caller at the other end of a call's connection: the subject of a client
+// certificate, a local user on a Unix socket, or an unauthenticated client with only an address. The
+// listener sets Role and Local.
 //
-// A certificate counts if TLS itself has verified it by the authorities of the listener.
-// Who verifies certificates otherwise puts a Caller into the context.
+// A certificate counts only if TLS itself has verified it against the listener's CAs. Code that
+// verifies certificates in another way must put a Caller into the context.
 func FromPeer(ctx context.Context) Caller {
 	from, ok := peer.FromContext(ctx)
 	if !ok || from.Addr == nil {
@@ -26,7 +26,7 @@ func FromPeer(ctx context.Context) Caller {
 	}
 	if from.Addr.Network() == "unix" {
 		c := Caller{Name: localUser, Proof: Unix, Names: []string{localUser}}
-		if from.LocalAddr != nil { // that of the client has no name
+		if from.LocalAddr != nil { // use the listener's path, since the client's socket has no name
 			c.Address = from.LocalAddr.String()
 		}
 		return c
@@ -39,8 +39,8 @@ func FromPeer(ctx context.Context) Caller {
 	return c
 }
 
-// certificateNames returns the names that an authority vouches for, at least one: URIs,
-// DNS names, mail addresses, and the common name.
+// certificateNames returns the URIs, DNS names, mail addresses and common name of a certificate. If
+// there are none, it returns a name made from the serial number.
 func certificateNames(certificate *x509.Certificate) []string {
 	var names []string
 	for _, uri := range certificate.URIs {

@@ -5,18 +5,18 @@ import (
 )
 
 func (a *Admin) decode(v value) {
-	found := v.object(fields{
+	found := v.decodeMap(fields{
 		"enabled":  boolean(&a.Enabled),
 		"endpoint": endpoint(&a.Endpoint),
 	})
 	a.Named = found.has("endpoint")
 }
 
-// settleAdmin chooses the endpoint of the admin listener if the file does not: the
-// IPv4 loopback address of the northbound listener, so that replicas which share a host and
-// have an address of their own each have a listener of their own; else 127.0.0.1. If
-// another listener has that port, there is none.
-func (v value) settleAdmin(c *Config) {
+// chooseAdminEndpoint chooses the admin listener's endpoint if the file sets none. If the first
+// northbound listener has an IPv4 loopback address, it uses that address, so that replicas on one host
+// with different addresses do not collide. Otherwise it uses 127.0.0.1. If another listener has the
+// admin port, it disables the admin listener.
+func (v value) chooseAdminEndpoint(c *Config) {
 	if !c.Admin.Enabled || c.Admin.Named {
 		return
 	}

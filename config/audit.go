@@ -5,25 +5,26 @@ import (
 	"strings"
 )
 
-// Audit says where a replica records what callers did.
+// Audit configures where a replica records the changes and the denied calls of callers.
 type Audit struct {
-	ChangesFile string // empty: the log
-	DenialsFile string // empty: one in the data directory, if there is one
-	MaxSize     int    // bytes of each file, and of its predecessor
+	ChangesFile string // if empty, changes go to the log
+	DenialsFile string // if empty, a file in the data directory is used, if there is such a directory
+	MaxSize     int    // limit in bytes of each file, and of its rotated copy
 }
 
 func (a *Audit) decode(v value) {
-	found := v.strictObject(fields{
+	found := v.decodeStrictMap(fields{
 		"changes_file": filePath(&a.ChangesFile, acceptedFile),
 		"denials_file": filePath(&a.DenialsFile, acceptedFile),
 		"max_size":     mebibytes(&a.MaxSize, 1, 1024),
 	})
-	if a.ChangesFile != "" && filepath.Clean(a.ChangesFile) == filepath.Clean(a.DenialsFile) && !auditStream(a.ChangesFile) {
+	if a.ChangesFile != "" && filepath.Clean(a.ChangesFile) == filepath.Clean(a.DenialsFile) && !isStreamPath(a.ChangesFile) {
 		found.failAt("denials_file", "the same as changes_file: accepted: another file, so that denials cannot push changes out")
 	}
 }
 
-// auditStream reports whether a path names an open file of the process, which has no size.
-func auditStream(path string) bool {
+// isStreamPath reports whether a path names a stream of the process, such as /dev/stdout, which has no
+// size and is not rotated.
+func isStreamPath(path string) bool {
 	return path == "-" || filepath.Dir(path) == "/dev" || strings.HasSuffix(filepath.Dir(path), "/fd")
 }

@@ -16,11 +16,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// decode decodes how the callers of a listener prove who they are.
+// decode decodes the auth section of a listener.
 func (a *Auth) decode(v value) {
 	var user string
 	var passwords []Secret
-	kind, found := v.variant(map[string]fields{
+	kind, found := v.decodeVariant(map[string]fields{
 		"none":  {},
 		"basic": {"username": validStr(&user, validUserName, acceptedUserName), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
 		"jwt":   jwtFields(a),
@@ -39,7 +39,7 @@ func (a *Auth) decode(v value) {
 			a.JWT.Duration = time.Hour
 		}
 		found.require("key", "a map with the key type: "+acceptedJWTKey)
-		if a.JWT.Key.Type == keyOfIssuer && !found.failedBelow("claims") {
+		if a.JWT.Key.Type == keyTypeAutoresolve && !found.hasErrorsAt("claims") {
 			found.checkIssuer(a.JWT)
 		}
 		found.warnAboutJWT(a.JWT)
@@ -50,10 +50,10 @@ func (a *Auth) decode(v value) {
 		found.require("issuer_url", acceptedIssuer)
 		found.require("audience", "a string")
 	case AuthSPIRE:
-		found.completeSPIRE(&a.SPIRE)
+		found.applySPIREDefaults(&a.SPIRE)
 	}
 	if a.Policy != (Policy{}) {
-		v.unserved = append(v.unserved, found.keys["policy"].problem("a policy for tokens is not served by this version: accepted: no such key"))
+		v.unsupportedSettings = append(v.unsupportedSettings, found.keys["policy"].problem("a policy for tokens is not served by this version: accepted: no such key"))
 	}
 }
 
@@ -69,22 +69,22 @@ func jwtFields(a *Auth) fields {
 	}
 }
 
-// warnAboutJWT names what does less than it seems to.
+// warnAboutJWT warns about JWT settings that have no effect, and about a missing audience.
 func (o object) warnAboutJWT(j JWT) {
-	if j.Key.Type == keyOfFile && len(j.Audience) == 0 && !o.failedBelow("claims") {
+	if j.Key.Type == keyTypeDecoding && len(j.Audience) == 0 && !o.hasErrorsAt("claims") {
 		o.warn("no claims.audience: tokens that name an audience are not accepted, and nodes with such tokens wait: write claims: {audience: [NAME]}")
 	}
 	if j.SubjectBinding != BindingOff && j.Key.Format != "jwks" {
 		o.keys["subject_binding"].warn("no effect: only the keys of a file of the format jwks have owners")
 	}
-	if j.CAFile != "" && j.Key.Type == keyOfFile {
-		o.keys["ca_file"].warn("no effect: the issuer is asked only with a key of the type " + keyOfIssuer)
+	if j.CAFile != "" && j.Key.Type == keyTypeDecoding {
+		o.keys["ca_file"].warn("no effect: the issuer is asked only with a key of the type " + keyTypeAutoresolve)
 	}
 }
 
 func (j *JWT) decodeClaims(v value) {
-	audience := optional(strs(&j.Audience))
-	v.object(fields{
+	audience := optional(strList(&j.Audience))
+	v.decodeMap(fields{
 		"audience":      audience,
 		"audiences":     audience,
 		"aud":           audience,
@@ -92,18 +92,18 @@ func (j *JWT) decodeClaims(v value) {
 		"iss":           optional(anyStr(&j.Issuer)),
 		"subject":       optional(anyStr(&j.Subject)),
 		"sub":           optional(anyStr(&j.Subject)),
-		"custom_claims": ignore, // for those who make tokens
+		"custom_claims": ignore, // only used when creating tokens
 	})
 }
 
 // Types of JWTKey.
 const (
-	keyOfFile      = "decoding"
-	keyOfIssuer    = "autoresolve"
-	acceptedJWTKey = keyOfIssuer + ", " + keyOfFile
+	keyTypeDecoding    = "decoding"
+	keyTypeAutoresolve = "autoresolve"
+	acceptedJWTKey     = keyTypeAutoresolve + ", " + keyTypeDecoding
 )
 
-// algorithms are those of the signatures of tokens.
+// algorithms are the accepted signature algorithms for tokens.
 var algorithms = map[string]string{
 	"HS256": "HS256", "HS384": "HS384", "HS512": "HS512", "RS256": "RS256", "RS384": "RS384", "RS512": "RS512",
 	"PS256": "PS256", "PS384": "PS384", "PS512": "PS512", "ES256": "ES256", "ES384": "ES384", "EdDSA": "EdDSA",
@@ -111,7 +111,7 @@ var algorithms = map[string]string{
 
 func (k *JWTKey) decode(v value) {
 	material := func(v value) {
-		v.object(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
+		v.decodeMap(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
 		if (k.Data == "") == (k.File == "") {
 			v.fail("accepted: one of data, file")
 		}
@@ -121,12 +121,12 @@ func (k *JWTKey) decode(v value) {
 		"format":    choice(&k.Format, map[string]string{"pem": "pem", "jwk": "jwk", "jwks": "jwks"}),
 		"key":       material,
 	}
-	kind, found := v.variant(map[string]fields{"encoding": given, keyOfFile: given, keyOfIssuer: {}})
+	kind, found := v.decodeVariant(map[string]fields{"encoding": given, keyTypeDecoding: given, keyTypeAutoresolve: {}})
 	k.Type = kind
 	switch kind {
 	case "encoding":
 		found.keys["type"].fail("an encoding key is for those who make tokens: accepted: " + acceptedJWTKey)
-	case keyOfFile:
+	case keyTypeDecoding:
 		found.require("algorithm", strings.Join(slices.Sorted(maps.Keys(algorithms)), ", "))
 		found.require("key", "a map with one of data, file")
 	}
@@ -135,16 +135,16 @@ func (k *JWTKey) decode(v value) {
 func oidcFields(a *Auth) fields {
 	table := fields{
 		"issuer_url":      validStr(&a.OIDC.IssuerURL, validIssuer, acceptedIssuer),
-		"audience":        str(&a.OIDC.Audience, "a string"),
+		"audience":        nonEmptyStr(&a.OIDC.Audience, "a string"),
 		"ca_file":         optional(filePath(&a.OIDC.CAFile, acceptedFile)),
 		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
 		"claim_cache_ttl": optional(duration(&a.OIDC.ClaimCacheTTL)),
 		"policy":          optional(a.Policy.decode),
 	}
-	for _, ofClients := range []string{
+	for _, clientKey := range []string{
 		"client_id", "client_secret", "refresh_token", "refresh_token_file", "access_token_file", "scope", "timeout",
 	} {
-		table[ofClients] = ignore
+		table[clientKey] = ignore
 	}
 	return table
 }
@@ -156,7 +156,8 @@ func validIssuer(text string) bool {
 	return err == nil && issuer.Hostname() != "" && issuer.User == nil && issuer.RawQuery == "" && issuer.Fragment == "" && SafeForKeys(issuer)
 }
 
-// SafeForKeys reports whether nobody on the way can replace the keys that a URL leads to.
+// SafeForKeys reports whether keys can be fetched from a URL without risk of tampering: it uses https,
+// or http to a loopback address.
 func SafeForKeys(u *url.URL) bool {
 	if u.Scheme == "https" {
 		return true
@@ -165,11 +166,12 @@ func SafeForKeys(u *url.URL) bool {
 	return u.Scheme == "http" && (err == nil && address.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost"))
 }
 
-// checkIssuer refuses keys that are looked up at nobody in particular: everybody is the
-// issuer of his own tokens. Without an audience the tokens of all its applications would do.
+// checkIssuer requires an issuer and an audience when keys are fetched from the issuer. Without a fixed
+// issuer, anybody could issue their own tokens. Without an audience, tokens for the issuer's other
+// applications would be accepted.
 func (o object) checkIssuer(j JWT) {
 	if !validIssuer(j.Issuer) {
-		o.failAt("claims.issuer", keyOfIssuer+" takes the keys that this issuer publishes: accepted: "+acceptedIssuer)
+		o.failAt("claims.issuer", keyTypeAutoresolve+" takes the keys that this issuer publishes: accepted: "+acceptedIssuer)
 	}
 	if len(j.Audience) == 0 {
 		o.failAt("claims.audience", "missing, and the issuer makes tokens for others, too: accepted: a list of strings")
@@ -177,12 +179,12 @@ func (o object) checkIssuer(j JWT) {
 }
 
 func (p *Policy) decode(v value) {
-	found := v.object(fields{
-		"rego":      str(&p.Rego, "the text of a policy"),
+	found := v.decodeMap(fields{
+		"rego":      nonEmptyStr(&p.Rego, "the text of a policy"),
 		"rego_file": filePath(&p.RegoFile, acceptedFile),
-		"cel":       str(&p.CEL, "an expression"),
+		"cel":       nonEmptyStr(&p.CEL, "an expression"),
 	})
-	if found.valid && len(found.keys) != 1 {
+	if found.isMap && len(found.keys) != 1 {
 		v.fail("accepted: one of rego, rego_file, cel")
 	}
 }
@@ -190,45 +192,44 @@ func (p *Policy) decode(v value) {
 func spireFields(s *SPIRE) fields {
 	return fields{
 		"socket_path":      optional(socketPath(&s.SocketPath)),
-		"target_spiffe_id": optional(str(&s.TargetSPIFFEID, "a SPIFFE id")),
-		"jwt_audiences":    strs(&s.JWTAudiences),
-		"trust_domains":    strs(&s.TrustDomains),
+		"target_spiffe_id": optional(nonEmptyStr(&s.TargetSPIFFEID, "a SPIFFE id")),
+		"jwt_audiences":    strList(&s.JWTAudiences),
+		"trust_domains":    strList(&s.TrustDomains),
 	}
 }
 
 // socketPath decodes the address of a SPIRE agent's socket.
-func socketPath(to *string) decode {
+func socketPath(to *string) decodeFunc {
 	return func(v value) {
-		str(to, "the path of a socket")(v)
+		nonEmptyStr(to, "the path of a socket")(v)
 		if strings.HasPrefix(*to, "/") {
 			*to = "unix://" + *to
 		}
 	}
 }
 
-// agentSocket is the environment variable that names the socket of a SPIRE
-// agent where the file does not.
-const agentSocket = "SPIFFE_ENDPOINT_SOCKET"
+// agentSocketEnv is the environment variable that names the SPIRE agent's socket if the file does not.
+const agentSocketEnv = "SPIFFE_ENDPOINT_SOCKET"
 
-// completeSPIRE fills in the audience of SLIM's tokens, and warns if the agent's
-// socket comes from the environment.
-func (o object) completeSPIRE(s *SPIRE) {
+// applySPIREDefaults sets jwt_audiences to "slim" if the file omits it, and warns if the agent's socket
+// comes from the environment.
+func (o object) applySPIREDefaults(s *SPIRE) {
 	if !o.has("jwt_audiences") {
 		s.JWTAudiences = []string{"slim"}
 	}
-	if o.given("socket_path") {
+	if o.hasValue("socket_path") {
 		return
 	}
 	socket := "is not set"
-	if path := os.Getenv(agentSocket); path != "" {
+	if path := os.Getenv(agentSocketEnv); path != "" {
 		socket = fmt.Sprintf("is %q", path)
 	}
-	o.warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocket, socket))
+	o.warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocketEnv, socket))
 }
 
-// decode decodes how nodes prove their group.
+// decode decodes topology.registration_auth, which sets how nodes prove their group.
 func (r *RegistrationAuth) decode(v value) {
-	kind, found := v.variant(map[string]fields{
+	kind, found := v.decodeVariant(map[string]fields{
 		"none":          {},
 		"shared_secret": {"secrets": optional(groupSecrets(r))},
 		"spire":         {"socket_path": socketPath(&r.SocketPath), "match_node_id": boolean(&r.MatchNodeID)},
@@ -242,13 +243,13 @@ func (r *RegistrationAuth) decode(v value) {
 	}
 }
 
-// groupSecrets decodes a secret for each group, or a list of the new and the old one.
-func groupSecrets(r *RegistrationAuth) decode {
+// groupSecrets decodes the secret of each group: one secret, or a list of the new and the old secret.
+func groupSecrets(r *RegistrationAuth) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.faults...)
+		v.problems = append(v.problems, o.syntaxProblems...)
 		r.Secrets = make(map[string]Secret, len(o.keys))
-		for _, group := range o.order {
+		for _, group := range o.keyOrder {
 			var secrets []Secret
 			each := func(item value) { secrets = append(secrets, item.groupSecret()) }
 			switch item := o.keys[group]; {
@@ -272,30 +273,31 @@ func groupSecrets(r *RegistrationAuth) decode {
 func (v value) groupSecret() Secret {
 	text, ok := v.text()
 	switch {
-	case text == Keep && v.spelled[v.node] == "": // What a reference stands for is no marker.
+	case text == Keep && v.originalText[v.node] == "": // The keyword "keep" counts only if it is written in the file, not if a reference yields it.
 		return Keep
 	case !ok || len(text) < minSecretLength:
 		v.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
 		return ""
 	}
-	if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" {
-		v.warn("the secret " + doubt)
+	if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(text)); warning != "" {
+		v.warn("the secret " + warning)
 	}
-	if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
+	if strings.HasPrefix(text, input.BOM) && len(input.TrimBOMAndNewline(text)) >= minSecretLength {
 		v.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
 	}
 	return Secret(text)
 }
 
-// isGroupSecret reports whether a value is a secret of a group. Nodes that read the
-// same file may take the newline at its end for a part of the secret.
+// isGroupSecret reports whether a key path is that of a group's secret. Such a value is read verbatim,
+// since nodes that read the same secret file may treat its final newline as part of the secret.
 func isGroupSecret(path string) bool {
 	return strings.HasPrefix(path, "topology.registration_auth.secrets.")
 }
 
 const (
 	acceptedGroup = `1 to 253 bytes, no "/", no control characters, not "*"`
-	// acceptedSecretGroup also leaves out what separates the parts of a token.
+	// acceptedSecretGroup describes the valid names of a group that has a secret. Unlike acceptedGroup,
+	// it excludes ":" and white space, which a token's id cannot contain.
 	acceptedSecretGroup = `1 to 253 bytes, no "/" or ":", no white space or control characters, not "*"`
 	maxGroupLength      = 253
 )

@@ -15,10 +15,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-func cluster(to **Cluster) decode {
+func decodeCluster(to **Cluster) decodeFunc {
 	return func(v value) {
 		c := defaultCluster()
-		found := v.object(fields{
+		found := v.decodeMap(fields{
 			"name":             replicaName(&c.Name),
 			"data_dir":         filePath(&c.DataDir, "the path of a directory"),
 			"endpoint":         endpoint(&c.Endpoint),
@@ -34,13 +34,13 @@ func cluster(to **Cluster) decode {
 			"snapshots":        optional(c.Snapshots.decode),
 		})
 		*to = c
-		if !found.valid {
+		if !found.isMap {
 			return
 		}
 		found.require("data_dir", "the path of a directory")
 		found.checkClusterPort(c)
 		found.checkClusterTLS(c)
-		if c.BootstrapExpect > 0 && len(c.Join) == 0 && !found.failedBelow("join") {
+		if c.BootstrapExpect > 0 && len(c.Join) == 0 && !found.hasErrorsAt("join") {
 			found.failAt("bootstrap_expect", "no join list: accepted: 0, or the number of replicas with their addresses in join")
 		}
 		found.warnAboutBootstrap(c)
@@ -50,8 +50,9 @@ func cluster(to **Cluster) decode {
 	}
 }
 
-// warnAboutBootstrap names a number of replicas that can never be found. It is no error,
-// since a replica that is a member already does not look at it.
+// warnAboutBootstrap warns if bootstrap_expect exceeds the number of replicas that cluster.join lists,
+// counting this replica, so that no cluster can form. This is no error, since a replica that is already
+// a member ignores the setting.
 func (o object) warnAboutBootstrap(c *Cluster) {
 	replicas := map[string]bool{c.Advertise: true}
 	for _, address := range c.Join {
@@ -68,36 +69,36 @@ func (o object) warnAboutBootstrap(c *Cluster) {
 
 // decode decodes how a replica's certificate is bound to its name.
 func (to *PeerIdentity) decode(v value) {
-	v.object(fields{
+	v.decodeMap(fields{
 		"mode":  choice(&to.Mode, map[string]IdentityMode{"require": IdentityRequire, "warn": IdentityWarn, "off": IdentityOff}),
 		"names": optional(identityNames(&to.Names)),
 	})
 }
 
-func identityNames(to *[]string) decode {
+func identityNames(to *[]string) decodeFunc {
 	return func(v value) {
 		list := []string{}
 		v.list("a list of DNS names and URIs, with {name} for the name of the replica", func(item value) {
 			text, _ := item.text()
 			if text == "" || len(text) > 255 || strings.Contains(text, "*") {
-				item.refuse("a DNS name or a URI without wildcards, with {name} for the name of the replica", true)
+				item.rejectValue("a DNS name or a URI without wildcards, with {name} for the name of the replica", true)
 				return
 			}
 			list = append(list, text)
 		})
 		if len(list) == 0 {
-			v.refuse("at least one name; {name} is the default", false)
+			v.rejectValue("at least one name; {name} is the default", false)
 		}
 		*to = list
 	}
 }
 
-// replicaName decodes the name that a replica's id begins with.
-func replicaName(to *string) decode {
+// replicaName decodes a replica's name, which is the first part of its id.
+func replicaName(to *string) decodeFunc {
 	return func(v value) {
 		text, _ := v.text()
 		if !validReplicaName.MatchString(text) {
-			v.refuse("1 to 63 letters, digits, dots, hyphens and underscores, a letter or digit first", true)
+			v.rejectValue("1 to 63 letters, digits, dots, hyphens and underscores, a letter or digit first", true)
 			return
 		}
 		*to = text
@@ -108,13 +109,13 @@ var validReplicaName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)
 
 const acceptedHostPort = "HOST:PORT"
 
-// hostPort decodes an address to connect to. Names stay names.
-func hostPort(to *string) decode {
+// hostPort decodes a HOST:PORT address to connect to. It does not resolve the host.
+func hostPort(to *string) decodeFunc {
 	return func(v value) {
 		text, _ := v.text()
 		host, port, err := net.SplitHostPort(text)
 		if err != nil || !validHost(host) || !validPort(port) || strings.Trim(port, "0") == "" {
-			v.refuse(acceptedHostPort, true)
+			v.rejectValue(acceptedHostPort, true)
 			return
 		}
 		*to = text
@@ -122,7 +123,7 @@ func hostPort(to *string) decode {
 }
 
 // siteAddress decodes an address that other machines can dial.
-func siteAddress(to *string) decode {
+func siteAddress(to *string) decodeFunc {
 	return func(v value) {
 		if hostPort(to)(v); *to != "" && isUnspecified(*to) {
 			v.fail(strconv.Quote(*to) + " is every address of a host: accepted: " + acceptedHostPort + " at which sites reach this replica")
@@ -130,12 +131,12 @@ func siteAddress(to *string) decode {
 	}
 }
 
-// checkClusterPort refuses a port that the other replicas could not reach, and
-// fills in how they do.
+// checkClusterPort rejects a cluster port that other replicas could not reach. If cluster.advertise is
+// empty, it sets it to the endpoint's address.
 func (o object) checkClusterPort(c *Cluster) {
 	const accepted = "accepted: " + acceptedHostPort + " at which the other replicas reach this one"
 	switch {
-	case o.failedBelow("endpoint") || o.failedBelow("advertise"):
+	case o.hasErrorsAt("endpoint") || o.hasErrorsAt("advertise"):
 	case c.Endpoint.Network != "tcp":
 		o.failAt("endpoint", "the cluster port is no unix socket: accepted: IP:PORT, [IPv6]:PORT or HOST:PORT")
 	case c.Advertise == "" && isUnspecified(c.Endpoint.Address):
@@ -147,16 +148,14 @@ func (o object) checkClusterPort(c *Cluster) {
 	}
 }
 
-// isUnspecified reports whether an address stands for all of a host's, or has no
-// fixed port.
+// isUnspecified reports whether an address has a wildcard host, such as 0.0.0.0, or port 0.
 func isUnspecified(address string) bool {
-	host, port, _ := net.SplitHostPort(address) // It was checked when it was decoded.
+	host, port, _ := net.SplitHostPort(address) // The address was validated when it was decoded.
 	parsed, err := netip.ParseAddr(host)
 	return err == nil && parsed.IsUnspecified() || strings.Trim(port, "0") == ""
 }
 
-// checkClusterTLS refuses a cluster port that is neither mutual TLS nor plaintext
-// by the operator's own word.
+// checkClusterTLS rejects a cluster port that neither uses mutual TLS nor is explicitly set to plaintext.
 func (o object) checkClusterTLS(c *Cluster) {
 	key := input.KeyPath(o.path, "tls")
 	insecure := c.Insecure || c.TLS.Insecure
@@ -167,7 +166,7 @@ func (o object) checkClusterTLS(c *Cluster) {
 		if certified || verified {
 			o.keys["tls"].warn("the certificates are not used: insecure: true means plaintext")
 		}
-	case o.failedBelow("tls"):
+	case o.hasErrorsAt("tls"):
 	case !certified || !verified:
 		o.failAt("tls", "the replicas prove themselves to each other: name a certificate and its CA, "+
 			key+": {source: {type: file, cert: …, key: …}, client_ca: {type: file, path: …}}, or write "+
@@ -177,9 +176,9 @@ func (o object) checkClusterTLS(c *Cluster) {
 	}
 }
 
-// checkDatabase refuses a second place for the state.
-func (o object) checkDatabase(c *Cluster, d Database) {
-	if c == nil || c.DataDir == "" || !o.has("database") || o.failedBelow("database") {
+// checkDatabaseConflict rejects a database section that puts the state anywhere but in cluster.data_dir.
+func (o object) checkDatabaseConflict(c *Cluster, d Database) {
+	if c == nil || c.DataDir == "" || !o.has("database") || o.hasErrorsAt("database") {
 		return
 	}
 	accepted := fmt.Sprintf("accepted: {type: raft, path: %s}, or no such key", c.DataDir)
@@ -210,11 +209,11 @@ func defaultCluster() *Cluster {
 	}
 }
 
-// minRaftTime is the least that Raft takes for each of its timeouts.
+// minRaftTime is the minimum that Raft accepts for each of its timeouts.
 const minRaftTime = 5 * time.Millisecond
 
 func (r *RaftTimes) decode(v value) {
-	found := v.object(fields{
+	found := v.decodeMap(fields{
 		"heartbeat_timeout":    duration(&r.HeartbeatTimeout),
 		"election_timeout":     duration(&r.ElectionTimeout),
 		"leader_lease_timeout": duration(&r.LeaderLeaseTimeout),
@@ -234,7 +233,7 @@ func (r *RaftTimes) decode(v value) {
 }
 
 func (a *Autopilot) decode(v value) {
-	v.object(fields{
+	v.decodeMap(fields{
 		"stabilization_time":  duration(&a.StabilizationTime),
 		"dead_server_cleanup": boolean(&a.DeadServerCleanup),
 		"dead_after":          duration(&a.DeadAfter),
@@ -243,7 +242,7 @@ func (a *Autopilot) decode(v value) {
 }
 
 func (s *Snapshots) decode(v value) {
-	v.object(fields{
+	v.decodeMap(fields{
 		"interval": duration(&s.Interval),
 		"retain":   integer(&s.Retain, 1, math.MaxInt32),
 		"path":     filePath(&s.Path, "the path of a directory"),

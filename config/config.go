@@ -19,78 +19,76 @@ type Config struct {
 	Guard                 Guard
 	RegistrationAuth      RegistrationAuth
 	EnforceNodeConnection EnforceNodeConnection
-	// GroupConnections are enforce_node_connection.groups, by group.
+	// GroupConnections has the settings of enforce_node_connection.groups, keyed by group name.
 	GroupConnections map[string]EnforceNodeConnection
 	Sessions         Sessions
 	Limits           Limits
 	Cluster          *Cluster // nil without a cluster section
 	Admin            Admin
 	Audit            Audit
-	// EncryptionKeys encrypt the secrets of groups: 32 bytes each, the preferred one first.
+	// EncryptionKeys encrypt the groups' secrets. Each key has 32 bytes, and the preferred key is first.
 	EncryptionKeys []Secret
 
-	// Warnings are lines for the log: what was ignored, and why.
+	// Warnings are log lines about settings that were ignored, or that are probably mistakes.
 	Warnings []string
 
 	unserved []Problem
 }
 
-// Unserved lists what the file asks for and this version does not serve. A
-// server must not start on such a file: without what was asked for it would be
-// less protected, or another server, than its operator believes.
+// Unserved lists the settings in the file that this version does not support. A server must not start
+// with such a file: it would be less protected than its operator expects, or behave differently.
 func (c *Config) Unserved() []Problem { return slices.Clone(c.unserved) }
 
 // Listener is an address on which gRPC is served.
 type Listener struct {
-	Key       string // where the file describes it, for messages: southbound, southbound[1]
+	Key       string // the listener's key path in the file, for messages: southbound, southbound[1]
 	Endpoint  Endpoint
 	TLS       ServerTLS
 	Auth      Auth
 	Keepalive Keepalive
 
-	// Roles are those of callers by what they prove, by the name of a role: reader,
-	// operator, admin. Without any, a caller has the one of his kind of proof. Only of a
-	// northbound listener, as AllowAnonymousAdmin, which gives every role to those who
-	// prove nothing.
+	// Roles maps a role (reader, operator, admin) to the callers that have it. If it is empty, a
+	// caller's role follows from its authentication method. AllowAnonymousAdmin gives every role to
+	// unauthenticated callers. Both apply only to a northbound listener.
 	Roles               map[string]Role
 	AllowAnonymousAdmin bool
 
-	// Proxies are exempt from the limits per host. With ProxyProtocol they must say for
-	// whom they connect, and the limits apply to that host.
+	// Proxies are the addresses of load balancers, which are exempt from the per-host limits. With
+	// ProxyProtocol they must send the client's address, and the limits apply to that client.
 	Proxies       []netip.Prefix
 	ProxyProtocol bool
 
-	// Limits of one HTTP/2 connection; 0 leaves them to the server.
+	// Limits of one HTTP/2 connection; 0 means the server's default.
 	MaxConcurrentStreams uint32
 	MaxHeaderListSize    uint32 // bytes
 }
 
-// Role says whose it is; one name or claim is enough.
+// Role lists the callers that have a role. One matching name or claim is enough.
 type Role struct {
-	Names  []string // as proved; "*": everybody
+	Names  []string // authenticated names; "*" matches everybody
 	Claims map[string][]string
 }
 
-// Keepalive are the pings of a server. A client that stays silent for Time is
-// pinged, and taken for dead after another Timeout (protocol X8).
+// Keepalive configures a server's pings. A client that stays silent for Time is pinged, and is
+// considered dead after a further Timeout (protocol X8).
 type Keepalive struct {
 	Time    time.Duration
 	Timeout time.Duration
 }
 
-// Reconciler tunes how nodes are brought to the wanted state.
+// Reconciler tunes how nodes are brought to the desired state.
 type Reconciler struct {
-	MaxRequeues           int           // failures of a node in a row before it waits for an event or a sweep
-	BaseRetryDelay        time.Duration // doubled with every failure
-	ReconcilePeriod       time.Duration // of the sweep over all nodes; 0: none
-	EnableOrphanDetection bool          // remove connections from nodes that this control plane does not know
-	Workers               int           // per queue, at least 1
+	MaxRequeues           int           // consecutive failures after which a node waits for an event or a sweep
+	BaseRetryDelay        time.Duration // wait before a node's first retry; doubled with every failure
+	ReconcilePeriod       time.Duration // interval of the sweep over all nodes; 0 disables it
+	EnableOrphanDetection bool          // remove the nodes' connections that this control plane does not know
+	Workers               int           // goroutines for each work queue, at least 1
 }
 
-// DatabaseType says where the state is kept.
+// DatabaseType selects where the state is stored.
 type DatabaseType string
 
-// InMemory loses the state with the process; Raft keeps it in a directory.
+// With InMemory the state is lost when the process ends. With Raft it is stored in a directory.
 const (
 	InMemory DatabaseType = "in_memory"
 	Raft     DatabaseType = "raft"
@@ -101,31 +99,30 @@ type Database struct {
 	Type DatabaseType
 	Path string // directory; only with Raft
 
-	// SQLitePath is the database file of upstream's control plane which the
-	// file names with `type: sqlite`, else empty. Path is then SQLitePath + ".d".
+	// SQLitePath is the database file of upstream's control plane if the configuration has `type:
+	// sqlite`, and is empty otherwise. If it is set, Path is SQLitePath + ".d".
 	SQLitePath string
 }
 
-// Topology says which groups get linked.
+// Topology defines which groups are linked.
 type Topology struct {
-	// ConfigManaged: the segments below are the topology. Otherwise there are
-	// none, and operators manage the topology through the API.
+	// ConfigManaged is true if the file defines the topology, by Segments or SegmentsTemplate.
+	// Otherwise both are empty, and operators manage the topology through the API.
 	ConfigManaged bool
 	Segments      []Segment
-	// SegmentsTemplate is the template that the segments are made from; then there are
-	// none above.
+	// SegmentsTemplate is a template that generates the segments. If it is set, Segments is empty.
 	SegmentsTemplate string
 }
 
 // DefaultSegment is the name of the segment that `topology.links` describes.
 const DefaultSegment = "default"
 
-// GroupTemplate in a segment's strings stands for each group in turn.
+// GroupTemplate is a placeholder in a segment's strings. The segment is repeated for each group, with
+// the group's name substituted.
 const GroupTemplate = "$group"
 
-// Segment is a part of the topology with trees of its own. A name or a link
-// with GroupTemplate in it makes it a template; `$domain` in the file is read as
-// GroupTemplate.
+// Segment is a part of the topology that has its own routing trees. It is a template if its name or a
+// link contains GroupTemplate. `$domain` in the file is read as GroupTemplate.
 type Segment struct {
 	Name  string
 	Links []Adjacency
@@ -138,18 +135,20 @@ type Adjacency struct {
 	Neighbors []string
 }
 
-// EnforceNodeConnection are settings that every link gets, nil: the node's own.
+// EnforceNodeConnection has the connection settings that are imposed on every link. A nil field leaves
+// the setting to the node.
 type EnforceNodeConnection struct {
 	Backoff   *uint32        // milliseconds between two attempts to connect
 	Timeout   *uint32        // milliseconds for one attempt
-	Keepalive *NodeKeepalive // nil: the default one, unless NoKeepalive is set
+	Keepalive *NodeKeepalive // if nil, the default keepalive applies, unless NoKeepalive is set
 	// NoKeepalive leaves the keepalive to the nodes.
 	NoKeepalive bool
-	// NoTestDials is for nodes that dial through a proxy, which a test dial does not use.
+	// NoTestDials disables test dials. Nodes that dial through a proxy need this, since a test dial
+	// bypasses the proxy.
 	NoTestDials bool
 }
 
-// NodeKeepalive are a node's pings on its links.
+// NodeKeepalive configures the pings that a node sends on its links.
 type NodeKeepalive struct {
 	TCPKeepalive       time.Duration
 	HTTP2Keepalive     time.Duration
@@ -157,33 +156,35 @@ type NodeKeepalive struct {
 	KeepAliveWhileIdle bool
 }
 
-// Sessions are the waits around the end of nodes and replicas (protocol D2).
+// Sessions has the grace periods and retention times that apply when a node or a replica goes away (protocol D2).
 type Sessions struct {
-	FailoverGrace      time.Duration // stream ended, a sibling can take over
-	DepartureGrace     time.Duration // stream ended, no sibling
-	ReplicaGrace       time.Duration // the node's replica is unreachable
-	DetachedGrace      time.Duration // the same, and no sibling
-	NodeRetention      time.Duration // a departed node stays listed
-	TombstoneRetention time.Duration // a removed link or route stays listed
-	ShutdownDelay      time.Duration // between the pause of the listeners and the end of a replica
-	// Hold is how long a held node may be cut off. Nil stands for 24 hours, and 0 for no limit.
+	FailoverGrace      time.Duration // from the end of a node's stream until a sibling takes over its links
+	DepartureGrace     time.Duration // from the end of the stream of a group's last node until its links and names are removed
+	ReplicaGrace       time.Duration // from the loss of a replica until its nodes depart, if a sibling can take over
+	DetachedGrace      time.Duration // how long a node that no sibling can replace stays after its replica is lost
+	NodeRetention      time.Duration // how long a departed node stays listed
+	TombstoneRetention time.Duration // how long a removed link or route stays listed
+	ShutdownDelay      time.Duration // between pausing the listeners and stopping the replica
+	// Hold is the hold time: how long a node with a sidecar may be cut off. Nil means 24 hours, and 0
+	// means no limit.
 	Hold *time.Duration
 }
 
-// Cluster is a replica's part in a cluster.
+// Cluster configures a replica's membership in a cluster.
 type Cluster struct {
 	Name      string // empty: the host's name
 	DataDir   string
 	Endpoint  Endpoint
 	Advertise string // host:port for the other replicas
-	// SiteAddress is the host:port at which sites reach this replica. Sidecars learn it, unless it is empty.
+	// SiteAddress is the host:port at which sites reach this replica. If it is not empty, it is
+	// advertised to the sidecars.
 	SiteAddress string
 	Insecure    bool // plaintext
-	// TLS is mutual: Source is this replica's certificate towards both sides, and
-	// ClientCA vouches for the other replicas whichever side dialled.
+	// TLS is mutual: this replica presents Source both as server and as client, and ClientCA verifies
+	// the other replicas whichever side dialled.
 	TLS             ServerTLS
 	PeerIdentity    PeerIdentity
-	BootstrapExpect int      // replicas, found through Join, form a cluster on their own; 0: an operator does it
+	BootstrapExpect int      // number of replicas, found through Join, that form a cluster automatically; 0 leaves that to an operator
 	Join            []string // host:port of members
 	// StrictInit refuses "cluster init" unless every address of Join answers.
 	StrictInit bool
@@ -192,46 +193,46 @@ type Cluster struct {
 	Snapshots  Snapshots
 }
 
-// IdentityMode says what becomes of a replica whose certificate does not bear its name.
+// IdentityMode selects what happens to a replica whose certificate does not contain its name.
 type IdentityMode string
 
 // Modes of PeerIdentity.
 const (
-	IdentityRequire IdentityMode = "require" // it is refused
-	IdentityWarn    IdentityMode = "warn"    // the log names it
-	IdentityOff     IdentityMode = "off"     // nobody looks
+	IdentityRequire IdentityMode = "require" // the replica is rejected
+	IdentityWarn    IdentityMode = "warn"    // a warning is logged
+	IdentityOff     IdentityMode = "off"     // the name is not checked
 )
 
-// PeerIdentity binds the certificates of the cluster port to the replicas that use
-// them. Names are DNS names or URIs of which a certificate has to hold one, with
-// {name} for the name in the replica's id.
+// PeerIdentity binds the certificates of the cluster port to the replicas that use them. A certificate
+// must contain one of Names. They are DNS names or URIs, in which {name} stands for the name in the
+// replica's id.
 type PeerIdentity struct {
 	Mode  IdentityMode
 	Names []string
 }
 
-// RaftTimes are the timings of Raft. The defaults are good for replicas in one
-// region; for those in one zone 250, 250 and 200 ms halve the time without a leader.
+// RaftTimes has Raft's timeouts and log limits. The defaults suit replicas in one region. Within one
+// zone, timeouts of 250, 250 and 200 ms halve the time without a leader.
 type RaftTimes struct {
 	HeartbeatTimeout   time.Duration
 	ElectionTimeout    time.Duration
 	LeaderLeaseTimeout time.Duration
 	SnapshotThreshold  uint64 // log entries between two snapshots
-	MaxLogBytes        uint64 // of the log entries together
+	MaxLogBytes        uint64 // limit on the total size of the log entries
 }
 
 // Autopilot promotes new replicas and removes dead ones.
 type Autopilot struct {
 	StabilizationTime time.Duration
 	DeadServerCleanup bool          // remove members that are dead
-	DeadAfter         time.Duration // for so long
+	DeadAfter         time.Duration // how long a member must be out of contact to count as dead
 	MinQuorum         int
 }
 
-// Snapshots are saved on a schedule.
+// Snapshots configures the snapshots that a replica saves on a schedule.
 type Snapshots struct {
-	Interval time.Duration // 0: none
-	Retain   int           // files, at least 1
+	Interval time.Duration // 0 disables scheduled snapshots
+	Retain   int           // number of files to keep, at least 1
 	Path     string        // directory
 }
 
@@ -239,8 +240,8 @@ type Snapshots struct {
 type Admin struct {
 	Enabled  bool
 	Endpoint Endpoint
-	// Named: the file names the endpoint. If it cannot be bound the replica does not
-	// start; without the default one it does.
+	// Named is true if the file sets the endpoint. The replica then fails to start if it cannot bind
+	// the endpoint. If it cannot bind the default endpoint, it starts anyway.
 	Named bool
 }
 
@@ -285,7 +286,7 @@ const (
 	defaultAdminPort      = "50054"
 )
 
-// defaultListener is what a listener is when its section is absent.
+// defaultListener returns the listener that is used when its section is absent.
 func defaultListener(key, address string) Listener {
 	return Listener{
 		Key:       key,
@@ -296,8 +297,8 @@ func defaultListener(key, address string) Listener {
 	}
 }
 
-// defaultKeepalive returns the pings of the listener with a key (protocol X8). Those of the
-// southbound are quick, since messages are lost until a node without power is noticed.
+// defaultKeepalive returns the default pings for the listener with the given key path (protocol X8).
+// Southbound pings are quicker, since messages are lost until a node that has lost power is detected.
 func defaultKeepalive(key string) Keepalive {
 	if strings.HasPrefix(key, "southbound") {
 		return Keepalive{Time: 10 * time.Second, Timeout: 5 * time.Second}

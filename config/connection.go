@@ -8,22 +8,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-func enforcedConnection(e *EnforceNodeConnection, groups *map[string]EnforceNodeConnection) decode {
+func enforcedConnection(e *EnforceNodeConnection, groups *map[string]EnforceNodeConnection) decodeFunc {
 	return func(v value) {
 		known := connectionFields(e)
 		known["groups"] = optional(groupConnections(groups))
-		v.object(known)
+		v.decodeMap(known)
 	}
 }
 
-// groupConnections decodes the settings of single groups. An unknown key is an error: ignored, it
-// would leave the group with the very setting that was to be replaced.
-func groupConnections(to *map[string]EnforceNodeConnection) decode {
+// groupConnections decodes the connection settings of individual groups. An unknown key is an error,
+// since ignoring it would leave the group with the setting that it was meant to override.
+func groupConnections(to *map[string]EnforceNodeConnection) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.faults...)
+		v.problems = append(v.problems, o.syntaxProblems...)
 		*to = make(map[string]EnforceNodeConnection, len(o.keys))
-		for _, group := range o.order {
+		for _, group := range o.keyOrder {
 			item := o.keys[group]
 			if !validGroup(group) {
 				item.fail("no group has this name: accepted: " + acceptedGroup)
@@ -31,11 +31,11 @@ func groupConnections(to *map[string]EnforceNodeConnection) decode {
 			}
 			var e EnforceNodeConnection
 			before := len(v.problems)
-			found := item.strictObject(connectionFields(&e))
+			found := item.decodeStrictMap(connectionFields(&e))
 			switch {
 			case len(v.problems) > before:
-			case found.given("test_dials") && !e.NoTestDials:
-				found.keys["test_dials"].refuse("false: a group can only turn test dials off", true)
+			case found.hasValue("test_dials") && !e.NoTestDials:
+				found.keys["test_dials"].rejectValue("false: a group can only turn test dials off", true)
 			case e == EnforceNodeConnection{}:
 				item.fail("no setting: accepted: one or more of backoff, keepalive, test_dials, timeout")
 			default:
@@ -46,7 +46,7 @@ func groupConnections(to *map[string]EnforceNodeConnection) decode {
 }
 
 func connectionFields(e *EnforceNodeConnection) fields {
-	milliseconds := func(to **uint32) decode {
+	milliseconds := func(to **uint32) decodeFunc {
 		return optional(func(v value) {
 			*to = new(uint32)
 			integer(*to, 0, math.MaxUint32)(v)
@@ -62,7 +62,7 @@ func connectionFields(e *EnforceNodeConnection) fields {
 			case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
 				e.NoKeepalive = true
 			default:
-				v.refuse("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
+				v.rejectValue("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
 			}
 		}),
 		"test_dials": optional(func(v value) {
@@ -75,7 +75,7 @@ func connectionFields(e *EnforceNodeConnection) fields {
 
 func nodeKeepalive(v value) *NodeKeepalive {
 	k := &NodeKeepalive{TCPKeepalive: time.Minute, HTTP2Keepalive: time.Minute, Timeout: 10 * time.Second}
-	v.object(fields{
+	v.decodeMap(fields{
 		"tcp_keepalive":         duration(&k.TCPKeepalive),
 		"http2_keepalive":       duration(&k.HTTP2Keepalive),
 		"timeout":               duration(&k.Timeout),

@@ -14,49 +14,50 @@ import (
 )
 
 const (
-	// maxProblems bounds the errors about a file, and the warnings: nobody reads more.
+	// maxProblems limits the number of errors reported for a file, and separately the number of warnings.
 	maxProblems = 1000
-	// maxUnknown bounds the unknown keys of a file, since each is compared with the known ones.
-	maxUnknown = 50_000
+	// maxUnknownKeys limits the unknown keys of a file, since each must be compared with all known keys.
+	maxUnknownKeys = 50_000
 )
 
-// decoder collects what there is to say about one file.
+// decoder collects the errors and warnings about one configuration file.
 type decoder struct {
-	hasSection   bool // The file sets some section that only a configuration has.
+	hasSection   bool // true if the file is {}, or sets a known section other than "tracing"
 	warnsIfEmpty bool
 
-	file     string
-	spelled  map[*yaml.Node]string // see input.Resolver
-	problems []Problem
-	warnings []Problem
-	unserved []Problem
+	file                string
+	originalText        map[*yaml.Node]string // the text of values before references were replaced; see input.Resolver
+	problems            []Problem
+	warnings            []Problem
+	unsupportedSettings []Problem
 
-	// Old keys for logging are a warning, but among the problems of a file that
-	// is refused for its other old keys: so they are all named at once.
-	oldLogging []Problem
-	refused    bool // for an old key
+	// oldLoggingKeys has a problem for each logging key of upstream's control plane before 1.5. They
+	// are warnings, unless the file is rejected for other old keys: then they are errors too, so that
+	// all old keys are listed together.
+	oldLoggingKeys []Problem
+	hasFatalOldKey bool // true if a key of upstream's control plane before 1.5 makes the file invalid
 
-	endpoints map[string]Problem // where each endpoint was seen first
+	usedEndpoints map[string]Problem // where in the file each endpoint first appears
 
-	misplaced []misplaced // judged when the whole file is decoded
-	unknown   int         // keys so far
+	misplacedKeys   []misplacedKey // checked once the whole file is decoded
+	unknownKeyCount int            // so far in the file
 
-	// visit, if set, gets each table of known keys. That is how a test finds all keys.
-	visit func(path string, known fields)
+	// visitKeys, if set, is called with each table of known keys. A test uses it to enumerate all keys.
+	visitKeys func(path string, known fields)
 }
 
-// value is a node of the file and the path of keys that leads to it.
+// value is a YAML node of the file, with the key path that leads to it.
 type value struct {
 	*decoder
 	node *yaml.Node
 	path string
 }
 
-// decode reads a value into some place of the configuration.
-type decode func(value)
+// decodeFunc decodes a value into a part of the configuration.
+type decodeFunc func(value)
 
-// fields are the known keys of an object.
-type fields map[string]decode
+// fields maps each known key of an object to its decoder.
+type fields map[string]decodeFunc
 
 func (v value) problem(text string) Problem {
 	return Problem{File: v.file, Line: v.node.Line, Key: v.path, Text: text}
@@ -73,13 +74,13 @@ func (v value) warn(text string) {
 	}
 }
 
-// refuse says what stands there and what may. Text that is not a single word or
-// number may be a secret in the wrong place and is shown only if shown is set.
-func (v value) refuse(accepted string, shown bool) {
-	v.problems = append(v.problems, v.refusal(accepted, shown))
+// rejectValue adds an error that describes the value found and the accepted values. A scalar's text is
+// included only if shown is true, since it may be a misplaced secret.
+func (v value) rejectValue(accepted string, shown bool) {
+	v.problems = append(v.problems, v.valueProblem(accepted, shown))
 }
 
-func (v value) refusal(accepted string, shown bool) Problem {
+func (v value) valueProblem(accepted string, shown bool) Problem {
 	what := "a list"
 	switch {
 	case v.node.Kind == yaml.MappingNode:
@@ -87,16 +88,16 @@ func (v value) refusal(accepted string, shown bool) Problem {
 	case v.isNull():
 		what = "no value"
 	case v.node.Kind == yaml.ScalarNode && shown:
-		what = "value " + v.show()
+		what = "value " + v.quotedSource()
 	case v.node.Kind == yaml.ScalarNode:
 		what = "a single value"
 	}
 	return v.problem(what + ": accepted: " + accepted)
 }
 
-// show returns a scalar as it is written in the file.
-func (v value) show() string {
-	text, ok := v.spelled[v.node]
+// quotedSource returns a scalar as it is written in the file, shortened and in quotes.
+func (v value) quotedSource() string {
+	text, ok := v.originalText[v.node]
 	if !ok {
 		text = v.node.Value
 	}
@@ -108,42 +109,42 @@ func (v value) isNull() bool {
 	return v.node.Kind == yaml.ScalarNode && v.node.ShortTag() == "!!null"
 }
 
-// text returns the scalar's text, false if it is not a string.
+// text returns the scalar's text, and whether the scalar is a string.
 func (v value) text() (string, bool) {
 	tag := v.node.ShortTag()
 	return v.node.Value, v.node.Kind == yaml.ScalarNode && (tag == "!!str" || tag == "!!timestamp")
 }
 
-// object is what was found in a map.
+// object is a YAML map whose keys have been read.
 type object struct {
 	value
-	keys   map[string]value
-	order  []string // the keys as the file has them
-	faults []Problem
-	valid  bool // it is a map
-	old    bool // it has keys of the Go era: what is missing follows from that
+	keys           map[string]value
+	keyOrder       []string // the keys in the order of the file
+	syntaxProblems []Problem
+	isMap          bool // false if the value is not a map
+	hasOldKeys     bool // true if the map has keys of upstream's control plane before 1.5; missing keys are then not reported
 }
 
-// object decodes a map. Keys that are not in the table are warned about, or an
-// error where something would be missing without a word: see unknownKeyIsFatal.
-func (v value) object(known fields) object { return v.decodeObject(known, false) }
+// decodeMap decodes a map with a table of known keys. An unknown key causes a warning, or an error if
+// ignoring it would silently drop a setting; see unknownKeyIsFatal.
+func (v value) decodeMap(known fields) object { return v.decodeObject(known, false) }
 
-// strictObject decodes a map in which unknown keys are an error.
-func (v value) strictObject(known fields) object { return v.decodeObject(known, true) }
+// decodeStrictMap decodes a map in which unknown keys are an error.
+func (v value) decodeStrictMap(known fields) object { return v.decodeObject(known, true) }
 
 func (v value) decodeObject(known fields, strict bool) object {
-	if v.visit != nil {
-		v.visit(v.path, known)
+	if v.visitKeys != nil {
+		v.visitKeys(v.path, known)
 	}
 	o := v.readObject()
-	v.problems = append(v.problems, o.faults...)
-	for _, key := range o.order {
+	v.problems = append(v.problems, o.syntaxProblems...)
+	for _, key := range o.keyOrder {
 		child := o.keys[key]
 		decodeKey, ok := known[key]
 		switch {
 		case ok:
 			decodeKey(child)
-		case len(v.problems) >= maxProblems, v.unknown > maxUnknown, child.reportOld():
+		case len(v.problems) >= maxProblems, v.unknownKeyCount > maxUnknownKeys, child.reportOldKey():
 		default:
 			v.reportUnknown(key, child, known, strict)
 		}
@@ -153,33 +154,34 @@ func (v value) decodeObject(known fields, strict bool) object {
 
 // readObject reads the keys of a map without decoding their values.
 func (v value) readObject() object {
-	o := object{value: v, keys: make(map[string]value), valid: v.node.Kind == yaml.MappingNode}
-	if !o.valid {
-		o.faults = append(o.faults, v.refusal("a map", false))
+	o := object{value: v, keys: make(map[string]value), isMap: v.node.Kind == yaml.MappingNode}
+	if !o.isMap {
+		o.syntaxProblems = append(o.syntaxProblems, v.valueProblem("a map", false))
 		return o
 	}
 	for i := 0; i+1 < len(v.node.Content); i += 2 {
 		key, node := v.node.Content[i], v.node.Content[i+1]
 		child := value{v.decoder, new(*node), input.KeyPath(v.path, key.Value)}
-		// The line of a map or a list below, or of a value that an alias put here, would lead astray.
+		// Report problems at the key's line. The value's own line would mislead for a nested map or
+		// list, or for an alias.
 		child.node.Line = key.Line
-		if text, ok := v.spelled[node]; ok {
-			v.spelled[child.node] = text
+		if text, ok := v.originalText[node]; ok {
+			v.originalText[child.node] = text
 		}
 		first, twice := o.keys[key.Value]
 		switch {
 		case key.ShortTag() == "!!merge":
-			o.faults = append(o.faults, child.problem("merged keys are not read: write them out"))
+			o.syntaxProblems = append(o.syntaxProblems, child.problem("merged keys are not read: write them out"))
 		case key.Kind != yaml.ScalarNode || key.ShortTag() == "!!null":
 			child.path = v.path
-			o.faults = append(o.faults, child.problem("a key that is no word: accepted: words as keys"))
+			o.syntaxProblems = append(o.syntaxProblems, child.problem("a key that is no word: accepted: words as keys"))
 		case twice:
 			text := fmt.Sprintf("the key is there twice, first on line %d", first.node.Line)
-			o.faults = append(o.faults, child.problem(text))
+			o.syntaxProblems = append(o.syntaxProblems, child.problem(text))
 		default:
 			o.keys[key.Value] = child
-			o.order = append(o.order, key.Value)
-			o.old = o.old || refusedOldKey(child.path)
+			o.keyOrder = append(o.keyOrder, key.Value)
+			o.hasOldKeys = o.hasOldKeys || isFatalOldKey(child.path)
 		}
 	}
 	return o
@@ -190,10 +192,10 @@ func (o object) has(key string) bool {
 	return ok
 }
 
-// given reports whether the key is there with a value that is not null.
-func (o object) given(key string) bool { return o.has(key) && !o.keys[key].isNull() }
+// hasValue reports whether the key is present and not null.
+func (o object) hasValue(key string) bool { return o.has(key) && !o.keys[key].isNull() }
 
-// failAt adds a problem at a key that need not be there.
+// failAt adds an error for a key of the map. The key need not be present.
 func (o object) failAt(key, text string) {
 	p := o.problem(text)
 	p.Key = input.KeyPath(o.path, key)
@@ -203,33 +205,34 @@ func (o object) failAt(key, text string) {
 	o.problems = append(o.problems, p)
 }
 
-// require adds a problem if a key is missing from a map that has no other fault.
+// require adds an error if a key is missing, unless the value is not a map or has keys of upstream's
+// control plane before 1.5.
 func (o object) require(key, accepted string) {
-	if o.valid && !o.old && !o.has(key) {
+	if o.isMap && !o.hasOldKeys && !o.has(key) {
 		o.failAt(key, "missing: accepted: "+accepted)
 	}
 }
 
-// variant decodes a map whose other keys depend on the value of its key "type",
-// which it returns, empty after a problem.
-func (v value) variant(kinds map[string]fields) (string, object) {
-	if v.visit != nil {
-		v.visit(v.path, fields{"type": ignore})
+// decodeVariant decodes a map whose other keys depend on its "type" key. It returns the type, or "" if
+// that is missing or invalid.
+func (v value) decodeVariant(kinds map[string]fields) (string, object) {
+	if v.visitKeys != nil {
+		v.visitKeys(v.path, fields{"type": ignore})
 		for _, known := range kinds {
-			v.visit(v.path, known)
+			v.visitKeys(v.path, known)
 		}
 	}
 	head := v.readObject()
 	accepted := strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")
 	tag, tagged := head.keys["type"]
 	switch {
-	case !head.valid:
-		v.refuse("a map with the key type: "+accepted, false)
+	case !head.isMap:
+		v.rejectValue("a map with the key type: "+accepted, false)
 		return "", head
 	case !tagged:
-		v.problems = append(v.problems, head.faults...)
-		for _, key := range head.order {
-			head.keys[key].reportOld()
+		v.problems = append(v.problems, head.syntaxProblems...)
+		for _, key := range head.keyOrder {
+			head.keys[key].reportOldKey()
 		}
 		head.require("type", accepted)
 		return "", head
@@ -237,10 +240,10 @@ func (v value) variant(kinds map[string]fields) (string, object) {
 	kind, _ := tag.text()
 	known, ok := kinds[kind]
 	if !ok {
-		tag.refuse(accepted, true)
+		tag.rejectValue(accepted, true)
 		return "", head
 	}
 	table := fields{"type": ignore}
 	maps.Copy(table, known)
-	return kind, v.object(table)
+	return kind, v.decodeMap(table)
 }

@@ -7,16 +7,17 @@ import (
 
 const (
 	encryptionKeyBytes = 32
-	// maxEncryptionKeys leaves room for the keys of old backups.
+	// maxEncryptionKeys limits the number of encryption keys. Several are allowed, since old backups
+	// may need old keys.
 	maxEncryptionKeys = 8
 )
 
-// encryption decodes the keys for secrets. An empty section is refused: who writes it does
-// not want plaintext.
-func encryption(keys *[]Secret) decode {
+// encryptionKeys decodes the keys that encrypt secrets. An empty section is rejected, since whoever
+// wrote it did not intend to store secrets in plaintext.
+func encryptionKeys(keys *[]Secret) decodeFunc {
 	return func(v value) {
 		const accepted = "a list of 1 to 8 keys"
-		found := v.strictObject(fields{"keys": func(v value) {
+		found := v.decodeStrictMap(fields{"keys": func(v value) {
 			v.list(accepted, func(item value) {
 				text, _ := item.text()
 				key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
@@ -26,7 +27,7 @@ func encryption(keys *[]Secret) decode {
 				*keys = append(*keys, Secret(key))
 			})
 		}})
-		if n := len(*keys); found.valid && !found.failedBelow("keys") && (n == 0 || n > maxEncryptionKeys) {
+		if n := len(*keys); found.isMap && !found.hasErrorsAt("keys") && (n == 0 || n > maxEncryptionKeys) {
 			found.failAt("keys", "accepted: "+accepted)
 		}
 	}

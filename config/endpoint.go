@@ -13,7 +13,7 @@ type Endpoint struct {
 	Address string // host:port, or the path of a socket
 }
 
-// String returns the address as a file would have it.
+// String returns the endpoint as it is written in a configuration file.
 func (e Endpoint) String() string {
 	if e.Network == "unix" {
 		return "unix://" + e.Address
@@ -21,11 +21,11 @@ func (e Endpoint) String() string {
 	return e.Address
 }
 
-// OnLoopback reports whether only this host reaches an endpoint. What a name means may
-// change.
+// OnLoopback reports whether the endpoint has a loopback IP address. A host name never counts, since it
+// may later resolve to another address.
 func (e Endpoint) OnLoopback() bool { return e.ip().Unmap().IsLoopback() }
 
-// ip returns the address of the endpoint, which is not valid for a name or a path.
+// ip returns the endpoint's IP address, or the zero Addr for a host name or a socket path.
 func (e Endpoint) ip() netip.Addr {
 	host, _, _ := net.SplitHostPort(e.Address)
 	address, _ := netip.ParseAddr(host)
@@ -34,8 +34,8 @@ func (e Endpoint) ip() netip.Addr {
 
 const acceptedEndpoint = "IP:PORT, [IPv6]:PORT, HOST:PORT or unix:///PATH, with or without http:// or https:// in front"
 
-// parseEndpoint reads an endpoint. The scheme, http or https, says nothing
-// about transport security, which tls.insecure decides.
+// parseEndpoint parses an endpoint. The scheme, http or https, is ignored: only tls.insecure decides
+// whether TLS is used.
 func parseEndpoint(text string) (Endpoint, bool) {
 	if path, ok := strings.CutPrefix(text, "unix:"); ok {
 		path = strings.TrimPrefix(path, "//")
@@ -58,7 +58,7 @@ func validHost(host string) bool {
 	if _, err := netip.ParseAddr(host); err == nil {
 		return true
 	}
-	return host != "" && strings.Trim(host, "0123456789.") != "" && // no malformed IPv4 address
+	return host != "" && strings.Trim(host, "0123456789.") != "" && // reject a malformed IPv4 address
 		!strings.ContainsFunc(host, func(r rune) bool {
 			return r != '-' && r != '.' && r != '_' && (r < '0' || r > '9') && (r < 'a' || r > 'z') && (r < 'A' || r > 'Z')
 		})
@@ -69,13 +69,13 @@ func validPort(port string) bool {
 	return err == nil
 }
 
-// identity is equal for endpoints of one meaning. It is false where two
-// listeners may say the same: with port 0 each gets a port of its own.
-func (e Endpoint) identity() (string, bool) {
+// canonicalKey returns a string that is equal for equivalent endpoints. It returns false for port 0,
+// which several listeners may use, since each then gets its own port.
+func (e Endpoint) canonicalKey() (string, bool) {
 	if e.Network == "unix" {
 		return e.String(), true
 	}
-	host, port, _ := net.SplitHostPort(e.Address) // parseEndpoint has checked it.
+	host, port, _ := net.SplitHostPort(e.Address) // parseEndpoint has validated the address.
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || number == 0 {
 		return "", false

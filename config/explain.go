@@ -7,7 +7,8 @@ import (
 	"strings"
 )
 
-// anyListener begins the names of the keys that every listener has.
+// anyListener is the placeholder in a documented key's path that stands for any listener section, as in
+// LISTENER.keepalive.
 const anyListener = "LISTENER"
 
 // Explain describes a key and the keys below it; "" stands for the whole file. The path may
@@ -18,54 +19,54 @@ func Explain(path string) ([]Key, error) {
 		return Keys(), nil
 	}
 	plain := strings.Replace(path, "topology.segments.links.", "topology.links.", 1)
-	keys := spelledOut(Keys())
-	if found := slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return !within(k.Name, plain) }); len(found) > 0 {
+	keys := expandListenerKeys(Keys())
+	if found := slices.DeleteFunc(slices.Clone(keys), func(k Key) bool { return !inSection(k.Name, plain) }); len(found) > 0 {
 		return found, nil
 	}
 	for _, name := range ignoredKeys() {
-		if slices.ContainsFunc(spellings(name), func(ignored string) bool { return within(plain, ignored) }) {
+		if slices.ContainsFunc(listenerKeyPaths(name), func(ignored string) bool { return inSection(plain, ignored) }) {
 			return []Key{{path, "none", "accepted because upstream's files have it; it has no effect"}}, nil
 		}
 	}
-	if at := slices.IndexFunc(keys, func(k Key) bool { return k.mentions(plain) }); at >= 0 {
+	if at := slices.IndexFunc(keys, func(k Key) bool { return k.documentsSubkey(plain) }); at >= 0 {
 		return keys[at : at+1], nil
 	}
-	if replacement, old := newKey(path); old {
+	if replacement, old := replacementKey(path); old {
 		return nil, fmt.Errorf("%s is no longer read: write %s", path, replacement)
 	}
 	return nil, fmt.Errorf("unknown key %q%s", path, suggestKey(path, keys))
 }
 
-// KeyNames returns the paths of the described keys as a file has them.
+// KeyNames returns the paths of all documented keys, as they are written in a file.
 func KeyNames() []string {
 	var names []string
-	for _, key := range spelledOut(Keys()) {
-		if !within(key.Name, anyListener) {
+	for _, key := range expandListenerKeys(Keys()) {
+		if !inSection(key.Name, anyListener) {
 			names = append(names, key.Name)
 		}
 	}
 	return names
 }
 
-// within reports whether a path is that of a section, or below it.
-func within(path, section string) bool { return strings.HasPrefix(path+".", section+".") }
+// inSection reports whether a key path is the section itself or lies below it.
+func inSection(path, section string) bool { return strings.HasPrefix(path+".", section+".") }
 
-// spelledOut repeats the keys of listeners for each place where they may stand.
-func spelledOut(keys []Key) []Key {
+// expandListenerKeys repeats each LISTENER key for every section in which it may appear.
+func expandListenerKeys(keys []Key) []Key {
 	var all []Key
 	for _, key := range keys {
-		for _, name := range spellings(key.Name) {
+		for _, name := range listenerKeyPaths(key.Name) {
 			all = append(all, Key{name, key.Default, key.Meaning})
 		}
 	}
 	return all
 }
 
-func spellings(name string) []string {
+func listenerKeyPaths(name string) []string {
 	switch rest, shared := strings.CutPrefix(name, anyListener); {
 	case !shared:
 		return []string{name}
-	case within(rest, ".tls"):
+	case inSection(rest, ".tls"):
 		return []string{"northbound" + rest, "southbound" + rest, "cluster" + rest, name}
 	default:
 		return []string{"northbound" + rest, "southbound" + rest, name}
@@ -77,8 +78,9 @@ var (
 	keyWord    = regexp.MustCompile(`[\w-]+`)
 )
 
-// mentions reports whether a path is below the key, and the key's meaning names the rest of it.
-func (k Key) mentions(path string) bool {
+// documentsSubkey reports whether a path lies below the key, and the key's description names the rest
+// of the path in backquotes.
+func (k Key) documentsSubkey(path string) bool {
 	rest, below := strings.CutPrefix(path, k.Name+".")
 	if !below {
 		return false
@@ -87,7 +89,7 @@ func (k Key) mentions(path string) bool {
 	return !slices.ContainsFunc(strings.Split(rest, "."), func(part string) bool { return !slices.Contains(words, part) })
 }
 
-// suggestKey is didYouMean for a path, which may also lack its section.
+// suggestKey returns a "did you mean" hint for an unknown key path, which may also lack its section.
 func suggestKey(path string, keys []Key) string {
 	known := fields{}
 	for _, key := range keys {

@@ -9,15 +9,16 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Guard has the sidecars of trusted groups judge what all other groups send them.
+// Guard configures the guard: the sidecars of trusted groups authorize the messages that all other
+// groups send them.
 type Guard struct {
-	// Trusted is nil if there is no guard.
+	// Trusted lists the groups whose sidecars check messages. It is nil if there is no guard.
 	Trusted []string
-	// Report shows what would be refused, and changes no message and no route.
+	// Report is true if the guard only reports what it would reject, and changes no message and no route.
 	Report bool
 }
 
-// Proto returns the guard as the fleet configuration has it; nil if there is none.
+// Proto returns the guard in the form of the fleet configuration, or nil if there is no guard.
 func (g Guard) Proto() *slimcppb.Guard {
 	if g.Trusted == nil {
 		return nil
@@ -25,9 +26,9 @@ func (g Guard) Proto() *slimcppb.Guard {
 	return &slimcppb.Guard{Trusted: g.Trusted, Report: g.Report}
 }
 
-// decode refuses an empty guard, since its keys may have lost their indentation.
+// decode decodes the guard section. It rejects an empty section, since its keys may have lost their indentation.
 func (g *Guard) decode(v value) object {
-	found := v.strictObject(fields{
+	found := v.decodeStrictMap(fields{
 		"mode":    choice(&g.Report, map[string]bool{"enforce": false, "report": true}),
 		"trusted": listOf(&g.Trusted, "a list of groups", anyName),
 	})
@@ -36,7 +37,8 @@ func (g *Guard) decode(v value) object {
 	return found
 }
 
-// checkGuard needs the rules, which may come later in the file.
+// checkGuard validates the guard against the name rules. It runs after all sections are decoded, since
+// the rules may come later in the file.
 func (o object) checkGuard(c *Config) {
 	rules, _ := namerules.Compile(c.Names.Proto(), checkRuleGroup)
 	if key, err := namerules.CheckGuard(&slimcppb.Guard{Trusted: c.Guard.Trusted, Report: c.Guard.Report}, rules, checkRuleGroup); err != nil {
@@ -44,16 +46,16 @@ func (o object) checkGuard(c *Config) {
 	}
 }
 
-// isMeantAsGuard reports whether an unknown key is the guard under another name, or at the wrong depth.
+// isMeantAsGuard reports whether an unknown key looks like the guard section, misspelled or at the wrong depth.
 func isMeantAsGuard(key string, child value) bool {
 	if strings.HasPrefix(key, "x-") || child.node.Anchor != "" || child.node.Kind != yaml.MappingNode {
 		return false
 	}
 	var hasTrusted, hasMode bool
 	for i := 0; i < len(child.node.Content); i += 2 {
-		name := plainKey(child.node.Content[i].Value)
+		name := normalizeKey(child.node.Content[i].Value)
 		hasTrusted, hasMode = hasTrusted || name == "trusted", hasMode || name == "mode"
 	}
 	hasBoth, hasEither := hasTrusted && hasMode, hasTrusted || hasMode
-	return hasBoth || hasEither && similar(key, fields{"guard": ignore}) != ""
+	return hasBoth || hasEither && closestKey(key, fields{"guard": ignore}) != ""
 }

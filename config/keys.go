@@ -2,11 +2,10 @@ package config
 
 // Key describes a key of the file, for "slim-cp config explain" and docs/config.md.
 type Key struct {
-	// Name is the path. LISTENER stands for northbound and southbound.
+	// Name is the key's dotted path. LISTENER stands for northbound and southbound.
 	Name string
-	// Default and Meaning are Markdown. A default in backquotes is YAML, and a test compares
-	// it with what the decoder does. A key below this one needs no entry of its own if the
-	// meaning has its name in backquotes.
+	// Default and Meaning are Markdown. A default in backquotes is YAML, and a test compares it with
+	// the decoder's default. A subkey needs no entry of its own if Meaning names it in backquotes.
 	Default, Meaning string
 }
 
@@ -128,8 +127,8 @@ func Keys() []Key {
 	}
 }
 
-// ignoredKeys are keys of upstream's files that are accepted and change nothing, with all
-// keys below them.
+// ignoredKeys returns the keys of upstream's files that are accepted but have no effect. Their subkeys
+// are ignored too.
 func ignoredKeys() []string {
 	return []string{
 		"LISTENER.http2_only", "LISTENER.max_frame_size", "LISTENER.read_buffer_size", "LISTENER.write_buffer_size", "LISTENER.metadata",

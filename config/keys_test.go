@@ -23,7 +23,7 @@ func decodedKeys() []string {
 	empty := &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}
 	list := &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: []*yaml.Node{empty}}
 	d := newDecoder("x.yaml")
-	d.visit = func(path string, known fields) {
+	d.visitKeys = func(path string, known fields) {
 		if _, duration := known["nanos"]; duration {
 			return // another way to write a value
 		}
@@ -34,7 +34,7 @@ func decodedKeys() []string {
 			decodeKey(value{d, list, below})
 		}
 	}
-	value{d, empty, ""}.config(Default())
+	value{d, empty, ""}.decodeConfig(Default())
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
@@ -47,12 +47,12 @@ func TestEveryKeyIsDescribed(t *testing.T) {
 		}
 	}
 	for _, name := range slices.Concat(KeyNames(), ignoredKeys()) {
-		if !slices.Contains(decoded, spellings(name)[0]) {
+		if !slices.Contains(decoded, listenerKeyPaths(name)[0]) {
 			t.Errorf("keys.go describes %s, which is no key", name)
 		}
 	}
 	for _, ignored := range ignoredKeys() {
-		if slices.ContainsFunc(Keys(), func(k Key) bool { return within(k.Name, ignored) }) {
+		if slices.ContainsFunc(Keys(), func(k Key) bool { return inSection(k.Name, ignored) }) {
 			t.Errorf("%s is both described and listed as ignored", ignored)
 		}
 	}

@@ -13,26 +13,26 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// maxListeners bounds those of one API.
+// maxListeners limits the number of northbound listeners, and of southbound listeners.
 const maxListeners = 1000
 
-// listeners decodes one listener or a list of them; null keeps the default. More are keys
-// that only these have.
-func listeners(to *[]Listener, more func(*Listener) fields) decode {
+// listeners decodes one listener or a list of them; null keeps the default. more returns the additional
+// keys of this kind of listener.
+func listeners(to *[]Listener, more func(*Listener) fields) decodeFunc {
 	return func(v value) {
 		switch {
 		case v.isNull():
 		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) == 0:
 			v.fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String())
 		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) > maxListeners:
-			v.refuse(fmt.Sprintf("at most %d listeners", maxListeners), false)
+			v.rejectValue(fmt.Sprintf("at most %d listeners", maxListeners), false)
 		case v.node.Kind == yaml.SequenceNode:
 			*to = nil
 			v.list("", func(item value) { *to = append(*to, item.listener(more)) })
 		case v.node.Kind == yaml.MappingNode:
 			*to = []Listener{v.listener(more)}
 		default:
-			v.refuse("a listener {endpoint: …, tls: …}, or a list of them", false)
+			v.rejectValue("a listener {endpoint: …, tls: …}, or a list of them", false)
 		}
 	}
 }
@@ -45,7 +45,7 @@ func (v value) listener(more func(*Listener) fields) Listener {
 		Keepalive: defaultKeepalive(v.path),
 	}
 	var transport object
-	table := withoutEffect()
+	table := ignoredListenerFields()
 	table["endpoint"] = endpoint(&l.Endpoint)
 	table["tls"] = optional(func(v value) { transport = serverTLS(&l.TLS, v, nil) })
 	table["auth"] = l.Auth.decode
@@ -57,7 +57,7 @@ func (v value) listener(more func(*Listener) fields) Listener {
 	if more != nil {
 		maps.Copy(table, more(&l))
 	}
-	found := v.object(table)
+	found := v.decodeMap(table)
 	found.require("endpoint", acceptedEndpoint)
 	found.checkRoles(l)
 	if len(l.Proxies) > 0 && l.Endpoint.Network == "unix" {
@@ -66,15 +66,15 @@ func (v value) listener(more func(*Listener) fields) Listener {
 	if l.ProxyProtocol {
 		found.require("proxies", "the addresses of the proxies that send the PROXY protocol")
 	}
-	if found.valid && !found.old && !transport.old {
+	if found.isMap && !found.hasOldKeys && !transport.hasOldKeys {
 		found.checkTransport(l)
 	}
 	return l
 }
 
-// withoutEffect are keys that upstream's files may have and that change nothing
-// here: they tune its HTTP library, or belong to its data plane.
-func withoutEffect() fields {
+// ignoredListenerFields returns the decoders of upstream's listener keys that have no effect here: they
+// tune upstream's HTTP library, or belong to its data plane.
+func ignoredListenerFields() fields {
 	var flag bool
 	var number uint64
 	size := optional(integer(&number, 0, math.MaxInt64))
@@ -91,11 +91,11 @@ func withoutEffect() fields {
 	}
 }
 
-// decode decodes a server's pings. Of the maximum age of a connection only
-// the form is checked: ending a healthy stream would cost a node its links.
+// decode decodes a server's keepalive settings. The limits on a connection's age are validated but
+// ignored, since ending a healthy stream would cost a node its links.
 func (k *Keepalive) decode(v value) {
 	var unused time.Duration
-	v.object(fields{
+	v.decodeMap(fields{
 		"time":                     duration(&k.Time),
 		"timeout":                  duration(&k.Timeout),
 		"max_connection_idle":      optional(duration(&unused)),
@@ -104,7 +104,7 @@ func (k *Keepalive) decode(v value) {
 	})
 }
 
-// serverTLS decodes the TLS of a listener. More are keys that only this one has.
+// serverTLS decodes the TLS settings of a listener. more has the additional keys of this listener.
 func serverTLS(t *ServerTLS, v value, more fields) object {
 	var unused bool
 	var unusedCA CASource
@@ -115,21 +115,22 @@ func serverTLS(t *ServerTLS, v value, more fields) object {
 		"client_ca":   t.ClientCA.decode,
 		"tls_version": choice(&t.Version, map[string]uint16{"tls1.2": TLS12, "tls1.3": TLS13}),
 
-		// Of these a server makes no use. Files are read again in any case.
+		// The following keys are accepted but have no effect on a server. reload_interval is not
+		// needed, since certificate files are always reread.
 		"reload_interval":              optional(duration(&unusedInterval)),
 		"ca_source":                    unusedCA.decode,
 		"include_system_ca_certs_pool": optional(boolean(&unused)),
 		"reload_client_ca_file":        optional(boolean(&unused)),
 	}
 	maps.Copy(known, more)
-	return v.object(known)
+	return v.decodeMap(known)
 }
 
 func (s *CertificateSource) decode(v value) {
-	kind, found := v.variant(map[string]fields{
+	kind, found := v.decodeVariant(map[string]fields{
 		"none":  {},
 		"file":  {"cert": filePath(&s.CertFile, acceptedFile), "key": filePath(&s.KeyFile, acceptedFile)},
-		"pem":   {"cert": str(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
+		"pem":   {"cert": nonEmptyStr(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
 		"spire": spireFields(&s.SPIRE),
 	})
 	s.Type = sourceType(kind)
@@ -141,15 +142,15 @@ func (s *CertificateSource) decode(v value) {
 		found.require("cert", acceptedPEM)
 		found.require("key", acceptedPEM)
 	case SourceSPIRE:
-		found.completeSPIRE(&s.SPIRE)
+		found.applySPIREDefaults(&s.SPIRE)
 	}
 }
 
 func (s *CASource) decode(v value) {
-	kind, found := v.variant(map[string]fields{
+	kind, found := v.decodeVariant(map[string]fields{
 		"none":  {},
 		"file":  {"path": filePath(&s.File, acceptedFile)},
-		"pem":   {"data": str(&s.PEM, acceptedPEM)},
+		"pem":   {"data": nonEmptyStr(&s.PEM, acceptedPEM)},
 		"spire": spireFields(&s.SPIRE),
 	})
 	s.Type = sourceType(kind)
@@ -159,7 +160,7 @@ func (s *CASource) decode(v value) {
 	case SourcePEM:
 		found.require("data", acceptedPEM)
 	case SourceSPIRE:
-		found.completeSPIRE(&s.SPIRE)
+		found.applySPIREDefaults(&s.SPIRE)
 	}
 }
 
@@ -175,8 +176,8 @@ func sourceType(kind string) SourceType {
 	return SourceType(kind)
 }
 
-// checkTransport refuses a listener that could not start, and warns about one
-// whose keys contradict each other.
+// checkTransport rejects TLS settings with which a listener could not start, and warns about
+// contradictory settings.
 func (o object) checkTransport(l Listener) {
 	key := input.KeyPath(o.path, "tls")
 	certified := l.TLS.Source.Type != SourceNone
@@ -187,14 +188,14 @@ func (o object) checkTransport(l Listener) {
 		}
 	case l.Endpoint.Network == "unix":
 		o.failAt("tls", fmt.Sprintf("no TLS on a unix socket: accepted: %s.insecure: true", key))
-	case !certified && !o.failedBelow("tls"):
+	case !certified && !o.hasErrorsAt("tls"):
 		o.failAt("tls", fmt.Sprintf("no certificate: write %s.insecure: true for plaintext, "+
 			"or name a certificate: %s.source: {type: file, cert: …, key: …}", key, key))
 	}
 }
 
-// failedBelow reports whether the value at a key has problems of its own.
-func (o object) failedBelow(key string) bool {
+// hasErrorsAt reports whether an error was recorded for a key or any of its subkeys.
+func (o object) hasErrorsAt(key string) bool {
 	prefix := input.KeyPath(o.path, key)
 	return slices.ContainsFunc(o.problems, func(p Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
 }

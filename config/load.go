@@ -11,11 +11,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// Load reads a configuration file. The error wraps that of the file system, or
-// is Errors.
+// Load reads a configuration file. The error either wraps a file system error or has the type Errors.
 func Load(path string) (*Config, error) { return LoadContext(context.Background(), path) }
 
-// LoadContext is Load that waits for a pipe only until the context ends.
+// LoadContext is like Load, but stops waiting for a pipe when the context ends.
 func LoadContext(ctx context.Context, path string) (*Config, error) {
 	data, err := input.Read(ctx, path, input.Configuration)
 	if err != nil {
@@ -24,8 +23,9 @@ func LoadContext(ctx context.Context, path string) (*Config, error) {
 	return newFileDecoder(path).parse(data, input.SystemSources(ctx))
 }
 
-// LoadNotBlank is LoadContext that refuses a file without any key that it knows. Such a file stands
-// for all defaults, but it is more likely what a failed program has left, or another kind of document.
+// LoadNotBlank is like LoadContext, but rejects a file without any known section, unless it is an
+// explicit {}. Such a file would mean all defaults, but is more likely the output of a failed program,
+// or another kind of document.
 func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
 	data, err := input.Read(ctx, path, input.Configuration)
 	if err != nil {
@@ -39,31 +39,30 @@ func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
 	return config, err
 }
 
-// Parse reads a configuration from the content of a file. The name is that of
-// the file, for messages. It reads the environment and the files that
-// references name. The error is Errors.
+// Parse reads a configuration from the content of a file. name is the file's name, for messages. It
+// also reads the environment variables and files that references name. The error has the type Errors.
 func Parse(name string, data []byte) (*Config, error) {
 	return parse(name, data, input.SystemSources(context.Background()))
 }
 
-// Check returns all errors and warnings of a file, in the order of its lines. What
-// this version does not serve is an error.
+// Check returns all errors and warnings of a file, sorted by line. Settings that this version does not
+// support count as errors.
 func Check(path string) []Problem {
 	_, problems := Inspect(context.Background(), path)
 	return problems
 }
 
-// Inspect is Check that also returns the configuration, nil if the file cannot be loaded.
-// It waits for a pipe only until the context ends.
+// Inspect is like Check, but also returns the configuration, or nil if the file cannot be loaded. It
+// stops waiting for a pipe when the context ends.
 func Inspect(ctx context.Context, path string) (*Config, []Problem) {
 	data, err := input.Read(ctx, path, input.Configuration)
 	if err != nil {
 		return nil, []Problem{{File: path, Text: err.Error()}}
 	}
 	d := newFileDecoder(path)
-	config, _ := d.parse(data, input.SystemSources(ctx)) // The decoder has all problems.
-	d.problems = append(d.problems, d.unserved...)
-	return config, d.refusal()
+	config, _ := d.parse(data, input.SystemSources(ctx)) // The decoder also records the errors.
+	d.problems = append(d.problems, d.unsupportedSettings...)
+	return config, d.allProblems()
 }
 
 func parse(name string, data []byte, sources map[string]input.Source) (*Config, error) {
@@ -71,21 +70,23 @@ func parse(name string, data []byte, sources map[string]input.Source) (*Config, 
 }
 
 func newDecoder(file string) *decoder {
-	return &decoder{file: file, endpoints: make(map[string]Problem)}
+	return &decoder{file: file, usedEndpoints: make(map[string]Problem)}
 }
 
-// newFileDecoder also warns of an empty file, which is what a failed copy or template leaves.
+// newFileDecoder returns a decoder that also warns about an empty file, which is the usual result of a
+// failed copy or template.
 func newFileDecoder(path string) *decoder {
 	d := newDecoder(path)
 	d.warnsIfEmpty = true
 	return d
 }
 
-// emptyFile is the warning about a file without a value.
-const emptyFile = "the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, " +
+// emptyFileWarning is the warning about a file that sets no value.
+const emptyFileWarning = "the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, " +
 	"and admits every operator and node. Write {} if you want all defaults"
 
-// isEmpty reports whether a document is null, or has only keys without a value. Nobody writes {} by accident.
+// isEmpty reports whether a document is null, or has only keys without a value. An explicit {} is
+// deliberate, and does not count as empty.
 func (v value) isEmpty() bool {
 	if v.node.Kind != yaml.MappingNode {
 		return v.isNull()
@@ -102,55 +103,54 @@ func (d *decoder) parse(data []byte, sources map[string]input.Source) (*Config, 
 	config := Default()
 	root := d.readTree(data, sources)
 	if len(d.problems) > 0 {
-		return nil, d.refusal()
+		return nil, d.allProblems()
 	}
 	if !(value{d, root, ""}).isNull() {
-		value{d, root, ""}.config(config)
+		value{d, root, ""}.decodeConfig(config)
 	}
-	d.judgeMisplaced(config)
-	if d.refused {
-		d.problems = append(d.problems, d.oldLogging...)
+	d.reportMisplacedKeys(config)
+	if d.hasFatalOldKey {
+		d.problems = append(d.problems, d.oldLoggingKeys...)
 	} else {
-		d.warnings = append(d.warnings, d.oldLogging...)
+		d.warnings = append(d.warnings, d.oldLoggingKeys...)
 	}
 	if len(d.problems) > 0 {
-		return nil, d.refusal()
+		return nil, d.allProblems()
 	}
 	if d.warnsIfEmpty && (value{d, root, ""}).isEmpty() {
-		d.warnings = append(d.warnings, Problem{File: d.file, Line: 1, Text: emptyFile})
+		d.warnings = append(d.warnings, Problem{File: d.file, Line: 1, Text: emptyFileWarning})
 	}
-	config.Warnings = inOrderOfLines(d.warnings).Lines()
-	config.unserved = inOrderOfLines(d.unserved)
+	config.Warnings = sortByLine(d.warnings).Lines()
+	config.unserved = sortByLine(d.unsupportedSettings)
 	return config, nil
 }
 
-// refusal is everything there is to say about a file that is refused: a warning may
-// name its reason, and who mends the errors wants to see it at once.
-func (d *decoder) refusal() Errors {
+// allProblems returns the errors and warnings of a rejected file, sorted by line. Warnings are included
+// because one of them may explain an error.
+func (d *decoder) allProblems() Errors {
 	all := slices.Clone(d.problems)
 	for _, warning := range d.warnings {
 		warning.Warning = true
 		all = append(all, warning)
 	}
-	return inOrderOfLines(all)
+	return sortByLine(all)
 }
 
-func inOrderOfLines(problems []Problem) Errors {
+func sortByLine(problems []Problem) Errors {
 	slices.SortStableFunc(problems, func(a, b Problem) int { return a.Line - b.Line })
 	return problems
 }
 
-// readTree returns the file's tree with aliases and references replaced. An
-// empty file is null.
+// readTree parses the file into a YAML tree, with aliases and references replaced. An empty file yields null.
 func (d *decoder) readTree(data []byte, sources map[string]input.Source) *yaml.Node {
-	into := func(list *[]Problem) input.Report {
+	into := func(list *[]Problem) input.ReportFunc {
 		return func(line int, key, text string) {
 			if len(*list) < maxProblems {
 				*list = append(*list, Problem{File: d.file, Line: line, Key: key, Text: text})
 			}
 		}
 	}
-	root, err := input.YAML(data, input.Configuration)
+	root, err := input.ParseYAML(data, input.Configuration)
 	if wrong, ok := errors.AsType[*input.LineError](err); ok {
 		into(&d.problems)(wrong.Line, "", wrong.Text)
 	}
@@ -158,6 +158,6 @@ func (d *decoder) readTree(data []byte, sources map[string]input.Source) *yaml.N
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	}
 	resolver := input.Resolver{Sources: sources, Verbatim: isGroupSecret, Fail: into(&d.problems), Warn: into(&d.warnings)}
-	root, d.spelled = resolver.Resolve(root)
+	root, d.originalText = resolver.Resolve(root)
 	return root
 }

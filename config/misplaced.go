@@ -7,119 +7,125 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// protection is a section that closes a port. If its key is misspelled or at the wrong depth,
-// the port stays open.
-type protection struct {
-	names []string // of its key, as people write it
-	// inListener are names that mean it only directly in a listener.
-	inListener []string
-	types      []string // values of "type" that give it away under any name
-	place      string   // where it belongs
-	// lacking reports whether it is missing where a key below a path may have been meant for.
-	lacking func(c *Config, path string) bool
+// securitySection describes a section that protects a port. If its key is misspelled or at the wrong
+// depth, the port stays unprotected.
+type securitySection struct {
+	keyNames []string // the names that people may write for the section's key
+	// listenerKeyNames are keys that suggest this section only when they appear directly in a listener.
+	listenerKeyNames []string
+	typeValues       []string // values of "type" that identify the section under any key
+	correctPath      string   // the key path where the section belongs
+	// isMissing reports whether the configuration lacks the section that a misplaced key at the given
+	// path was probably meant to be.
+	isMissing func(c *Config, path string) bool
 }
 
-var protections = []protection{
+var securitySections = []securitySection{
 	{
-		names: []string{"registration_auth", "registration", "registration_authentication"}, types: []string{"shared_secret"},
-		place:   "topology.registration_auth",
-		lacking: func(c *Config, _ string) bool { return c.RegistrationAuth.Type == RegistrationNone },
+		keyNames: []string{"registration_auth", "registration", "registration_authentication"}, typeValues: []string{"shared_secret"},
+		correctPath: "topology.registration_auth",
+		isMissing:   func(c *Config, _ string) bool { return c.RegistrationAuth.Type == RegistrationNone },
 	},
 	{
-		names:      []string{"auth", "authn", "authentication", "basic_auth", "jwt", "oidc"},
-		inListener: []string{"basic", "users", "username", "password", "issuer_url", "claims"},
-		types:      []string{"basic", "jwt", "oidc"},
-		place:      anyListener + ".auth",
-		lacking:    someListener(func(l Listener) bool { return l.Auth.Type == AuthNone }),
+		keyNames:         []string{"auth", "authn", "authentication", "basic_auth", "jwt", "oidc"},
+		listenerKeyNames: []string{"basic", "users", "username", "password", "issuer_url", "claims"},
+		typeValues:       []string{"basic", "jwt", "oidc"},
+		correctPath:      anyListener + ".auth",
+		isMissing:        anyListenerLacks(func(l Listener) bool { return l.Auth.Type == AuthNone }),
 	},
 	{
-		names: []string{"roles", "authz", "authorization", "rbac"}, place: "northbound.roles",
-		lacking: func(c *Config, path string) bool {
-			return someListener(func(l Listener) bool { return len(l.Roles) == 0 })(&Config{Northbound: c.Northbound}, path)
+		keyNames: []string{"roles", "authz", "authorization", "rbac"}, correctPath: "northbound.roles",
+		isMissing: func(c *Config, path string) bool {
+			return anyListenerLacks(func(l Listener) bool { return len(l.Roles) == 0 })(&Config{Northbound: c.Northbound}, path)
 		},
 	},
 	{
-		names: []string{"client_ca", "mtls"}, place: anyListener + ".tls.client_ca",
-		lacking: someListener(func(l Listener) bool { return l.TLS.ClientCA.Type == SourceNone }),
+		keyNames: []string{"client_ca", "mtls"}, correctPath: anyListener + ".tls.client_ca",
+		isMissing: anyListenerLacks(func(l Listener) bool { return l.TLS.ClientCA.Type == SourceNone }),
 	},
-	{names: []string{"tls"}, place: anyListener + ".tls", lacking: someListener(func(l Listener) bool { return l.TLS.Insecure })},
+	{keyNames: []string{"tls"}, correctPath: anyListener + ".tls", isMissing: anyListenerLacks(func(l Listener) bool { return l.TLS.Insecure })},
 	{
-		names: []string{"peer_identity"}, place: "cluster.tls.peer_identity",
-		lacking: func(c *Config, _ string) bool {
+		keyNames: []string{"peer_identity"}, correctPath: "cluster.tls.peer_identity",
+		isMissing: func(c *Config, _ string) bool {
 			return c.Cluster != nil && c.Cluster.PeerIdentity.Mode != IdentityRequire
 		},
 	},
 }
 
-// someListener asks the listener that a path lies in, or else all of them.
-func someListener(lacks func(Listener) bool) func(*Config, string) bool {
+// anyListenerLacks returns a function that reports whether the listener with a misplaced key lacks a
+// security section, as judged by lacks. If the key's path is in no listener, the function checks all
+// listeners.
+func anyListenerLacks(lacks func(Listener) bool) func(*Config, string) bool {
 	return func(c *Config, path string) bool {
 		all := slices.Concat(c.Northbound, c.Southbound)
-		if at := slices.IndexFunc(all, func(l Listener) bool { return within(path, l.Key) }); at >= 0 {
+		if at := slices.IndexFunc(all, func(l Listener) bool { return inSection(path, l.Key) }); at >= 0 {
 			return lacks(all[at])
 		}
 		return slices.ContainsFunc(all, lacks)
 	}
 }
 
-// misplaced is an unknown key that seems to be a protection.
-type misplaced struct {
+// misplacedKey is an unknown key that looks like a security section.
+type misplacedKey struct {
 	value
-	protection
+	securitySection
 }
 
-// protectionIn returns the protection that an unknown key of this map is, or holds at any depth.
-func (v value) protectionIn(key string, node *yaml.Node) (protection, bool) {
-	// A section with an anchor is there to be used elsewhere, and services is a node's own.
-	if node.Anchor != "" && v.path == "" || strings.HasPrefix(key, "x-") || key == "services" || asksForNothing(node) {
-		return protection{}, false
+// securitySectionMeantBy returns the security section that an unknown key of this map resembles, or
+// contains at any depth.
+func (v value) securitySectionMeantBy(key string, node *yaml.Node) (securitySection, bool) {
+	// Skip top-level sections with a YAML anchor, which exist to be reused, and "services", which
+	// belongs to a node's file.
+	if node.Anchor != "" && v.path == "" || strings.HasPrefix(key, "x-") || key == "services" || isEmptyOrDisabled(node) {
+		return securitySection{}, false
 	}
-	if p, ok := protectionBelow(key, node); ok {
+	if p, ok := securitySectionBelow(key, node); ok {
 		return p, true
 	}
 	if section := listIndex.ReplaceAllString(v.path, ""); section != "northbound" && section != "southbound" {
-		return findProtection(func(p protection) bool { return v.path == "" && p.isNamed(key) })
+		return findSecuritySection(func(p securitySection) bool { return v.path == "" && p.matchesKey(key) })
 	}
-	return findProtection(func(p protection) bool {
+	return findSecuritySection(func(p securitySection) bool {
 		names := fields{}
-		for _, name := range p.names {
+		for _, name := range p.keyNames {
 			names[name] = ignore
 		}
-		return similar(key, names) != "" || slices.Contains(p.inListener, key)
+		return closestKey(key, names) != "" || slices.Contains(p.listenerKeyNames, key)
 	})
 }
 
-// protectionBelow looks for a section with the name or the type of a protection.
-func protectionBelow(key string, node *yaml.Node) (protection, bool) {
-	if node.Kind == yaml.ScalarNode || asksForNothing(node) {
-		return findProtection(func(p protection) bool { return key == "type" && slices.Contains(p.types, node.Value) })
+// securitySectionBelow searches a YAML subtree for the key name or the type of a security section.
+func securitySectionBelow(key string, node *yaml.Node) (securitySection, bool) {
+	if node.Kind == yaml.ScalarNode || isEmptyOrDisabled(node) {
+		return findSecuritySection(func(p securitySection) bool { return key == "type" && slices.Contains(p.typeValues, node.Value) })
 	}
-	p, ok := findProtection(func(p protection) bool { return p.isNamed(key) })
+	p, ok := findSecuritySection(func(p securitySection) bool { return p.matchesKey(key) })
 	for i := 0; !ok && i < len(node.Content); i++ {
 		if node.Kind == yaml.SequenceNode {
-			p, ok = protectionBelow("", node.Content[i])
+			p, ok = securitySectionBelow("", node.Content[i])
 		} else if i%2 == 1 {
-			p, ok = protectionBelow(node.Content[i-1].Value, node.Content[i])
+			p, ok = securitySectionBelow(node.Content[i-1].Value, node.Content[i])
 		}
 	}
 	return p, ok
 }
 
-func findProtection(is func(protection) bool) (protection, bool) {
-	if at := slices.IndexFunc(protections, is); at >= 0 {
-		return protections[at], true
+func findSecuritySection(is func(securitySection) bool) (securitySection, bool) {
+	if at := slices.IndexFunc(securitySections, is); at >= 0 {
+		return securitySections[at], true
 	}
-	return protection{}, false
+	return securitySection{}, false
 }
 
-// isNamed reports whether a key, or a part of a dotted one, is a name of the protection.
-func (p protection) isNamed(key string) bool {
-	parts := strings.Split(plainKey(key), ".")
-	return slices.ContainsFunc(p.names, func(name string) bool { return slices.Contains(parts, plainKey(name)) })
+// matchesKey reports whether a key, or a part of a dotted key, is one of the section's names.
+func (p securitySection) matchesKey(key string) bool {
+	parts := strings.Split(normalizeKey(key), ".")
+	return slices.ContainsFunc(p.keyNames, func(name string) bool { return slices.Contains(parts, normalizeKey(name)) })
 }
 
-// asksForNothing reports whether a value would leave a port open in the right place too.
-func asksForNothing(node *yaml.Node) bool {
+// isEmptyOrDisabled reports whether a value would leave a port unprotected even at the correct path,
+// such as null, false or type: none.
+func isEmptyOrDisabled(node *yaml.Node) bool {
 	if node.Kind == yaml.ScalarNode {
 		return node.ShortTag() == "!!null" || node.Value == "false" || node.Value == "none"
 	}
@@ -131,25 +137,28 @@ func asksForNothing(node *yaml.Node) bool {
 	return len(node.Content) == 0
 }
 
-// hint names the right place of a protection whose key stands at a path.
-func (p protection) hint(path string) string {
-	rest, ofListener := strings.CutPrefix(p.place, anyListener)
+// correctPathHint returns the end of a message that names where the section belongs, for a misplaced
+// key at the given path.
+func (p securitySection) correctPathHint(path string) string {
+	rest, ofListener := strings.CutPrefix(p.correctPath, anyListener)
 	switch top, _, _ := strings.Cut(path, "."); {
 	case !ofListener:
-		return "; it belongs at " + p.place
+		return "; it belongs at " + p.correctPath
 	case strings.HasPrefix(top, "northbound") && top != path, strings.HasPrefix(top, "southbound") && top != path:
 		return "; it belongs at " + top + rest
 	}
 	return "; it belongs at northbound" + rest + " or southbound" + rest
 }
 
-// judgeMisplaced refuses the keys without which a port is open. It needs the whole file.
-func (d *decoder) judgeMisplaced(c *Config) {
-	for _, m := range d.misplaced {
-		if m.lacking(c, m.path) {
-			m.fail("unknown key, without which a port is unprotected" + m.hint(m.path))
+// reportMisplacedKeys reports each unknown key that looks like a misspelled or misplaced security
+// section: as an error if a port is left unprotected, otherwise as a warning. The whole file must be
+// decoded first.
+func (d *decoder) reportMisplacedKeys(c *Config) {
+	for _, m := range d.misplacedKeys {
+		if m.isMissing(c, m.path) {
+			m.fail("unknown key, without which a port is unprotected" + m.correctPathHint(m.path))
 		} else {
-			m.warn("unknown key, ignored" + m.hint(m.path))
+			m.warn("unknown key, ignored" + m.correctPathHint(m.path))
 		}
 	}
 }

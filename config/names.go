@@ -10,7 +10,7 @@ import (
 
 // Names are the rules for who may announce a name, and who gets routes to it.
 type Names struct {
-	// Report shows what the rules would refuse, and changes no route.
+	// Report is true if the rules only report what they would reject, and change no route.
 	Report bool
 	Rules  []NameRule
 }
@@ -22,7 +22,7 @@ type NameRule struct {
 	Nearest          bool
 }
 
-// Proto returns the rules as the fleet configuration has them; nil if there are none.
+// Proto returns the rules in the form of the fleet configuration, or nil if there are none.
 func (n Names) Proto() *slimcppb.NameRules {
 	if len(n.Rules) == 0 {
 		return nil
@@ -42,11 +42,12 @@ func (n Names) Proto() *slimcppb.NameRules {
 	return rules
 }
 
-// decode decodes the rules. An unknown key is an error: ignored, it would let every group in.
+// decode decodes the name rules. An unknown key is an error, since ignoring it could leave a rule open
+// to every group.
 func (n *Names) decode(v value) {
 	var items []object
 	before := len(v.problems)
-	v.strictObject(fields{
+	v.decodeStrictMap(fields{
 		"mode": choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
 		"rules": func(v value) {
 			v.list("a list of rules {match: …, announce: […]}", func(item value) {
@@ -66,29 +67,29 @@ func (n *Names) decode(v value) {
 }
 
 func (v value) nameRule(rule *NameRule) object {
-	found := v.strictObject(fields{
+	found := v.decodeStrictMap(fields{
 		"match":    anyStr(&rule.Match),
 		"announce": ruleGroups(&rule.Announce),
 		"export":   ruleGroups(&rule.Export),
 		"prefer":   choice(&rule.Nearest, map[string]bool{"any": false, "nearest": true}),
 	})
 	found.require("match", `three parts, such as "acme/pay/*"`)
-	rule.Match = template(rule.Match)
+	rule.Match = normalizePlaceholder(rule.Match)
 	return found
 }
 
-func ruleGroups(to *[]string) decode {
+func ruleGroups(to *[]string) decodeFunc {
 	const accepted = `a list of groups, [] for none, or ["*"] for every group`
 	return func(v value) {
-		if v.isNull() { // nobody can tell whether none or all were meant
-			v.refuse(accepted, false)
+		if v.isNull() { // null is ambiguous: it could mean no group or every group
+			v.rejectValue(accepted, false)
 			return
 		}
 		*to = []string{}
 		v.list(accepted, func(item value) {
 			var name string
 			anyName(&name)(item)
-			*to = append(*to, template(name))
+			*to = append(*to, normalizePlaceholder(name))
 		})
 	}
 }

@@ -8,9 +8,8 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// The control plane before 1.5 was written in Go and had other keys. oldKeys
-// names those that people's files still have, by path without list indexes, and
-// what to write today.
+// oldKeys maps the keys of upstream's control plane before 1.5, which was written in Go, to their
+// replacements. It covers the keys that users' files still have, by path without list indexes.
 var oldKeys = map[string]string{
 	"logging":       "tracing",
 	"logging.level": "tracing.log_level",
@@ -22,7 +21,7 @@ var oldKeys = map[string]string{
 	"database.filePath": "database.path, with database.type: raft",
 }
 
-// oldListenerKeys are those of northbound and southbound.
+// oldListenerKeys maps upstream's keys from before 1.5 below northbound and southbound to their replacements.
 var oldListenerKeys = map[string]string{
 	"httpHost":         "%s.endpoint: HOST:PORT",
 	"httpPort":         "%s.endpoint: HOST:PORT",
@@ -38,8 +37,9 @@ var oldListenerKeys = map[string]string{
 
 var listIndex = regexp.MustCompile(`\[\d+\]`)
 
-// newKey returns what to write today instead of an old key.
-func newKey(path string) (string, bool) {
+// replacementKey returns what to write instead of a key of upstream's control plane before 1.5, and
+// whether the path is such a key.
+func replacementKey(path string) (string, bool) {
 	plain := listIndex.ReplaceAllString(path, "")
 	if replacement, ok := oldKeys[plain]; ok {
 		return replacement, true
@@ -55,36 +55,36 @@ func newKey(path string) (string, bool) {
 	return replacement, ok
 }
 
-// refusedOldKey reports whether the path is that of an old key without which a
-// file cannot mean what it meant. Logging is none of these.
-func refusedOldKey(path string) bool {
-	replacement, ok := newKey(path)
+// isFatalOldKey reports whether the path is a key of upstream's control plane before 1.5 that cannot be
+// ignored without changing the file's meaning. Logging keys can be ignored.
+func isFatalOldKey(path string) bool {
+	replacement, ok := replacementKey(path)
 	return ok && !strings.HasPrefix(replacement, "tracing")
 }
 
-// reportOld says what to write instead of an old key, once for each key below
-// it if it is a section. It is false if the key is none.
-func (v value) reportOld() bool {
-	replacement, ok := newKey(v.path)
+// reportOldKey reports a key of upstream's control plane before 1.5 with its replacement. For a section
+// it reports each old subkey instead. It returns false if the key is not an old key.
+func (v value) reportOldKey() bool {
+	replacement, ok := replacementKey(v.path)
 	if !ok {
 		return false
 	}
 	below := false
 	if v.node.Kind == yaml.MappingNode {
 		o := v.readObject()
-		for _, key := range o.order {
-			below = o.keys[key].reportOld() || below
+		for _, key := range o.keyOrder {
+			below = o.keys[key].reportOldKey() || below
 		}
 	}
 	if below {
 		return true
 	}
 	problem := v.problem("a key of the control plane before 1.5, no longer read: write " + replacement)
-	if refusedOldKey(v.path) {
+	if isFatalOldKey(v.path) {
 		v.problems = append(v.problems, problem)
-		v.refused = true
+		v.hasFatalOldKey = true
 	} else {
-		v.oldLogging = append(v.oldLogging, problem)
+		v.oldLoggingKeys = append(v.oldLoggingKeys, problem)
 	}
 	return true
 }

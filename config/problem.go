@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// Problem is a place in a configuration file and what is to be said about it.
+// Problem is an error or a warning about a configuration file, with its position.
 type Problem struct {
 	File string
-	Line int    // from 1; 0 if the file does not say it in any line
+	Line int    // 1-based; 0 if the problem belongs to no line
 	Key  string // path of the key, for example southbound[1].tls.source; may be empty
 	Text string
-	// Warning: the file is not refused for it.
+	// Warning is true if the problem does not make the file invalid.
 	Warning bool
 }
 
@@ -29,17 +29,16 @@ func (p Problem) String() string {
 	return b.String()
 }
 
-// Errors are the reasons why a file is refused, and the warnings about it, in the
-// order of its lines. At least one is not a warning.
+// Errors lists the errors and warnings of a rejected file, sorted by line. At least one entry is an error.
 type Errors []Problem
 
-// Error returns one line for each reason.
+// Error returns the errors, one per line, without the warnings.
 func (e Errors) Error() string { return strings.Join(e.Lines(), "\n") }
 
-// Lines returns the reasons, a line each.
+// Lines returns one line for each error, without the warnings.
 func (e Errors) Lines() []string { return e.lines(false) }
 
-// Warnings returns the warnings, a line each.
+// Warnings returns one line for each warning.
 func (e Errors) Warnings() []string { return e.lines(true) }
 
 func (e Errors) lines(warnings bool) []string {

@@ -9,46 +9,46 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// rolesOfCallers are the keys of a northbound listener about what its callers may do.
-func rolesOfCallers(l *Listener) fields {
+// roleFields returns the decoders of the keys that assign roles on a northbound listener.
+func roleFields(l *Listener) fields {
 	return fields{
 		"roles":                 optional(roles(&l.Roles)),
 		"allow_anonymous_admin": boolean(&l.AllowAnonymousAdmin),
 	}
 }
 
-func roles(to *map[string]Role) decode {
+func roles(to *map[string]Role) decodeFunc {
 	return func(v value) {
 		found := map[string]Role{}
 		table := fields{}
 		for _, name := range []string{"admin", "operator", "reader"} {
 			table[name] = func(v value) {
 				var role Role
-				o := v.strictObject(fields{"names": roleNames(&role.Names), "claims": roleClaims(&role.Claims)})
-				if o.valid && len(role.Names) == 0 && len(role.Claims) == 0 {
+				o := v.decodeStrictMap(fields{"names": roleNames(&role.Names), "claims": roleClaims(&role.Claims)})
+				if o.isMap && len(role.Names) == 0 && len(role.Claims) == 0 {
 					v.fail("nobody has this role: accepted: names: [NAME], claims: {CLAIM: [VALUE]}")
 				}
 				found[name] = role
 			}
 		}
-		if o := v.strictObject(table); o.valid && len(o.keys) == 0 {
+		if o := v.decodeStrictMap(table); o.isMap && len(o.keys) == 0 {
 			v.fail("no roles: accepted: " + strings.Join(slices.Sorted(maps.Keys(table)), ", "))
 		}
 		*to = found
 	}
 }
 
-// roleNames decodes a list of names, none of them empty: nobody proves an empty one.
-func roleNames(to *[]string) decode {
-	return listOf(to, "a list of names", func(name *string) decode { return str(name, "a name") })
+// roleNames decodes a list of caller names. It rejects an empty name, which no authenticated caller has.
+func roleNames(to *[]string) decodeFunc {
+	return listOf(to, "a list of names", func(name *string) decodeFunc { return nonEmptyStr(name, "a name") })
 }
 
-func roleClaims(to *map[string][]string) decode {
+func roleClaims(to *map[string][]string) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.faults...)
+		v.problems = append(v.problems, o.syntaxProblems...)
 		claims := make(map[string][]string, len(o.keys))
-		for _, claim := range o.order {
+		for _, claim := range o.keyOrder {
 			var values []string
 			roleNames(&values)(o.keys[claim])
 			claims[claim] = values
@@ -57,8 +57,7 @@ func roleClaims(to *map[string][]string) decode {
 	}
 }
 
-// checkRoles refuses roles that nobody could get, and warns about passwords that everybody
-// on the way could read.
+// checkRoles rejects roles that no caller could obtain, and warns if credentials would be sent in plaintext.
 func (o object) checkRoles(l Listener) {
 	proves := l.Auth.Type != AuthNone || l.TLS.ClientCA.Type != SourceNone && !l.TLS.Insecure || l.Endpoint.Network == "unix"
 	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {

@@ -14,12 +14,12 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// list decodes the elements of a list; null is an empty one.
-func (v value) list(accepted string, each decode) {
+// list decodes each element of a list. Null counts as an empty list.
+func (v value) list(accepted string, each decodeFunc) {
 	switch {
 	case v.isNull():
 	case v.node.Kind != yaml.SequenceNode:
-		v.refuse(accepted, false)
+		v.rejectValue(accepted, false)
 	default:
 		for i, node := range v.node.Content {
 			if i > 0 && len(v.problems) >= maxProblems {
@@ -30,8 +30,8 @@ func (v value) list(accepted string, each decode) {
 	}
 }
 
-// listOf decodes a list, each of its elements into a place of its own. The result is never nil.
-func listOf[T any](to *[]T, accepted string, element func(*T) decode) decode {
+// listOf decodes a list into a slice, with one decoder for each element. The slice is never nil.
+func listOf[T any](to *[]T, accepted string, element func(*T) decodeFunc) decodeFunc {
 	return func(v value) {
 		*to = []T{}
 		v.list(accepted, func(item value) {
@@ -42,11 +42,11 @@ func listOf[T any](to *[]T, accepted string, element func(*T) decode) decode {
 	}
 }
 
-// ignore accepts anything.
+// ignore is the decoder of a key that has no effect. It accepts any value.
 func ignore(value) {}
 
-// optional accepts null for a key that is not there.
-func optional(inner decode) decode {
+// optional wraps a decoder so that null is treated like an absent key.
+func optional(inner decodeFunc) decodeFunc {
 	return func(v value) {
 		if !v.isNull() {
 			inner(v)
@@ -54,37 +54,37 @@ func optional(inner decode) decode {
 	}
 }
 
-// str decodes a string that is not empty.
-func str(to *string, accepted string) decode {
+// nonEmptyStr decodes a string that is not empty.
+func nonEmptyStr(to *string, accepted string) decodeFunc {
 	return validStr(to, func(text string) bool { return text != "" }, accepted)
 }
 
 // validStr decodes a string that passes a check.
-func validStr(to *string, valid func(string) bool, accepted string) decode {
+func validStr(to *string, valid func(string) bool, accepted string) decodeFunc {
 	return func(v value) {
 		if text, ok := v.text(); ok && valid(text) {
 			*to = text
 			return
 		}
-		v.refuse(accepted, true)
+		v.rejectValue(accepted, true)
 	}
 }
 
 // filePath decodes the path of a file or a directory.
-func filePath(to *string, accepted string) decode {
+func filePath(to *string, accepted string) decodeFunc {
 	return func(v value) {
-		if str(to, accepted)(v); strings.HasPrefix(*to, "~") || strings.HasPrefix(*to, "$") {
+		if nonEmptyStr(to, accepted)(v); strings.HasPrefix(*to, "~") || strings.HasPrefix(*to, "$") {
 			v.warn(fmt.Sprintf("value %s: only a shell expands ~ and $NAME, so this is below the working directory: "+
-				"write the whole path, or ${env:HOME}", v.show()))
+				"write the whole path, or ${env:HOME}", v.quotedSource()))
 		}
 	}
 }
 
 // anyName decodes a name as it is written, also if it looks like a number or a boolean.
-func anyName(to *string) decode {
+func anyName(to *string) decodeFunc {
 	return func(v value) {
 		if v.node.Kind != yaml.ScalarNode || v.isNull() {
-			v.refuse("a string; put it into quotes", true)
+			v.rejectValue("a string; put it into quotes", true)
 			return
 		}
 		*to = v.node.Value
@@ -92,27 +92,27 @@ func anyName(to *string) decode {
 }
 
 // anyStr decodes a string, also an empty one.
-func anyStr(to *string) decode {
+func anyStr(to *string) decodeFunc {
 	return validStr(to, func(string) bool { return true }, "a string; put it into quotes")
 }
 
-// secret decodes a string that no message shows.
-func secret(to *Secret) decode {
+// secret decodes a string whose value never appears in a message.
+func secret(to *Secret) decodeFunc {
 	return func(v value) {
 		text, ok := v.text()
 		if !ok || text == "" {
-			v.refuse("a string; put it into quotes", false)
+			v.rejectValue("a string; put it into quotes", false)
 			return
 		}
 		*to = Secret(text)
 	}
 }
 
-// strs decodes a list of strings.
-func strs(to *[]string) decode { return listOf(to, "a list of strings", anyStr) }
+// strList decodes a list of strings.
+func strList(to *[]string) decodeFunc { return listOf(to, "a list of strings", anyStr) }
 
 // boolean decodes true or false.
-func boolean(to *bool) decode {
+func boolean(to *bool) decodeFunc {
 	return func(v value) {
 		switch {
 		case v.node.Kind != yaml.ScalarNode:
@@ -123,58 +123,58 @@ func boolean(to *bool) decode {
 			*to = false
 			return
 		}
-		v.refuse("true, false", true)
+		v.rejectValue("true, false", true)
 	}
 }
 
 // integer decodes a whole number within bounds. Quotes do not matter, so that
 // a number may come from a reference.
-func integer[T int | uint32 | uint64](to *T, low, high int64) decode {
+func integer[T int | uint32 | uint64](to *T, low, high int64) decodeFunc {
 	return func(v value) {
 		n, err := strconv.ParseInt(v.node.Value, 10, 64)
 		if v.node.Kind != yaml.ScalarNode || err != nil || n < low || n > high {
-			v.refuse(fmt.Sprintf("a whole number from %d to %d", low, high), true)
+			v.rejectValue(fmt.Sprintf("a whole number from %d to %d", low, high), true)
 			return
 		}
 		*to = T(n)
 	}
 }
 
-// choice decodes one of some words.
-func choice[T ~string | uint16 | bool](to *T, words map[string]T) decode {
+// choice decodes one of a fixed set of words into the value that it maps to.
+func choice[T ~string | uint16 | bool](to *T, words map[string]T) decodeFunc {
 	return func(v value) {
 		text, _ := v.text()
 		if chosen, ok := words[text]; ok {
 			*to = chosen
 			return
 		}
-		v.refuse(strings.Join(slices.Sorted(maps.Keys(words)), ", "), true)
+		v.rejectValue(strings.Join(slices.Sorted(maps.Keys(words)), ", "), true)
 	}
 }
 
 const acceptedDuration = `a duration such as "200ms", "60s" or "1h30m" (units ns, us, ms, s, m, h, d, w, y), or {secs: 60, nanos: 0}`
 
-// duration decodes a duration in upstream's grammar or as seconds and
-// nanoseconds. Negative ones do not exist in either.
-func duration(to *time.Duration) decode {
+// duration decodes a duration in upstream's syntax, or as seconds and nanoseconds. Neither form allows
+// a negative duration.
+func duration(to *time.Duration) decodeFunc {
 	return func(v value) {
 		if v.node.Kind == yaml.MappingNode {
 			secondsAndNanos(v, to)
 			return
 		}
 		text, ok := v.text()
-		if d, valid := input.Duration(text); ok && valid {
+		if d, valid := input.ParseDuration(text); ok && valid {
 			*to = d
 			return
 		}
-		v.refuse(acceptedDuration, true)
+		v.rejectValue(acceptedDuration, true)
 	}
 }
 
 func secondsAndNanos(v value, to *time.Duration) {
 	const maxSeconds = math.MaxInt64/int64(time.Second) - 1
 	var seconds, nanos uint64
-	found := v.object(fields{
+	found := v.decodeMap(fields{
 		"secs":  integer(&seconds, 0, maxSeconds),
 		"nanos": integer(&nanos, 0, int64(time.Second)-1),
 	})
@@ -182,29 +182,29 @@ func secondsAndNanos(v value, to *time.Duration) {
 	*to = time.Duration(seconds)*time.Second + time.Duration(nanos)
 }
 
-// endpoint decodes an address to listen on and refuses one that is taken.
-func endpoint(to *Endpoint) decode {
+// endpoint decodes an address to listen on, and rejects it if another key already uses it.
+func endpoint(to *Endpoint) decodeFunc {
 	return func(v value) {
 		text, _ := v.text()
 		parsed, ok := parseEndpoint(text)
 		if !ok {
-			v.refuse(acceptedEndpoint, true)
+			v.rejectValue(acceptedEndpoint, true)
 			return
 		}
 		*to = parsed
-		v.claim(parsed)
+		v.reserveEndpoint(parsed)
 	}
 }
 
-// claim notes an endpoint as used by the key at v.
-func (v value) claim(e Endpoint) {
-	identity, ok := e.identity()
+// reserveEndpoint records that the key at v uses an endpoint. It adds an error if another key already uses it.
+func (v value) reserveEndpoint(e Endpoint) {
+	identity, ok := e.canonicalKey()
 	if !ok {
 		return
 	}
-	first, taken := v.endpoints[identity]
+	first, taken := v.usedEndpoints[identity]
 	if !taken {
-		v.endpoints[identity] = v.problem("")
+		v.usedEndpoints[identity] = v.problem("")
 		return
 	}
 	where := "the default"

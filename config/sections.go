@@ -8,11 +8,11 @@ import (
 
 const defaultHold = 24 * time.Hour
 
-// config decodes the top level of a file.
-func (v value) config(c *Config) {
+// decodeConfig decodes the top level of a file.
+func (v value) decodeConfig(c *Config) {
 	var guard object
 	sections := fields{
-		"northbound":              listeners(&c.Northbound, rolesOfCallers),
+		"northbound":              listeners(&c.Northbound, roleFields),
 		"southbound":              listeners(&c.Southbound, nil),
 		"reconciler":              optional(c.Reconciler.decode),
 		"database":                c.Database.decode,
@@ -23,48 +23,50 @@ func (v value) config(c *Config) {
 		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection, &c.GroupConnections)),
 		"sessions":                optional(c.Sessions.decode),
 		"limits":                  optional(c.Limits.decode),
-		"cluster":                 optional(cluster(&c.Cluster)),
+		"cluster":                 optional(decodeCluster(&c.Cluster)),
 		"audit":                   optional(c.Audit.decode),
-		"encryption":              encryption(&c.EncryptionKeys),
+		"encryption":              encryptionKeys(&c.EncryptionKeys),
 		"admin":                   optional(c.Admin.decode),
 	}
-	found := v.object(sections)
-	v.hasSection = len(found.keys) == 0 // Nobody writes {} by accident.
+	found := v.decodeMap(sections)
+	v.hasSection = len(found.keys) == 0 // An explicit {} asks for all defaults, and so does not count as a blank file.
 	for key := range sections {
-		// A program writes null for what it did not find, and a node's file has "tracing" too.
-		v.hasSection = v.hasSection || found.given(key) && key != "tracing"
+		// A null section does not keep a file from counting as blank, since a program that generates
+		// the file writes null for what it did not find. Nor does "tracing", which a node's file has
+		// too.
+		v.hasSection = v.hasSection || found.hasValue(key) && key != "tracing"
 	}
-	found.checkDatabase(c.Cluster, c.Database)
+	found.checkDatabaseConflict(c.Cluster, c.Database)
 	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {
 		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
 	}
 	if found.has("guard") && len(v.problems) == 0 {
 		guard.checkGuard(c)
 	}
-	v.settleAdmin(c)
-	if !found.given("northbound") {
-		v.claimDefault("northbound", c.Northbound[0].Endpoint)
+	v.chooseAdminEndpoint(c)
+	if !found.hasValue("northbound") {
+		v.checkDefaultEndpointFree("northbound", c.Northbound[0].Endpoint)
 	}
-	if !found.given("southbound") {
-		v.claimDefault("southbound", c.Southbound[0].Endpoint)
+	if !found.hasValue("southbound") {
+		v.checkDefaultEndpointFree("southbound", c.Southbound[0].Endpoint)
 	}
 }
 
-// claimDefault makes sure that no listener of the file has the endpoint that a
-// listener gets which the file does not mention.
-func (v value) claimDefault(key string, e Endpoint) {
-	identity, _ := e.identity()
-	if first, taken := v.endpoints[identity]; taken {
+// checkDefaultEndpointFree adds an error if a key of the file uses the default endpoint of a listener
+// that the file omits.
+func (v value) checkDefaultEndpointFree(key string, e Endpoint) {
+	identity, _ := e.canonicalKey()
+	if first, taken := v.usedEndpoints[identity]; taken {
 		first.Text = fmt.Sprintf("value %q: the same endpoint as %s (the default): accepted: each endpoint once", e.String(), key)
 		v.problems = append(v.problems, first)
 	}
 }
 
-// maxWorkers bounds the goroutines of each work queue.
+// maxWorkers limits the goroutines of each work queue.
 const maxWorkers = 1024
 
 func (r *Reconciler) decode(v value) {
-	found := v.object(fields{
+	found := v.decodeMap(fields{
 		"max_requeues":            integer(&r.MaxRequeues, 0, math.MaxInt32),
 		"base_retry_delay":        duration(&r.BaseRetryDelay),
 		"reconcile_period":        duration(&r.ReconcilePeriod),
@@ -77,13 +79,13 @@ func (r *Reconciler) decode(v value) {
 	r.Workers = min(max(r.Workers, 1), maxWorkers)
 }
 
-// decode decodes the store. null is refused: who writes the key wants to say
-// where the state is.
+// decode decodes the database section. It rejects null, since whoever writes the key intends to choose
+// where the state is stored.
 func (d *Database) decode(v value) {
 	var path string
-	kind, found := v.variant(map[string]fields{
+	kind, found := v.decodeVariant(map[string]fields{
 		"in_memory": {},
-		"inmemory":  {}, // what upstream's chart documents
+		"inmemory":  {}, // the spelling that upstream's Helm chart documents
 		"raft":      {"path": filePath(&path, "the path of a directory")},
 		"sqlite":    {"path": filePath(&path, "the path of a file")},
 	})
@@ -98,20 +100,21 @@ func (d *Database) decode(v value) {
 }
 
 func (s *Sessions) decode(v value) {
-	v.object(fields{
+	v.decodeMap(fields{
 		"failover_grace":      duration(&s.FailoverGrace),
 		"departure_grace":     duration(&s.DepartureGrace),
 		"replica_grace":       duration(&s.ReplicaGrace),
 		"detached_grace":      duration(&s.DetachedGrace),
-		"hold":                hold(&s.Hold),
+		"hold":                holdTime(&s.Hold),
 		"node_retention":      duration(&s.NodeRetention),
 		"tombstone_retention": duration(&s.TombstoneRetention),
 		"shutdown_delay":      duration(&s.ShutdownDelay),
 	})
 }
 
-// hold leaves the default unset, so that a file which spells it out also suits a cluster before schema 6.
-func hold(to **time.Duration) decode {
+// holdTime decodes sessions.hold, the time for which a node may be cut off. It leaves the field nil for
+// the default value, so that a file that states the default also works on a cluster before schema 6.
+func holdTime(to **time.Duration) decodeFunc {
 	return func(v value) {
 		limit := defaultHold
 		if duration(&limit)(v); limit != defaultHold {

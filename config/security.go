@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Secret is a value that no message shows: every way of printing or encoding it
-// yields "(hidden)". Reveal returns the value.
+// Secret is a value that never appears in a message: printing or encoding it always yields "(hidden)".
+// Reveal returns the value.
 type Secret string
 
 const hidden = "(hidden)"
@@ -22,7 +22,7 @@ func (s Secret) Format(f fmt.State, _ rune) { _, _ = io.WriteString(f, hidden) }
 // MarshalText implements encoding.TextMarshaler.
 func (s Secret) MarshalText() ([]byte, error) { return []byte(hidden), nil }
 
-// TLS versions: the oldest that a listener accepts.
+// TLS versions that can be a listener's minimum version.
 const (
 	TLS12 = tls.VersionTLS12
 	TLS13 = tls.VersionTLS13
@@ -33,11 +33,11 @@ const (
 type ServerTLS struct {
 	Insecure bool // plaintext
 	Source   CertificateSource
-	ClientCA CASource // not none: clients must present a certificate
-	Version  uint16   // the oldest that is accepted
+	ClientCA CASource // if set, clients must present a certificate
+	Version  uint16   // the minimum TLS version
 }
 
-// SourceType says where certificates come from.
+// SourceType selects where certificates come from.
 type SourceType string
 
 // Sources of certificates. The zero value is SourceNone.
@@ -58,7 +58,7 @@ type CertificateSource struct {
 	SPIRE    SPIRE
 }
 
-// CASource is where the authorities come from that vouch for clients.
+// CASource is where the CA certificates come from that verify the other side.
 type CASource struct {
 	Type  SourceType
 	File  string
@@ -66,15 +66,15 @@ type CASource struct {
 	SPIRE SPIRE
 }
 
-// SPIRE is a connection to a SPIRE agent.
+// SPIRE configures the connection to a SPIRE agent.
 type SPIRE struct {
-	SocketPath     string // with scheme; empty: that of SPIFFE_ENDPOINT_SOCKET
+	SocketPath     string // with scheme; if empty, SPIFFE_ENDPOINT_SOCKET is used
 	TargetSPIFFEID string
 	JWTAudiences   []string
-	TrustDomains   []string // empty: the agent's own
+	TrustDomains   []string // if empty, the agent's own trust domain
 }
 
-// AuthType says how the callers of a listener prove who they are.
+// AuthType selects how the callers of a listener authenticate.
 type AuthType string
 
 // Kinds of authentication.
@@ -89,7 +89,7 @@ const (
 // Auth is the authentication of a listener's callers.
 type Auth struct {
 	Type AuthType
-	// Users have one password or two, each plain or a bcrypt hash; with AuthBasic.
+	// Users maps each user name to one or two passwords, each plain or a bcrypt hash. It is used with AuthBasic.
 	Users  map[string][]Secret
 	JWT    JWT
 	OIDC   OIDC
@@ -106,22 +106,22 @@ type JWT struct {
 	Key      JWTKey
 	// SubjectBinding has an effect only with a key of the format jwks.
 	SubjectBinding SubjectBinding
-	CAFile         string // vouches for the issuer, with autoresolve; empty: the system's authorities do
+	CAFile         string // the CAs that verify the issuer, with autoresolve; if empty, the system's CAs
 }
 
-// SubjectBinding says what becomes of a token whose subject is neither the id nor the did:key
-// of the key that signed it.
+// SubjectBinding selects what happens to a token whose subject is neither the id nor the did:key of the
+// key that signed it.
 type SubjectBinding string
 
 // Modes of SubjectBinding. The zero value is BindingOff.
 const (
-	BindingOff     SubjectBinding = ""        // it is accepted
-	BindingWarn    SubjectBinding = "warn"    // the log names it
-	BindingEnforce SubjectBinding = "enforce" // it is refused
+	BindingOff     SubjectBinding = ""        // the token is accepted
+	BindingWarn    SubjectBinding = "warn"    // the token is accepted, and a warning is logged
+	BindingEnforce SubjectBinding = "enforce" // the token is rejected
 )
 
-// JWTKey verifies tokens. Type is decoding or autoresolve (the issuer's published
-// keys); the rest is unset with autoresolve.
+// JWTKey is the key that verifies tokens. Type is "decoding" for a key that is configured here, or
+// "autoresolve" for the keys that the issuer publishes. With autoresolve the other fields are unset.
 type JWTKey struct {
 	Type      string
 	Algorithm string // as in a token's header: HS256, RS256, …
@@ -135,18 +135,18 @@ type OIDC struct {
 	IssuerURL     string
 	Audience      string
 	JWKSTTL       time.Duration
-	ClaimCacheTTL time.Duration // 0: no cache
-	CAFile        string        // vouches for the provider; empty: the system's authorities do
+	ClaimCacheTTL time.Duration // accepted for upstream's files, but has no effect
+	CAFile        string        // the CAs that verify the provider; if empty, the system's CAs
 }
 
-// Policy decides by a token's claims; at most one field is set.
+// Policy is an authorization policy over a token's claims. At most one field is set.
 type Policy struct {
 	Rego     string
 	RegoFile string
 	CEL      string
 }
 
-// RegistrationType says how a node proves its group.
+// RegistrationType selects how a node proves its group.
 type RegistrationType string
 
 // Kinds of registration credentials.
@@ -160,14 +160,15 @@ const (
 type RegistrationAuth struct {
 	Type       RegistrationType
 	Secrets    map[string]Secret // by group, with RegistrationSharedSecret
-	OldSecrets map[string]Secret // that are still valid beside them
+	OldSecrets map[string]Secret // by group; previous secrets that are still accepted
 	SocketPath string            // with scheme, with RegistrationSPIRE
-	// MatchNodeID: the last part of a node's SPIFFE id has to be its id.
+	// MatchNodeID is true if the last part of a node's SPIFFE id must equal the node's id.
 	MatchNodeID bool
 }
 
-// Keep stands in a file for the secret that a group has already; no secret is that short.
-// As the socket of a SPIRE agent, it stands for the one in each replica's own file.
+// Keep is a keyword that a file may have in place of a group's secret, to keep the current secret. No
+// real secret is that short. In place of a SPIRE agent's socket, it means that each replica uses the
+// socket from its own file.
 const Keep = "keep"
 
 // minSecretLength is the shortest key that the nodes' HMAC accepts, in bytes.

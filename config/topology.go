@@ -8,9 +8,9 @@ import (
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
 
-// topology decodes the groups' topology and, as upstream has it in the same
-// section, the registration credentials.
-func topology(t *Topology, r *RegistrationAuth) decode {
+// topology decodes the topology section. As in upstream's files, that section also has the registration
+// credentials.
+func topology(t *Topology, r *RegistrationAuth) decodeFunc {
 	return func(v value) {
 		var links []Adjacency
 		table := fields{
@@ -22,7 +22,7 @@ func topology(t *Topology, r *RegistrationAuth) decode {
 		if head := v.readObject(); head.has("segments") && len(head.keys["segments"].node.Content) > 0 {
 			table["links"] = func(v value) { v.warn("ignored, as there are segments beside it") }
 		}
-		found := v.object(table)
+		found := v.decodeMap(table)
 		if found.has("segments-template") && (found.has("links") || found.has("segments")) {
 			found.failAt("segments-template", "'links', 'segments', and 'segments-template' are mutually exclusive in topology config")
 		}
@@ -33,13 +33,14 @@ func topology(t *Topology, r *RegistrationAuth) decode {
 	}
 }
 
-// segmentsTemplate decodes the template that segments are made from. What it names and
-// writes shows only when it is rendered.
-func segmentsTemplate(to *string) decode {
+// segmentsTemplate decodes the template that generates segments. It parses and type-checks the
+// template, but does not render it. So the groups that it names and the YAML that it writes are not
+// checked here.
+func segmentsTemplate(to *string) decodeFunc {
 	return func(v value) {
 		text, ok := v.text()
 		if !ok {
-			v.refuse("a string, the template of a list of segments", false)
+			v.rejectValue("a string, the template of a list of segments", false)
 			return
 		}
 		if _, err := segmenttemplate.Parse(text); err != nil {
@@ -53,18 +54,18 @@ func segmentsTemplate(to *string) decode {
 	}
 }
 
-func segments(to *[]Segment) decode {
+func segments(to *[]Segment) decodeFunc {
 	return func(v value) {
 		names := make(map[string]int)
 		v.list("a list of segments {name: …, links: …}", func(item value) {
 			var s Segment
-			found := item.object(fields{
+			found := item.decodeMap(fields{
 				"name":  anyName(&s.Name),
 				"links": optional(adjacencies(&s.Links, true)),
 			})
 			found.require("name", "a string")
 			found.require("links", acceptedLinks)
-			s.Name = template(s.Name)
+			s.Name = normalizePlaceholder(s.Name)
 			*to = append(*to, s)
 			if !found.has("name") {
 				return
@@ -86,8 +87,9 @@ const (
 	acceptedNeighbors = `a list of groups, or ["*"] for every group`
 )
 
-// adjacencies decodes a list of links, within a segment or not.
-func adjacencies(to *[]Adjacency, inSegment bool) decode {
+// adjacencies decodes a list of links. inSegment is true for the links of a segment, and false for
+// topology.links.
+func adjacencies(to *[]Adjacency, inSegment bool) decodeFunc {
 	return func(v value) {
 		v.list(acceptedLinks, func(item value) {
 			var a Adjacency
@@ -96,7 +98,7 @@ func adjacencies(to *[]Adjacency, inSegment bool) decode {
 			if head := item.readObject(); head.has("group") || head.has("domain") {
 				table["name"] = func(v value) { v.warn("ignored, as there is a group beside it") }
 			}
-			found := item.object(table)
+			found := item.decodeMap(table)
 			switch {
 			case found.has("group") && found.has("domain"):
 				item.fail("group and domain are the same key: accepted: one of them")
@@ -109,38 +111,40 @@ func adjacencies(to *[]Adjacency, inSegment bool) decode {
 	}
 }
 
-func neighbors(to *[]string, inSegment bool) decode {
-	return listOf(to, acceptedNeighbors, func(name *string) decode { return groupName(name, inSegment) })
+func neighbors(to *[]string, inSegment bool) decodeFunc {
+	return listOf(to, acceptedNeighbors, func(name *string) decodeFunc { return groupName(name, inSegment) })
 }
 
-// groupName decodes a group in a link. A name that no group can have is
-// harmless and, as in upstream, no reason to refuse a file.
-func groupName(to *string, inSegment bool) decode {
+// groupName decodes a group's name in a link. An invalid name is harmless, so as in upstream it does
+// not make the file invalid.
+func groupName(to *string, inSegment bool) decodeFunc {
 	return func(v value) {
 		before := len(v.problems)
 		anyName(to)(v)
-		name := template(*to)
+		name := normalizePlaceholder(*to)
 		switch {
 		case name == "*" || !validGroup(name):
 		case strings.ContainsAny(name, "*?"):
-			v.warn(fmt.Sprintf(`value %s: no pattern, but the name of one group: accepted: "*" alone, or a segments-template`, v.show()))
+			v.warn(fmt.Sprintf(`value %s: no pattern, but the name of one group: accepted: "*" alone, or a segments-template`, v.quotedSource()))
 		case strings.Contains(name, ",") || name != strings.Trim(name, " "):
-			v.warn(fmt.Sprintf("value %s: read as one name, with its commas and spaces: write a list of names", v.show()))
+			v.warn(fmt.Sprintf("value %s: read as one name, with its commas and spaces: write a list of names", v.quotedSource()))
 		}
 		switch {
 		case len(v.problems) > before:
 		case name != "*" && !validGroup(name):
-			v.warn(fmt.Sprintf("value %s: no group has this name: accepted: %s; or \"*\"", v.show(), acceptedGroup))
+			v.warn(fmt.Sprintf("value %s: no group has this name: accepted: %s; or \"*\"", v.quotedSource(), acceptedGroup))
 		case inSegment:
 			*to = name
 		case strings.Contains(name, GroupTemplate):
-			v.warn(fmt.Sprintf("value %s: a template stands for groups in segments only, here for itself", v.show()))
+			v.warn(fmt.Sprintf("value %s: a template stands for groups in segments only, here for itself", v.quotedSource()))
 		}
 	}
 }
 
-// template writes a template in the older spelling, which is that of the state.
-func template(text string) string { return strings.ReplaceAll(text, "$domain", GroupTemplate) }
+// normalizePlaceholder replaces $domain with its older spelling, $group, which the state uses.
+func normalizePlaceholder(text string) string {
+	return strings.ReplaceAll(text, "$domain", GroupTemplate)
+}
 
 func isTemplate(links []Adjacency) bool {
 	templated := func(group string) bool { return strings.Contains(group, GroupTemplate) }

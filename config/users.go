@@ -10,18 +10,20 @@ import (
 )
 
 const (
-	// maxPasswords is how many a user may have: the old and the new one.
+	// maxPasswords is how many passwords a user may have: the old and the new one.
 	maxPasswords = 2
-	// maxHashCost is that of a bcrypt hash. A higher one takes longer than a call may.
-	maxHashCost = 14
-	maxUserName = 253
+	// maxHashCost is the highest accepted bcrypt cost. With a higher cost, a check would take longer
+	// than a call may last.
+	maxHashCost      = 14
+	maxUserNameBytes = 253
 
 	acceptedUserName = `1 to 253 bytes without ":" or control characters`
 )
 
-// otherHash matches what tools write for a password, except a bcrypt hash alone. Taken for a
-// plain password, it would lock its user out and let in whoever reads the file.
-var otherHash = regexp.MustCompile(`^(?:[^:\s]+:)?(?:\$(?:apr1|1|2x?|5|6|7|g?y|sha1|argon2\w*|scrypt|pbkdf2[\w-]*)\$\S+\$\S{20,}|` +
+// unsupportedHash matches the password hashes and htpasswd lines that tools write, except a bare bcrypt
+// hash. Treated as a plain password, such a value would lock its user out and admit anybody who can
+// read the file.
+var unsupportedHash = regexp.MustCompile(`^(?:[^:\s]+:)?(?:\$(?:apr1|1|2x?|5|6|7|g?y|sha1|argon2\w*|scrypt|pbkdf2[\w-]*)\$\S+\$\S{20,}|` +
 	`\{(?:S?SHA\d*|S?MD5|CRYPT|bcrypt)\}\S{13,})$|^[^:\s]+:\$2[aby]\$\d\d\$\S{53}$`)
 
 // IsHash reports whether a password is given by its bcrypt hash.
@@ -29,9 +31,10 @@ func (s Secret) IsHash() bool {
 	return strings.HasPrefix(string(s), "$2a$") || strings.HasPrefix(string(s), "$2b$") || strings.HasPrefix(string(s), "$2y$")
 }
 
-// addUser adds the one user of upstream's files, and wants at least one.
+// addUser adds the single user that upstream's files define with username and password. It requires at
+// least one user.
 func (o object) addUser(a *Auth, name string, passwords []Secret) {
-	if !o.given("users") || o.has("username") || o.has("password") {
+	if !o.hasValue("users") || o.has("username") || o.has("password") {
 		o.require("username", "a string; or users: {NAME: PASSWORD}")
 		o.require("password", "a string")
 	}
@@ -47,13 +50,13 @@ func (o object) addUser(a *Auth, name string, passwords []Secret) {
 	}
 }
 
-// users decodes a map of names to one password or two.
-func users(to *map[string][]Secret) decode {
+// users decodes a map from user names to one or two passwords.
+func users(to *map[string][]Secret) decodeFunc {
 	return func(v value) {
 		o := v.readObject()
-		v.problems = append(v.problems, o.faults...)
+		v.problems = append(v.problems, o.syntaxProblems...)
 		found := make(map[string][]Secret, len(o.keys))
-		for _, name := range o.order {
+		for _, name := range o.keyOrder {
 			if !validUserName(name) {
 				o.keys[name].fail("no user can have this name: accepted: " + acceptedUserName)
 				continue
@@ -62,7 +65,7 @@ func users(to *map[string][]Secret) decode {
 			passwordList(&passwords)(o.keys[name])
 			found[name] = passwords
 		}
-		if o.valid && len(o.order) == 0 {
+		if o.isMap && len(o.keyOrder) == 0 {
 			v.fail("no users: accepted: NAME: PASSWORD")
 		}
 		*to = found
@@ -70,12 +73,11 @@ func users(to *map[string][]Secret) decode {
 }
 
 func validUserName(name string) bool {
-	return name != "" && len(name) <= maxUserName && !strings.Contains(name, ":") && !strings.ContainsFunc(name, unicode.IsControl)
+	return name != "" && len(name) <= maxUserNameBytes && !strings.Contains(name, ":") && !strings.ContainsFunc(name, unicode.IsControl)
 }
 
-// passwordList decodes a password, or a list of those that are valid while one replaces
-// the other.
-func passwordList(to *[]Secret) decode {
+// passwordList decodes one password, or a list of the old and the new password during a change.
+func passwordList(to *[]Secret) decodeFunc {
 	return func(v value) {
 		if _, single := v.text(); single {
 			password(to)(v)
@@ -89,12 +91,12 @@ func passwordList(to *[]Secret) decode {
 	}
 }
 
-// password adds one that is plain or a bcrypt hash.
-func password(to *[]Secret) decode {
+// password decodes a plain password or a bcrypt hash, and appends it to the list.
+func password(to *[]Secret) decodeFunc {
 	return func(v value) {
 		var text Secret
 		secret(&text)(v)
-		if otherHash.MatchString(text.Reveal()) {
+		if unsupportedHash.MatchString(text.Reveal()) {
 			v.fail(fmt.Sprintf(`value %s: a hash that cannot be verified, or a whole line of htpasswd: accepted: a password, `+
 				`or a bcrypt hash, as "htpasswd -B" writes it behind the colon`, hidden))
 			return

@@ -1,3 +1,4 @@
-// Package logging is the log of a replica: text or JSON, a level that can change, repeats
-// that are counted, and the last lines for operators. No line waits for its reader.
+// Package logging implements a replica's log: text or JSON output, a level that can change at run time,
+// rate limits on repeated lines, and a buffer of recent lines for operators. Logging never blocks on a
+// slow reader.
 package logging

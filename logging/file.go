@@ -7,15 +7,15 @@ import (
 	"syscall"
 )
 
-// File is a log file of bounded size. When it is full it becomes PATH.1, in place of the
-// one before. Write blocks as the disk does, so put a Writer in front of it.
+// File is a log file of limited size. When it is full it is renamed to PATH.1, replacing the previous
+// PATH.1. Write blocks on the disk, so wrap the File in a Writer.
 type File struct {
 	Path    string
 	MaxSize int // bytes
 }
 
-// Write appends a line. It opens the file each time, so other tools may move it away. An
-// empty line creates the file, and shows that it can be written.
+// Write appends a line. It opens the file each time, so other tools may move the file away. Writing an
+// empty line creates the file, and tests that it is writable.
 func (f File) Write(line []byte) (int, error) {
 	if info, err := os.Lstat(f.Path); err == nil && !info.Mode().IsRegular() {
 		return 0, fmt.Errorf("%s is not a regular file", f.Path)

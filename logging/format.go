@@ -12,34 +12,35 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// Format returns a logger that writes text, or one JSON object per line.
-// If out is a Writer, its other lines follow the format.
+// Format returns a logger that writes text, or one JSON object per line. If out is a Writer, lines from
+// other sources are converted to the same format.
 func Format(out io.Writer, asJSON bool) hclog.Logger { return format(out, out, asJSON) }
 
-// format is Format for lines that reach out through another writer.
+// format is like Format, but the logger writes to through, which forwards to out.
 func format(out, through io.Writer, asJSON bool) hclog.Logger {
 	if writer, ok := out.(*Writer); ok {
-		writer.json.Store(asJSON)
+		writer.asJSON.Store(asJSON)
 	}
 	logger := hclog.New(&hclog.LoggerOptions{Output: through, TimeFormat: time.RFC3339Nano, JSONFormat: asJSON, JSONEscapeDisabled: true})
 	if asJSON {
-		return filtered{logger, rewriter(stringed)}
+		return filteredLogger{logger, argRewriter(stringifyArgs)}
 	}
-	return filtered{logger, rewriter(quoted)}
+	return filteredLogger{logger, argRewriter(quoteBackslashes)}
 }
 
-// rewriter changes the arguments of each line that is written.
-type rewriter func(args []any) []any
+// argRewriter is a filter that rewrites the arguments of each logged line.
+type argRewriter func(args []any) []any
 
-func (rewrite rewriter) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+func (rewrite argRewriter) log(to hclog.Logger, level hclog.Level, message string, args []any) {
 	if level >= to.GetLevel() {
 		to.Log(level, message, rewrite(args)...)
 	}
 }
 
-// quoted keeps each value inside its field. hclog escapes a quotation mark but not a backslash, so a value with
-// both could end its field and forge others. hclog indents a value of several lines, which needs no quotes.
-func quoted(args []any) []any {
+// quoteBackslashes quotes the values that contain a backslash. hclog escapes a quotation mark but not a
+// backslash, so a value with both could end its field and forge other fields. Multi-line values need no
+// quotes, since hclog indents them.
+func quoteBackslashes(args []any) []any {
 	args = slices.Clone(args)
 	for i := 1; i < len(args); i += 2 {
 		switch args[i].(type) {
@@ -52,19 +53,20 @@ func quoted(args []any) []any {
 	return args
 }
 
-// stringed shows names, addresses and durations as the text format does. Left to hclog,
-// they would appear as their Go fields.
-func stringed(args []any) []any {
+// stringifyArgs replaces each fmt.Stringer, such as a name, address or duration, by its text. In JSON,
+// hclog would otherwise show its Go fields.
+func stringifyArgs(args []any) []any {
 	args = slices.Clone(args)
 	for i, arg := range args {
 		if _, ok := arg.(fmt.Stringer); ok {
-			args[i] = fmt.Sprint(arg) // which survives a nil pointer
+			args[i] = fmt.Sprint(arg) // unlike String, Sprint survives a nil pointer
 		}
 	}
 	return args
 }
 
-// jsonLine wraps a line that no logger has formatted: that of a library, or the last error.
+// jsonLine wraps a plain line in a JSON object. Such a line comes from a library, or is the process's
+// final error.
 func jsonLine(line []byte) []byte {
 	if bytes.HasPrefix(line, []byte("{")) {
 		return line
@@ -73,7 +75,7 @@ func jsonLine(line []byte) []byte {
 	if bytes.HasPrefix(line, []byte("Error: ")) {
 		level = "error"
 	}
-	wrapped, _ := json.Marshal(map[string]string{ // strings cannot fail
+	wrapped, _ := json.Marshal(map[string]string{ // encoding strings cannot fail
 		"@level": level, "@message": string(bytes.TrimSpace(line)), "@timestamp": time.Now().Format(time.RFC3339Nano),
 	})
 	return append(wrapped, '\n')

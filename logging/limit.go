@@ -12,53 +12,54 @@ import (
 )
 
 const (
-	// repeatBurst lines of a kind are logged at once, then one for each repeatPeriod.
+	// repeatBurst is how many lines of one kind are logged in a burst. After that, one line is logged
+	// per repeatPeriod.
 	repeatBurst  = 5
 	repeatPeriod = time.Minute
-	// maxKinds bounds the kinds that are told apart. Beyond it the lines of one place
-	// are one kind, whomever they are about: peers may come under any name.
+	// maxKinds limits the kinds of lines that are tracked, since peers can use arbitrary names. Beyond
+	// the limit, lines with the same logger and message are one kind, whatever their subject.
 	maxKinds = 1024
 )
 
-// subjects are the keys whose values say whom or what a line is about. All others,
-// such as an error, may differ each time, and make no line another one.
-var subjects = map[string]bool{
+// subjectKeys are the log keys that identify what a line is about, and so distinguish kinds of lines.
+// Other keys, such as an error, may differ each time and are ignored.
+var subjectKeys = map[string]bool{
 	"address": true, "candidate": true, "endpoint": true, "file": true, "from": true, "group": true, "id": true, "kind": true,
 	"limit": true, "link": true, "listener": true, "name": true, "node": true, "path": true, "peer": true, "problem": true, "removed": true,
 	"replica": true, "route": true, "server-id": true, "target": true,
 }
 
-// Limit returns a logger whose lines of at least this level are limited by kind: by
-// the place that logs, and what it logs about. The next line of a kind says in
-// left_out how many were not logged.
+// Limit returns a logger that rate-limits lines at or above a level. Each kind of line, defined by its
+// logger, message and subject, is limited separately. The next logged line of a kind reports in
+// left_out how many were suppressed.
 func Limit(logger hclog.Logger, least hclog.Level) hclog.Logger {
 	return LimitTo(logger, least, repeatBurst)
 }
 
-// LimitTo is Limit for another number of lines of a kind that are logged at once.
+// LimitTo is like Limit, with a custom burst size for each kind of line.
 func LimitTo(logger hclog.Logger, least hclog.Level, burst int) hclog.Logger {
-	return filtered{logger, &repeats{least: least, burst: burst, kinds: map[string]*kind{}, swept: time.Now()}}
+	return filteredLogger{logger, &repeatLimiter{minLevel: least, burst: burst, kinds: map[string]*lineKind{}, sweptAt: time.Now()}}
 }
 
-// LeftOut returns how many lines a logger that Limit made has left out.
+// LeftOut returns how many lines a logger returned by Limit has suppressed.
 func LeftOut(logger hclog.Logger) uint64 {
-	l, _ := logger.(filtered)
-	if r, ok := l.filter.(*repeats); ok {
-		return r.total.Load()
+	l, _ := logger.(filteredLogger)
+	if r, ok := l.filter.(*repeatLimiter); ok {
+		return r.totalLeftOut.Load()
 	}
 	return 0
 }
 
-func (r *repeats) log(to hclog.Logger, level hclog.Level, message string, args []any) {
-	if level < r.least {
+func (r *repeatLimiter) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+	if level < r.minLevel {
 		to.Log(level, message, args...)
 		return
 	}
 	if level < to.GetLevel() {
-		return // what is not logged anyway is not left out
+		return // lines below the logger's level do not count as suppressed
 	}
-	place := to.Name() + ": " + message
-	logged, leftOut, ended := r.note(level, place, about(to.ImpliedArgs())+about(args), time.Now())
+	source := to.Name() + ": " + message
+	logged, leftOut, ended := r.admitLine(level, source, formatSubjects(to.ImpliedArgs())+formatSubjects(args), time.Now())
 	if leftOut > 0 {
 		args = append(slices.Clip(args), "left_out", leftOut)
 	}
@@ -66,88 +67,89 @@ func (r *repeats) log(to hclog.Logger, level hclog.Level, message string, args [
 		to.Log(level, message, args...)
 	}
 	for _, kind := range ended {
-		to.Log(kind.level, "lines were left out", "line", hclog.Quote(kind.place), "left_out", kind.leftOut)
+		to.Log(kind.level, "lines were left out", "line", hclog.Quote(kind.loggerAndMessage), "left_out", kind.leftOutLines)
 	}
 }
 
-// about renders the pairs that say what a line is about.
-func about(args []any) string {
+// formatSubjects formats the key-value pairs whose keys are in subjectKeys.
+func formatSubjects(args []any) string {
 	var text strings.Builder
 	for i := 0; i+1 < len(args); i += 2 {
-		if key, ok := args[i].(string); ok && subjects[key] {
+		if key, ok := args[i].(string); ok && subjectKeys[key] {
 			fmt.Fprintf(&text, " %s=%.256v", key, args[i+1])
 		}
 	}
 	return text.String()
 }
 
-// repeats counts the lines of each kind.
-type repeats struct {
-	least hclog.Level
-	burst int
-	total atomic.Uint64 // of lines that were left out
+// repeatLimiter is a filter that rate-limits each kind of line.
+type repeatLimiter struct {
+	minLevel     hclog.Level
+	burst        int
+	totalLeftOut atomic.Uint64 // suppressed lines of all kinds
 
-	mu    sync.Mutex
-	kinds map[string]*kind
-	swept time.Time
+	mu      sync.Mutex
+	kinds   map[string]*lineKind
+	sweptAt time.Time
 }
 
-type kind struct {
-	level   hclog.Level
-	place   string
-	begun   time.Time // the period
-	logged  int       // in it
-	leftOut int       // and not told yet
+type lineKind struct {
+	level            hclog.Level
+	loggerAndMessage string
+	periodStartedAt  time.Time // start of the current repeatPeriod
+	loggedLines      int       // in the current period
+	leftOutLines     int       // suppressed, and not yet reported
 }
 
-// note counts a line. It reports whether the line is to be logged, how many of its
-// kind were left out before it, and which kinds have ended.
-func (r *repeats) note(level hclog.Level, place, about string, now time.Time) (logged bool, leftOut int, ended []kind) {
+// admitLine counts a line. It returns whether to log the line, how many lines of its kind were
+// suppressed before it, and the expired kinds that have unreported suppressed lines.
+func (r *repeatLimiter) admitLine(level hclog.Level, source, about string, now time.Time) (logged bool, leftOut int, ended []lineKind) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	name := place + about
+	name := source + about
 	k := r.kinds[name]
 	if k == nil {
 		if len(r.kinds) >= maxKinds {
-			name = place
+			name = source
 		}
 		if k = r.kinds[name]; k == nil {
-			k = &kind{level: level, place: place, begun: now}
+			k = &lineKind{level: level, loggerAndMessage: source, periodStartedAt: now}
 			r.kinds[name] = k
 		}
 	}
-	if now.Sub(k.begun) >= repeatPeriod {
-		leftOut = k.leftOut
-		*k = kind{level: level, place: place, begun: now}
+	if now.Sub(k.periodStartedAt) >= repeatPeriod {
+		leftOut = k.leftOutLines
+		*k = lineKind{level: level, loggerAndMessage: source, periodStartedAt: now}
 		if leftOut > 0 {
-			k.logged = r.burst - 1 // it goes on
+			k.loggedLines = r.burst - 1 // the repeats continue, so allow only one line in this period
 		}
 	}
-	if k.logged < r.burst {
-		k.logged++
+	if k.loggedLines < r.burst {
+		k.loggedLines++
 		logged = true
 	} else {
-		k.leftOut++
-		r.total.Add(1)
+		k.leftOutLines++
+		r.totalLeftOut.Add(1)
 	}
 	return logged, leftOut, r.sweep(now)
 }
 
-// sweep forgets the kinds of which no line came for a while, once in each period.
-func (r *repeats) sweep(now time.Time) (ended []kind) {
-	if now.Sub(r.swept) < repeatPeriod {
+// sweep deletes the kinds whose period began at least two periods ago, and returns those with
+// unreported suppressed lines. It runs at most once per period.
+func (r *repeatLimiter) sweep(now time.Time) (ended []lineKind) {
+	if now.Sub(r.sweptAt) < repeatPeriod {
 		return nil
 	}
-	r.swept = now
+	r.sweptAt = now
 	for name, k := range r.kinds {
-		if now.Sub(k.begun) < 2*repeatPeriod {
+		if now.Sub(k.periodStartedAt) < 2*repeatPeriod {
 			continue
 		}
-		if k.leftOut > 0 {
+		if k.leftOutLines > 0 {
 			ended = append(ended, *k)
 		}
 		delete(r.kinds, name)
 	}
-	slices.SortFunc(ended, func(a, b kind) int { return strings.Compare(a.place, b.place) })
+	slices.SortFunc(ended, func(a, b lineKind) int { return strings.Compare(a.loggerAndMessage, b.loggerAndMessage) })
 	return ended
 }

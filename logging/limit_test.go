@@ -79,11 +79,11 @@ func TestLowerLevelsAreNotLimited(t *testing.T) {
 // Peers that come under ever new names take neither the memory nor the log.
 func TestKindsAreBounded(t *testing.T) {
 	plain, text := textLogger()
-	logger := Limit(plain, hclog.Warn).(filtered)
+	logger := Limit(plain, hclog.Warn).(filteredLogger)
 	for i := range 3 * maxKinds {
 		logger.Warn("refused", "peer", fmt.Sprint(i))
 	}
-	if got := len(logger.filter.(*repeats).kinds); got > maxKinds+1 {
+	if got := len(logger.filter.(*repeatLimiter).kinds); got > maxKinds+1 {
 		t.Errorf("%d kinds are kept", got)
 	}
 	if got := strings.Count(text.String(), "\n"); got > maxKinds+repeatBurst {

@@ -11,27 +11,28 @@ import (
 )
 
 const (
-	// keptLines is how many lines a Log keeps, and how many may wait for a follower.
-	keptLines = 1000
-	// maxKeptLine bounds each of them, in bytes.
-	maxKeptLine = 4 << 10
+	// maxRecentLines is how many recent lines a Log keeps, and how many lines may be queued for a
+	// Follower of the log.
+	maxRecentLines = 1000
+	// maxRecentLineBytes limits each line that is kept or sent to a Follower of the log.
+	maxRecentLineBytes = 4 << 10
 )
 
-// Log is the log of a replica. It writes the lines of its level, keeps the last ones, and
-// hands lines of any level to followers. Any goroutine may use it.
+// Log is a replica's log. It writes the lines at or above its level, keeps the most recent of them, and
+// sends lines of any level to subscribers (see Follow). It is safe for concurrent use.
 type Log struct {
 	logger hclog.Logger
 
 	mu        sync.Mutex
 	level     hclog.Level
-	kept      []string
+	recent    []string
 	followers []*Follower
 }
 
 // Follower receives lines as they are logged.
 type Follower struct {
 	Lines chan string
-	// Dropped counts the lines that found Lines full.
+	// Dropped counts the lines that were dropped because Lines was full.
 	Dropped atomic.Uint64
 
 	level  hclog.Level
@@ -41,7 +42,7 @@ type Follower struct {
 // New returns a log in text or JSON. Writes to out must not block.
 func New(out io.Writer, level hclog.Level, asJSON bool) *Log {
 	l := &Log{level: level}
-	// What a loop repeats must not fill the disk, nor hide everything else.
+	// Rate-limit warnings, so that a loop can neither fill the disk nor drown other lines.
 	l.logger = Limit(format(out, levelWriter{out, l}, asJSON).Named("slim-cp"), hclog.Warn)
 	l.logger.SetLevel(level)
 	return l
@@ -58,27 +59,28 @@ func (l *Log) Level() hclog.Level {
 }
 
 // SetLevel sets the lowest level that is written, for all loggers of the log.
-func (l *Log) SetLevel(level hclog.Level) { l.change(func() { l.level = level }) }
+func (l *Log) SetLevel(level hclog.Level) { l.updateLevels(func() { l.level = level }) }
 
 // Recent returns the last 1,000 lines that were written.
 func (l *Log) Recent() []string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return slices.Clone(l.kept)
+	return slices.Clone(l.recent)
 }
 
-// Follow delivers the lines of at least a level that contain a text, until stop is called.
-// It does not change what is written.
+// Follow subscribes to the lines that have at least the given level and contain filter, until stop is
+// called. It does not change which lines are written to the output.
 func (l *Log) Follow(level hclog.Level, filter string) (f *Follower, stop func()) {
-	f = &Follower{Lines: make(chan string, keptLines), level: level, filter: filter}
-	l.change(func() { l.followers = append(l.followers, f) })
+	f = &Follower{Lines: make(chan string, maxRecentLines), level: level, filter: filter}
+	l.updateLevels(func() { l.followers = append(l.followers, f) })
 	return f, func() {
-		l.change(func() { l.followers = slices.DeleteFunc(l.followers, func(other *Follower) bool { return other == f }) })
+		l.updateLevels(func() { l.followers = slices.DeleteFunc(l.followers, func(other *Follower) bool { return other == f }) })
 	}
 }
 
-// change has the loggers format only the lines that somebody wants afterwards.
-func (l *Log) change(do func()) {
+// updateLevels calls do under the lock. It then sets the logger to the lowest level that the log or a
+// follower needs, so that no other lines are formatted.
+func (l *Log) updateLevels(do func()) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	do()
@@ -89,7 +91,8 @@ func (l *Log) change(do func()) {
 	l.logger.SetLevel(lowest)
 }
 
-// deliver hands a line to the followers, and reports whether it is to be written.
+// deliver sends a line to each Follower that wants it. If the line is at or above the log's level,
+// deliver also keeps it among the recent lines, and returns true.
 func (l *Log) deliver(level hclog.Level, line string) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -106,7 +109,7 @@ func (l *Log) deliver(level hclog.Level, line string) bool {
 	if level < l.level {
 		return false
 	}
-	l.kept = append(l.kept[max(0, len(l.kept)+1-keptLines):], line)
+	l.recent = append(l.recent[max(0, len(l.recent)+1-maxRecentLines):], line)
 	return true
 }
 
@@ -117,7 +120,7 @@ type levelWriter struct {
 
 // LevelWrite implements hclog.LevelWriter.
 func (w levelWriter) LevelWrite(level hclog.Level, line []byte) (int, error) {
-	text := strings.ToValidUTF8(string(line[:min(len(line), maxKeptLine)]), "?")
+	text := strings.ToValidUTF8(string(line[:min(len(line), maxRecentLineBytes)]), "?")
 	if !w.log.deliver(level, strings.TrimSuffix(text, "\n")) {
 		return len(line), nil
 	}

@@ -30,12 +30,12 @@ func TestLogFollowersChangeNothingThatIsWritten(t *testing.T) {
 	log := New(&out, hclog.Info, false)
 	debug, stop := log.Follow(hclog.Debug, "wanted")
 	info, _ := log.Follow(hclog.Info, "")
-	for range keptLines + 5 {
+	for range maxRecentLines + 5 {
 		log.Logger().Debug("wanted")
 		log.Logger().Debug("other")
 	}
 	stop()
-	if len(debug.Lines) != keptLines || debug.Dropped.Load() != 5 || len(info.Lines) > 0 {
+	if len(debug.Lines) != maxRecentLines || debug.Dropped.Load() != 5 || len(info.Lines) > 0 {
 		t.Errorf("%d lines, %d dropped; %d at level info", len(debug.Lines), debug.Dropped.Load(), len(info.Lines))
 	}
 	if out.Len() > 0 || len(log.Recent()) > 0 || log.Logger().IsDebug() {
@@ -49,7 +49,7 @@ func TestLogKeepsTheLastLines(t *testing.T) {
 		log.Logger().Info("line", "n", i)
 	}
 	log.Logger().Info(strings.Repeat("x", 1<<20))
-	if kept := log.Recent(); len(kept) != 1000 || !strings.HasSuffix(kept[0], "n=201") || len(kept[999]) > maxKeptLine {
+	if kept := log.Recent(); len(kept) != 1000 || !strings.HasSuffix(kept[0], "n=201") || len(kept[999]) > maxRecentLineBytes {
 		t.Errorf("%d lines from %q", len(kept), kept[0])
 	}
 }

@@ -11,55 +11,53 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
-// bufferBytes bounds what waits for a reader that stands still. Lines beyond it are
-// dropped.
+// bufferBytes limits the lines that are buffered for a stalled reader. Further lines are dropped.
 const bufferBytes = 1 << 20
 
-// lineOverhead is what a line costs beside its text.
+// lineOverhead is the number of bytes that a buffered line counts in addition to its text.
 const lineOverhead = 64
 
-// Writer passes what is written to it on to another writer, from a goroutine of its
-// own. Write never blocks and never fails: what finds no room in the buffer, or what
-// the other writer refuses, is dropped. How many lines were is written as soon as
-// something can be written again.
+// Writer buffers lines, and writes them to another writer from its own goroutine. Write never blocks or
+// fails. A line is dropped if the buffer is full or the other writer fails. The number of dropped lines
+// is logged as soon as writing works again.
 type Writer struct {
-	out   io.Writer
-	limit int
-	json  atomic.Bool // other lines are turned into JSON objects
+	out      io.Writer
+	maxBytes int
+	asJSON   atomic.Bool // true if plain lines are wrapped in JSON objects
 
-	mu      sync.Mutex
-	lines   [][]byte
-	bytes   int    // of lines
-	dropped int    // since the last notice
-	lost    uint64 // in all
-	failing bool   // the last write failed
-	closed  bool
+	mu              sync.Mutex
+	queue           [][]byte
+	queuedBytes     int    // the total bufferedSize of queue
+	unreportedDrops int    // lines dropped since the last notice
+	totalDrops      uint64 // all lines ever dropped
+	failing         bool   // true if the last write failed
+	closed          bool
 
-	wake  chan struct{}
-	ended chan struct{}
+	wake     chan struct{}
+	runEnded chan struct{}
 }
 
 // NewWriter starts a Writer to out. Close ends it.
 func NewWriter(out io.Writer) *Writer { return newWriter(out, bufferBytes) }
 
 func newWriter(out io.Writer, limit int) *Writer {
-	w := &Writer{out: out, limit: limit, wake: make(chan struct{}, 1), ended: make(chan struct{})}
+	w := &Writer{out: out, maxBytes: limit, wake: make(chan struct{}, 1), runEnded: make(chan struct{})}
 	go w.run()
 	return w
 }
 
-// Write takes one line. It always succeeds.
+// Write queues one line, or drops it if the buffer is full. It never returns an error.
 func (w *Writer) Write(line []byte) (int, error) {
 	if len(line) == 0 {
-		return 0, nil // In the queue, an empty line would pass for the notice of dropped ones.
+		return 0, nil // In the queue, an empty line would be mistaken for the notice about dropped lines.
 	}
 	w.mu.Lock()
-	if w.closed || w.bytes+size(line) > w.limit {
-		w.dropped++
-		w.lost++
+	if w.closed || w.queuedBytes+bufferedSize(line) > w.maxBytes {
+		w.unreportedDrops++
+		w.totalDrops++
 	} else {
-		w.lines = append(w.lines, append([]byte(nil), line...))
-		w.bytes += size(line)
+		w.queue = append(w.queue, append([]byte(nil), line...))
+		w.queuedBytes += bufferedSize(line)
 	}
 	w.mu.Unlock()
 	sleep.Wake(w.wake)
@@ -73,21 +71,20 @@ func (w *Writer) Unwrap() io.Writer { return w.out }
 func (w *Writer) Dropped() uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.lost
+	return w.totalDrops
 }
 
-// size is what a waiting line takes of the buffer.
-func size(line []byte) int { return len(line) + lineOverhead }
+// bufferedSize returns the bytes that a queued line counts against the buffer's limit.
+func bufferedSize(line []byte) int { return len(line) + lineOverhead }
 
-// Close writes what is left, and returns when that is done or the context has ended.
-// Later lines are dropped.
+// Close flushes the buffer. It returns when that is done or the context ends. Lines written later are dropped.
 func (w *Writer) Close(ctx context.Context) error {
 	w.mu.Lock()
 	w.closed = true
 	w.mu.Unlock()
 	sleep.Wake(w.wake)
 	select {
-	case <-w.ended:
+	case <-w.runEnded:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("log lines are left: %w", ctx.Err())
@@ -95,10 +92,10 @@ func (w *Writer) Close(ctx context.Context) error {
 }
 
 func (w *Writer) run() {
-	defer close(w.ended)
+	defer close(w.runEnded)
 	for range w.wake {
-		for line, dropped, ok := w.next(); ok; line, dropped, ok = w.next() {
-			w.pass(line, dropped)
+		for line, dropped, ok := w.dequeue(); ok; line, dropped, ok = w.dequeue() {
+			w.writeOut(line, dropped)
 		}
 		if w.isFinished() {
 			return
@@ -106,33 +103,33 @@ func (w *Writer) run() {
 	}
 }
 
-// next takes the oldest line out, with the number of lines to be reported before it.
-// Lines are dropped only behind those that wait, so that their number is reported
-// when all of these are written.
-func (w *Writer) next() (line []byte, dropped int, ok bool) {
+// dequeue removes and returns the oldest line. Once the queue is empty, it returns the number of
+// dropped lines to report instead. The notice comes last because the dropped lines were newer than
+// those that filled the queue.
+func (w *Writer) dequeue() (line []byte, dropped int, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.lines) == 0 {
-		if w.dropped == 0 || w.failing {
+	if len(w.queue) == 0 {
+		if w.unreportedDrops == 0 || w.failing {
 			return nil, 0, false
 		}
-		dropped, w.dropped = w.dropped, 0
+		dropped, w.unreportedDrops = w.unreportedDrops, 0
 		return nil, dropped, true
 	}
-	line, w.lines = w.lines[0], w.lines[1:]
-	w.bytes -= size(line)
+	line, w.queue = w.queue[0], w.queue[1:]
+	w.queuedBytes -= bufferedSize(line)
 	return line, 0, true
 }
 
-// pass writes one line, or the notice of dropped ones.
-func (w *Writer) pass(line []byte, dropped int) {
+// writeOut writes one line, or the notice about dropped lines if line is nil.
+func (w *Writer) writeOut(line []byte, dropped int) {
 	lost, notice := 1, line == nil
 	if notice {
 		lost = dropped
 		line = fmt.Appendf(nil, "%s [WARN]  log lines were dropped because they could not be written: lines=%d\n",
 			time.Now().Format(time.RFC3339Nano), dropped)
 	}
-	if w.json.Load() {
+	if w.asJSON.Load() {
 		line = jsonLine(line)
 	}
 	_, err := w.out.Write(line)
@@ -140,9 +137,9 @@ func (w *Writer) pass(line []byte, dropped int) {
 	defer w.mu.Unlock()
 	w.failing = err != nil
 	if w.failing {
-		w.dropped += lost
-		if !notice { // those that it is about are counted already
-			w.lost++
+		w.unreportedDrops += lost
+		if !notice { // A failed notice about dropped lines adds no drop: those lines were already counted.
+			w.totalDrops++
 		}
 	}
 }
@@ -150,5 +147,5 @@ func (w *Writer) pass(line []byte, dropped int) {
 func (w *Writer) isFinished() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.closed && len(w.lines) == 0
+	return w.closed && len(w.queue) == 0
 }

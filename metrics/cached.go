@@ -6,60 +6,60 @@ import (
 )
 
 const (
-	// cachedWait bounds how long a scrape waits for a value.
-	cachedWait = 2 * time.Second
-	// cachedShare is the ratio of the time between two finds to that of a find, up to
-	// cachedLongest.
-	cachedShare   = 20
-	cachedLongest = time.Minute
+	// maxScrapeWait limits how long a scrape waits for a value to be computed.
+	maxScrapeWait = 2 * time.Second
+	// refreshCostRatio keeps computations from taking too much CPU: the interval between two of them is
+	// stretched to this many times the duration of one, but to at most maxRefreshInterval.
+	refreshCostRatio   = 20
+	maxRefreshInterval = time.Minute
 )
 
-// Cached is a value that costs too much to be found at each scrape. It is found aside,
-// by one goroutine at a time, and only when somebody asks.
+// Cached is a value that is too expensive to compute at each scrape. It is computed on demand, in the
+// background, by one goroutine at a time.
 type Cached[T any] struct {
-	find  func() T
-	every time.Duration
+	compute     func() T
+	minInterval time.Duration
 
-	mu      sync.Mutex
-	value   T
-	found   time.Time // zero: not yet
-	next    time.Time // when it may be found again
-	finding chan struct{}
+	mu            sync.Mutex
+	value         T
+	computedAt    time.Time // zero until the first computation ends
+	nextComputeAt time.Time // the earliest start of the next computation
+	computeDone   chan struct{}
 }
 
-// NewCached returns a value that is found at most once in a time, and less often if that
-// takes more than a 20th of it: at least once a minute then.
+// NewCached returns a value that find computes at most once per interval. If find takes more than a
+// 20th of the interval, the interval is stretched, to at most a minute.
 func NewCached[T any](every time.Duration, find func() T) *Cached[T] {
-	return &Cached[T]{find: find, every: every}
+	return &Cached[T]{compute: find, minInterval: every}
 }
 
-// Get returns the value, which is as old as the time between two finds if they are fast
-// enough to be waited for. It is false if there is none yet.
+// Get returns the value. If a refresh is due, Get starts it and waits briefly for it. If the wait times
+// out, it returns the previous value. It returns false if no value has been computed yet.
 func (c *Cached[T]) Get() (value T, ok bool) {
 	c.mu.Lock()
-	if c.finding == nil && !time.Now().Before(c.next) {
-		c.finding = make(chan struct{})
-		go c.run(c.finding)
+	if c.computeDone == nil && !time.Now().Before(c.nextComputeAt) {
+		c.computeDone = make(chan struct{})
+		go c.refresh(c.computeDone)
 	}
-	finding := c.finding
+	finding := c.computeDone
 	c.mu.Unlock()
 	if finding != nil {
 		select {
 		case <-finding:
-		case <-time.After(cachedWait):
+		case <-time.After(maxScrapeWait):
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.value, !c.found.IsZero()
+	return c.value, !c.computedAt.IsZero()
 }
 
-func (c *Cached[T]) run(finding chan struct{}) {
+func (c *Cached[T]) refresh(finding chan struct{}) {
 	begun := time.Now()
-	value := c.find()
+	value := c.compute()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.value, c.found, c.finding = value, time.Now(), nil
-	c.next = begun.Add(max(c.every, min(cachedLongest, cachedShare*time.Since(begun))))
+	c.value, c.computedAt, c.computeDone = value, time.Now(), nil
+	c.nextComputeAt = begun.Add(max(c.minInterval, min(maxRefreshInterval, refreshCostRatio*time.Since(begun))))
 	close(finding)
 }

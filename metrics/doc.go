@@ -1,11 +1,10 @@
-// Package metrics owns how metrics are named and collected. What is counted is defined
-// by the packages that count it; package server puts it into the one registry of a process.
+// Package metrics defines how metrics are named and collected. Each package defines its own metrics,
+// and package server registers them in the process's single registry.
 //
-// Names are slimcp_SUBSYSTEM_NAME_UNIT in base units, and counters end in _total. No
-// label has a value that somebody outside chooses: no node, group or name. Those of the
-// Raft library and of its log keep the names and the milliseconds of its documentation.
+// Names have the form slimcp_SUBSYSTEM_NAME_UNIT, in base units, and counters end in _total. No label
+// has a value that is chosen from outside, such as a node, group or name. The metrics of the Raft
+// library and its log keep their documented names, and their unit of milliseconds.
 //
-// A collector must neither block nor hold a lock for longer than it takes to read some
-// numbers. What costs more, as what is counted over the whole fleet, is found aside and
-// kept for a while (Cached).
+// A collector must not block, nor hold a lock for longer than it takes to read a few numbers. Expensive
+// values, such as counts over the whole fleet, are computed in the background and cached; see Cached.
 package metrics

@@ -2,17 +2,17 @@ package metrics
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// Gauges are gauges whose values are found together, at each scrape.
+// Gauges is a set of gauges whose values are computed together at each scrape.
 type Gauges struct {
-	// Find calls show once for each value.
+	// Find computes the gauges' values, and calls show once for each value.
 	Find  func(show Show)
 	descs []*prometheus.Desc
 }
 
-// Show gives a value to a gauge that Gauges.Add has returned.
+// Show reports a value for a gauge that Gauges.Add returned.
 type Show func(gauge *prometheus.Desc, value float64, labels ...string)
 
-// Add declares a gauge. It is called before the gauges are registered.
+// Add declares a gauge. It must be called before the Gauges are registered.
 func (g *Gauges) Add(subsystem, name, help string, labels ...string) *prometheus.Desc {
 	desc := prometheus.NewDesc(prometheus.BuildFQName(Namespace, subsystem, name), help, labels, nil)
 	g.descs = append(g.descs, desc)

@@ -7,15 +7,15 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// Namespace begins the names of all metrics of our own.
+// Namespace is the prefix of the names of slim-cp's own metrics.
 const Namespace = "slimcp"
 
-// Number is what a metric may be read from.
+// Number is the set of numeric types that a metric's value may have.
 type Number interface {
 	~int | ~int64 | ~uint64 | ~uint32 | ~float64
 }
 
-// Labels are constant ones.
+// Labels are the constant labels of a metric.
 type Labels = prometheus.Labels
 
 // NewRegistry returns a registry with the metrics of the Go runtime, of the process and
@@ -35,22 +35,22 @@ func NewRegistry(version string) *prometheus.Registry {
 	return registry
 }
 
-// Counter is a counter that is read from what counts.
+// Counter returns a counter that calls value at each scrape.
 func Counter[N Number](subsystem, name, help string, labels Labels, value func() N) prometheus.Collector {
 	return prometheus.NewCounterFunc(prometheus.CounterOpts{
 		Namespace: Namespace, Subsystem: subsystem, Name: name, Help: help, ConstLabels: labels,
 	}, func() float64 { return float64(value()) })
 }
 
-// Gauge is a gauge that is read from what it shows.
+// Gauge returns a gauge that calls value at each scrape.
 func Gauge[N Number](subsystem, name, help string, labels Labels, value func() N) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Namespace: Namespace, Subsystem: subsystem, Name: name, Help: help, ConstLabels: labels,
 	}, func() float64 { return float64(value()) })
 }
 
-// NewCounterVec is a counter with a label, each of whose values is shown from the
-// beginning.
+// NewCounterVec returns a counter with one label. The series for the given label values are exported
+// from the start, at zero.
 func NewCounterVec(subsystem, name, help, label string, values ...string) *prometheus.CounterVec {
 	vec := prometheus.NewCounterVec(prometheus.CounterOpts{Namespace: Namespace, Subsystem: subsystem, Name: name, Help: help}, []string{label})
 	for _, value := range values {
@@ -59,7 +59,7 @@ func NewCounterVec(subsystem, name, help, label string, values ...string) *prome
 	return vec
 }
 
-// Flag is 1 for true.
+// Flag returns 1 for true and 0 for false.
 func Flag(is bool) int {
 	if is {
 		return 1

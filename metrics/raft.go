@@ -10,8 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// raftExpiration is how long a metric about one other replica is shown after it was set
-// last.
+// raftExpiration is how long a per-peer metric is still exported after its last update.
 const raftExpiration = time.Minute
 
 // RaftMetric is a metric of the Raft library or of its log.
@@ -19,11 +18,12 @@ type RaftMetric struct {
 	Name string // as the library's documentation has it
 	Type string // counter, gauge or summary
 	Help string
-	// Of one peer: it has a label for each, and is shown only while there is one.
+	// Peer is true if the metric has a label, such as the peer's id. It is then exported only while it
+	// has recent values.
 	Peer bool
 }
 
-// RaftMetrics are all that the library and its log emit here.
+// RaftMetrics lists all metrics that the Raft library and its log emit in slim-cp.
 var RaftMetrics = []RaftMetric{
 	{Name: "raft.apply", Type: "counter", Help: "Entries given to Raft by this leader."},
 	{Name: "raft.barrier", Type: "counter", Help: "Barriers of this leader."},
@@ -101,15 +101,14 @@ var RaftMetrics = []RaftMetric{
 // Exported returns the name under which a metric is scraped.
 func (m RaftMetric) Exported() string { return strings.ReplaceAll(m.Name, ".", "_") }
 
-// CollectRaft adds the metrics of the Raft library to a registry. The library knows only
-// one place for all that runs in a process, which is this registry until release is
-// called.
+// CollectRaft adds the metrics of the Raft library to a registry. The library has one global sink per
+// process, which feeds this registry until release is called.
 func CollectRaft(registry prometheus.Registerer) (release func(), err error) {
 	options := raftmetrics.PrometheusOpts{Registerer: registry, Expiration: raftExpiration, Name: "raft"}
 	for _, m := range RaftMetrics {
 		name := strings.Split(m.Name, ".")
 		switch {
-		case m.Peer: // one without a peer would be a lie
+		case m.Peer: // Do not declare a labelled metric in advance: that would export a misleading series without the label.
 		case m.Type == "counter":
 			options.CounterDefinitions = append(options.CounterDefinitions, raftmetrics.CounterDefinition{Name: name, Help: m.Help})
 		case m.Type == "gauge":
@@ -122,13 +121,13 @@ func CollectRaft(registry prometheus.Registerer) (release func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("metrics of raft: %w", err)
 	}
-	if err := install(sink); err != nil {
+	if err := installGlobalSink(sink); err != nil {
 		return nil, fmt.Errorf("metrics of raft: %w", err)
 	}
-	return func() { _ = install(&metrics.BlackholeSink{}) }, nil
+	return func() { _ = installGlobalSink(&metrics.BlackholeSink{}) }, nil
 }
 
-func install(sink metrics.MetricSink) error {
+func installGlobalSink(sink metrics.MetricSink) error {
 	config := metrics.DefaultConfig("")
 	config.EnableHostname, config.EnableRuntimeMetrics, config.EnableServiceLabel = false, false, false
 	config.EnableTypePrefix = false

@@ -43,7 +43,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	set := &slimcppb.SetFleetConfig{IfIndex: request.GetIfIndex()}
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: set}}
 	result, err := s.mutate(ctx, mutation{
-		auditAction:     fleetdoc.Action,
+		auditAction:     fleetdoc.AuditAction,
 		auditKeyValues:  subject,
 		argErr:          checkFleetConfig(wanted),
 		needsLatestView: true, // an older view may lack the nodes and links that would be lost
@@ -184,7 +184,7 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 			return argumentError("secrets: keep and secret exclude each other")
 		}
 	}
-	if problems := fsm.FleetProblems(fleetdoc.WithStandIns(config)); len(problems) > 0 {
+	if problems := fsm.FleetProblems(fleetdoc.WithDummySecrets(config)); len(problems) > 0 {
 		return argumentError("%s", problems[0])
 	}
 	if fsm.UsesTemplate(config) {

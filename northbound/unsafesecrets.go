@@ -40,7 +40,7 @@ func (s *Service) unsafeSecretWarnings(view *fsm.View, fleet *slimcppb.FleetConf
 				strings.Join(truncateLines(holders, maxSharersNamed), ", ")))
 		}
 		if linkkey.Guessable(secret) {
-			lines = append(lines, linkkey.GuessableText(holders[first]))
+			lines = append(lines, linkkey.GuessableWarning(holders[first]))
 		}
 	}
 	slices.Sort(lines)
@@ -74,7 +74,7 @@ func (s *Service) groupsBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) ma
 	holders := map[string][]string{}
 	for _, group := range slices.Sorted(maps.Keys(stored)) {
 		if value, err := s.keyring.Decrypt(stored[group]); err == nil { // a missing encryption key has a warning of its own
-			bare := input.Bare(string(input.Text(value)))
+			bare := input.TrimBOMAndNewline(string(input.ToUTF8(value)))
 			holders[bare] = append(holders[bare], group)
 		}
 	}

@@ -71,7 +71,7 @@ func boundedDialSettings(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConne
 // counted failure are long all the same, since the node may reach the endpoint by another path than its
 // sidecar.
 func isLongRedialUseless(link *fsm.Link) bool {
-	kind := dialfailure.In(link.StatusMessage)
+	kind := dialfailure.KindIn(link.StatusMessage)
 	gotNothing := kind == dialfailure.Silent || kind == dialfailure.ProxyFails || kind == dialfailure.ProxyUnset
 	return gotNothing && link.Failures%longRedialEvery != 0
 }
@@ -92,7 +92,7 @@ func (d *linkDriver) redialTimes(retry linkstate.Retry) (failed, due time.Time) 
 func (d *linkDriver) isRepeatedDialFailure(link *fsm.Link, message string) bool {
 	retry := d.linkStates.GetOrAdd(link.ID).Retry
 	early := link.Status == fsm.LinkFailed && retry.Failures == link.Failures && time.Now().Before(retry.DueAt)
-	return early && dialfailure.In(message) == dialfailure.In(link.StatusMessage)
+	return early && dialfailure.KindIn(message) == dialfailure.KindIn(link.StatusMessage)
 }
 
 // oldestRedialIfIsolated returns only the link whose redial has been due longest, if the node has no

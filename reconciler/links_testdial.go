@@ -162,7 +162,7 @@ func (d *linkDriver) possiblyHangingDials(unboundedDial string) (ids []string) {
 func dialError(link *fsm.Link, ack *controllerpb.ConnectionAck, meaning dialfailure.Kind) string {
 	switch {
 	case push.TestFailed(ack) && meaning != dialfailure.Unknown:
-		return dialfailure.Explain(ack.GetErrorMsg(), meaning)
+		return dialfailure.LinkMessage(ack.GetErrorMsg(), meaning)
 	case strings.Contains(ack.GetErrorMsg(), "grpc error"): // TCP and TLS have succeeded.
 		return dialfailure.Refused.Message(ack.GetErrorMsg())
 	}

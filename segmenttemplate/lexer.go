@@ -39,17 +39,17 @@ type SyntaxError struct {
 	Text string
 }
 
-// Error is one line.
+// Error returns the message, on one line.
 func (e *SyntaxError) Error() string {
 	return fmt.Sprintf("syntax error: %s (in segments-template:%d)", e.Text, e.Line)
 }
 
 // lexer cuts a template into tokens.
 type lexer struct {
-	rest   string
-	line   int
-	tokens []token
-	trim   bool // the last tag ended with "-": white space behind it goes
+	rest             string
+	line             int
+	tokens           []token
+	trimLeadingSpace bool // true if the last tag ended with "-", which strips the white space after it
 }
 
 // lex returns the tokens of a template, tokenEnd last. A single line break at the end of
@@ -57,31 +57,31 @@ type lexer struct {
 func lex(source string) []token {
 	l := &lexer{rest: strings.TrimSuffix(strings.TrimSuffix(source, "\n"), "\r"), line: 1}
 	for l.rest != "" {
-		if l.text(); l.rest != "" {
-			l.tag()
+		if l.scanText(); l.rest != "" {
+			l.scanTag()
 		}
 	}
-	l.add(tokenEnd, "")
+	l.emit(tokenEnd, "")
 	return l.tokens
 }
 
-func (l *lexer) fail(format string, args ...any) abort {
+func (l *lexer) syntaxError(format string, args ...any) abort {
 	return abort{&SyntaxError{Line: l.line, Text: fmt.Sprintf(format, args...)}}
 }
 
-func (l *lexer) take(n int) string {
+func (l *lexer) consume(n int) string {
 	text := l.rest[:n]
 	l.line += strings.Count(text, "\n")
 	l.rest = l.rest[n:]
 	return text
 }
 
-func (l *lexer) add(kind tokenKind, text string) {
+func (l *lexer) emit(kind tokenKind, text string) {
 	l.tokens = append(l.tokens, token{kind: kind, text: text, line: l.line})
 }
 
-// text reads up to the next tag or comment.
-func (l *lexer) text() {
+// scanText reads up to the next tag or comment.
+func (l *lexer) scanText() {
 	end := len(l.rest)
 	for at := range len(l.rest) - 1 {
 		if l.rest[at] == '{' && strings.IndexByte("{%#", l.rest[at+1]) >= 0 {
@@ -90,45 +90,45 @@ func (l *lexer) text() {
 		}
 	}
 	text := l.rest[:end]
-	if l.trim {
+	if l.trimLeadingSpace {
 		text = strings.TrimLeftFunc(text, unicode.IsSpace)
 	}
 	if strings.HasPrefix(l.rest[min(end+2, len(l.rest)):], "-") {
 		text = strings.TrimRightFunc(text, unicode.IsSpace)
 	}
-	l.trim = false
+	l.trimLeadingSpace = false
 	if text != "" {
-		l.add(tokenText, text)
+		l.emit(tokenText, text)
 	}
-	l.take(end)
+	l.consume(end)
 }
 
-// tag reads a tag or a comment.
-func (l *lexer) tag() {
-	opening := l.take(2)
+// scanTag reads a tag or a comment.
+func (l *lexer) scanTag() {
+	opening := l.consume(2)
 	closing := map[string]string{"{{": "}}", "{%": "%}", "{#": "#}"}[opening]
 	if opening == "{#" {
 		end := strings.Index(l.rest, closing)
 		if end < 0 {
-			panic(l.fail("unexpected end of comment"))
+			panic(l.syntaxError("unexpected end of comment"))
 		}
-		l.trim = strings.HasSuffix(l.rest[:end], "-")
-		l.take(end + len(closing))
+		l.trimLeadingSpace = strings.HasSuffix(l.rest[:end], "-")
+		l.consume(end + len(closing))
 		return
 	}
-	l.add(tokenTag, opening)
+	l.emit(tokenTag, opening)
 	if strings.HasPrefix(l.rest, "-") {
-		l.take(1)
+		l.consume(1)
 	}
 	for {
-		l.take(len(l.rest) - len(strings.TrimLeftFunc(l.rest, unicode.IsSpace)))
-		l.trim = strings.HasPrefix(l.rest, "-"+closing)
+		l.consume(len(l.rest) - len(strings.TrimLeftFunc(l.rest, unicode.IsSpace)))
+		l.trimLeadingSpace = strings.HasPrefix(l.rest, "-"+closing)
 		switch {
 		case l.rest == "":
-			panic(l.fail("unexpected end of input, expected %s", closing))
-		case l.trim, strings.HasPrefix(l.rest, closing):
-			l.add(tokenEndTag, closing)
-			l.take(strings.Index(l.rest, closing) + len(closing))
+			panic(l.syntaxError("unexpected end of input, expected %s", closing))
+		case l.trimLeadingSpace, strings.HasPrefix(l.rest, closing):
+			l.emit(tokenEndTag, closing)
+			l.consume(strings.Index(l.rest, closing) + len(closing))
 			return
 		}
 		l.expressionToken()
@@ -142,27 +142,27 @@ func (l *lexer) expressionToken() {
 	first, size := utf8.DecodeRuneInString(l.rest)
 	switch {
 	case isDigit(first):
-		l.run(tokenNumber, isDigit)
+		l.scanWhile(tokenNumber, isDigit)
 	case isNameRune(first):
-		l.run(tokenName, isNameRune)
+		l.scanWhile(tokenName, isNameRune)
 	case first == '"' || first == '\'':
 		l.stringToken(byte(first))
 	case len(l.rest) >= 2 && strings.Contains(" == != <= >= ", " "+l.rest[:2]+" "):
-		l.add(tokenOperator, l.take(2))
+		l.emit(tokenOperator, l.consume(2))
 	case strings.ContainsRune("<>=|.,()[]~", first):
-		l.add(tokenOperator, l.take(size))
+		l.emit(tokenOperator, l.consume(size))
 	default:
-		panic(l.fail("unexpected character %q", first))
+		panic(l.syntaxError("unexpected character %q", first))
 	}
 }
 
-// run reads a token of runes that belong to it.
-func (l *lexer) run(kind tokenKind, belongs func(rune) bool) {
+// scanWhile emits a token with the longest run of runes for which belongs is true.
+func (l *lexer) scanWhile(kind tokenKind, belongs func(rune) bool) {
 	n := strings.IndexFunc(l.rest, func(r rune) bool { return !belongs(r) })
 	if n < 0 {
 		n = len(l.rest)
 	}
-	l.add(kind, l.take(n))
+	l.emit(kind, l.consume(n))
 }
 
 func (l *lexer) stringToken(quote byte) {
@@ -172,19 +172,19 @@ func (l *lexer) stringToken(quote byte) {
 		c := l.rest[i]
 		switch {
 		case c == quote:
-			l.add(tokenString, text.String())
-			l.take(i + 1)
+			l.emit(tokenString, text.String())
+			l.consume(i + 1)
 			return
 		case c == '\\' && i+1 < len(l.rest):
 			i++
 			escaped, ok := escapes[l.rest[i]]
 			if !ok {
-				panic(l.fail("unknown escape \\%c in a string", l.rest[i]))
+				panic(l.syntaxError("unknown escape \\%c in a string", l.rest[i]))
 			}
 			text.WriteByte(escaped)
 		default:
 			text.WriteByte(c)
 		}
 	}
-	panic(l.fail("unexpected end of string"))
+	panic(l.syntaxError("unexpected end of string"))
 }

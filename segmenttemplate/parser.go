@@ -8,19 +8,18 @@ import (
 )
 
 const (
-	// MaxTemplateBytes bounds a template.
+	// MaxTemplateBytes limits the size of a template's source.
 	MaxTemplateBytes = 128 << 10
 	// maxDepth bounds how deep tags and expressions nest.
 	maxDepth = 100
 )
 
-// Template is a template that was read. It may be rendered any number of times, by
-// several goroutines.
+// Template is a parsed template. It may be rendered any number of times, also concurrently.
 type Template struct{ body []statement }
 
-// Parse reads a template and checks all of it. The error is one line.
+// Parse parses and type-checks a whole template. The error's text is one line.
 func Parse(source string) (_ *Template, err error) {
-	defer catch(&err)
+	defer recoverAbort(&err)
 	switch {
 	case strings.TrimSpace(source) == "":
 		return nil, errors.New("'segments-template' must not be empty")
@@ -28,19 +27,19 @@ func Parse(source string) (_ *Template, err error) {
 		return nil, fmt.Errorf("'segments-template' has %d bytes, at most %d are accepted", len(source), MaxTemplateBytes)
 	}
 	p := &parser{tokens: lex(source)}
-	body := p.block()
+	body := p.parseBlock()
 	if p.peek().kind != tokenEnd {
-		panic(p.fail("unexpected %s", p.tokens[p.at+1]))
+		panic(p.syntaxError("unexpected %s", p.tokens[p.pos+1]))
 	}
 	return &Template{body: body}, nil
 }
 
-// abort is what the steps of this package panic with at their first error, since nothing on
-// the way up to Parse, Render or parseSegments could do anything about it.
+// abort is the panic value that carries the first error up to Parse, Render or parseSegments. No
+// function in between could handle the error.
 type abort struct{ err error }
 
-// catch turns an abort into the error of the function that defers it.
-func catch(err *error) {
+// recoverAbort recovers from an abort panic, and stores its error in *err. It must be deferred.
+func recoverAbort(err *error) {
 	switch reason := recover().(type) {
 	case nil:
 	case abort:
@@ -51,63 +50,63 @@ func catch(err *error) {
 }
 
 type parser struct {
-	tokens []token
-	at     int
-	depth  int
-	loops  []string // names of the variables of the loops around
-	// inCondition: the condition of a {% for %} is read, in which loop is not known.
-	inCondition bool
+	tokens   []token
+	pos      int
+	depth    int
+	loopVars []string // variables of the enclosing loops, the innermost last
+	// inLoopCondition is true while the condition of a {% for %} is parsed, where the variable "loop"
+	// is undefined.
+	inLoopCondition bool
 }
 
-func (p *parser) peek() token { return p.tokens[p.at] }
+func (p *parser) peek() token { return p.tokens[p.pos] }
 
 func (p *parser) next() token {
-	t := p.tokens[p.at]
+	t := p.tokens[p.pos]
 	if t.kind != tokenEnd {
-		p.at++
+		p.pos++
 	}
 	return t
 }
 
-func (p *parser) fail(format string, args ...any) abort {
+func (p *parser) syntaxError(format string, args ...any) abort {
 	return abort{&SyntaxError{Line: p.peek().line, Text: fmt.Sprintf(format, args...)}}
 }
 
-// is reports whether a word or an operator comes next, and takes it if it does.
-func (p *parser) is(text string) bool {
+// accept consumes the next token if it is the given word or operator, and reports whether it did.
+func (p *parser) accept(text string) bool {
 	t := p.peek()
 	if t.text != text || t.kind != tokenName && t.kind != tokenOperator {
 		return false
 	}
-	p.at++
+	p.pos++
 	return true
 }
 
-func (p *parser) want(text string) {
-	if !p.is(text) {
-		panic(p.fail("unexpected %s, expected %s", p.peek(), text))
+func (p *parser) expect(text string) {
+	if !p.accept(text) {
+		panic(p.syntaxError("unexpected %s, expected %s", p.peek(), text))
 	}
 }
 
-func (p *parser) wantKind(kind tokenKind, what string) token {
+func (p *parser) expectKind(kind tokenKind, what string) token {
 	if p.peek().kind != kind {
-		panic(p.fail("unexpected %s, expected %s", p.peek(), what))
+		panic(p.syntaxError("unexpected %s, expected %s", p.peek(), what))
 	}
 	return p.next()
 }
 
-// enter bounds recursion; leave ends what enter began.
+// enter increases the nesting depth, and aborts beyond maxDepth. leave undoes it.
 func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
-		panic(p.fail("nested more than %d deep", maxDepth))
+		panic(p.syntaxError("nested more than %d deep", maxDepth))
 	}
 }
 
 func (p *parser) leave() { p.depth-- }
 
-// block reads statements up to the end of the template, or to a tag that ends or
-// continues a block.
-func (p *parser) block() []statement {
+// parseBlock parses statements up to the end of the template, or up to a tag that ends or continues a block.
+func (p *parser) parseBlock() []statement {
 	p.enter()
 	defer p.leave()
 	var body []statement
@@ -116,107 +115,108 @@ func (p *parser) block() []statement {
 		case t.kind == tokenText:
 			body = append(body, writeText(p.next().text))
 		case t.text == "{{":
-			body = append(body, p.value())
+			body = append(body, p.parseOutput())
 		case t.kind == tokenEnd || slices.Contains([]string{"else", "elif", "endif", "endfor"}, p.peekTag()):
 			return body
 		default:
-			body = append(body, p.tag())
+			body = append(body, p.parseTag())
 		}
 	}
 }
 
-func (p *parser) value() statement {
+func (p *parser) parseOutput() statement {
 	p.next()
-	value := p.expression()
+	value := p.parseExpression()
 	if value.valueType == listType && p.peek().kind == tokenEndTag {
-		panic(p.fail("a list cannot be written: use the filter join or tojson"))
+		panic(p.syntaxError("a list cannot be written: use the filter join or tojson"))
 	}
-	p.wantKind(tokenEndTag, "end of variable block")
+	p.expectKind(tokenEndTag, "end of variable block")
 	return writeValue(value)
 }
 
-func (p *parser) tag() statement {
+func (p *parser) parseTag() statement {
 	p.next()
 	switch {
-	case p.is("if"):
-		return p.ifTag()
-	case p.is("for"):
-		return p.forTag()
+	case p.accept("if"):
+		return p.parseIf()
+	case p.accept("for"):
+		return p.parseFor()
 	}
-	panic(p.fail("unsupported tag %s: supported are for and if", p.peek()))
+	panic(p.syntaxError("unsupported tag %s: supported are for and if", p.peek()))
 }
 
 // peekTag returns the name of the tag that comes next, "" if none does.
 func (p *parser) peekTag() string {
-	if t := p.peek(); t.kind == tokenTag && t.text == "{%" && p.tokens[p.at+1].kind == tokenName {
-		return p.tokens[p.at+1].text
+	if t := p.peek(); t.kind == tokenTag && t.text == "{%" && p.tokens[p.pos+1].kind == tokenName {
+		return p.tokens[p.pos+1].text
 	}
 	return ""
 }
 
-// isTag reports whether a tag comes next, and takes its beginning if it does.
-func (p *parser) isTag(name string) bool {
+// acceptTag consumes the opening "{%" and the name of the next tag if it has the given name, and
+// reports whether it did.
+func (p *parser) acceptTag(name string) bool {
 	if p.peekTag() != name {
 		return false
 	}
-	p.at += 2
+	p.pos += 2
 	return true
 }
 
-// closing reads the tag that ends a block.
-func (p *parser) closing(name string) {
+// expectEndTag consumes the tag that ends a block, or aborts.
+func (p *parser) expectEndTag(name string) {
 	switch {
-	case p.isTag(name):
-		p.wantKind(tokenEndTag, "end of block")
+	case p.acceptTag(name):
+		p.expectKind(tokenEndTag, "end of block")
 	case p.peek().kind == tokenEnd:
-		panic(p.fail("unexpected end of input, expected end of block"))
+		panic(p.syntaxError("unexpected end of input, expected end of block"))
 	default:
-		panic(p.fail("unexpected %s, expected %s", p.tokens[p.at+1], name))
+		panic(p.syntaxError("unexpected %s, expected %s", p.tokens[p.pos+1], name))
 	}
 }
 
-// body reads the rest of a tag and what it begins.
-func (p *parser) body() []statement {
-	p.wantKind(tokenEndTag, "end of block")
-	return p.block()
+// parseBody consumes the "%}" of the current tag, and parses the block that follows.
+func (p *parser) parseBody() []statement {
+	p.expectKind(tokenEndTag, "end of block")
+	return p.parseBlock()
 }
 
-func (p *parser) ifTag() statement {
+func (p *parser) parseIf() statement {
 	var branches []branch
 	var otherwise []statement
-	for more := true; more; more = p.isTag("elif") {
-		branches = append(branches, branch{condition: p.expression(), body: p.body()})
+	for more := true; more; more = p.acceptTag("elif") {
+		branches = append(branches, branch{condition: p.parseExpression(), body: p.parseBody()})
 	}
-	if p.isTag("else") {
-		otherwise = p.body()
+	if p.acceptTag("else") {
+		otherwise = p.parseBody()
 	}
-	p.closing("endif")
+	p.expectEndTag("endif")
 	return ifStatement(branches, otherwise)
 }
 
-func (p *parser) forTag() statement {
-	name := p.wantKind(tokenName, "a name")
+func (p *parser) parseFor() statement {
+	name := p.expectKind(tokenName, "a name")
 	if name.text == "loop" {
-		panic(p.fail("loop cannot be the variable of a for"))
+		panic(p.syntaxError("loop cannot be the variable of a for"))
 	}
-	p.want("in")
-	items := p.expression()
+	p.expect("in")
+	items := p.parseExpression()
 	if items.valueType != listType {
-		panic(p.fail("%s is not iterable, only a list is", items.valueType))
+		panic(p.syntaxError("%s is not iterable, only a list is", items.valueType))
 	}
 	var condition expression
-	p.loops = append(p.loops, name.text)
-	if p.is("if") {
-		p.inCondition = true
-		condition = p.expression()
-		p.inCondition = false
+	p.loopVars = append(p.loopVars, name.text)
+	if p.accept("if") {
+		p.inLoopCondition = true
+		condition = p.parseExpression()
+		p.inLoopCondition = false
 	}
-	body := p.body()
-	p.loops = p.loops[:len(p.loops)-1]
+	body := p.parseBody()
+	p.loopVars = p.loopVars[:len(p.loopVars)-1]
 	var otherwise []statement
-	if p.isTag("else") {
-		otherwise = p.body()
+	if p.acceptTag("else") {
+		otherwise = p.parseBody()
 	}
-	p.closing("endfor")
+	p.expectEndTag("endfor")
 	return forStatement(items, condition, body, otherwise)
 }

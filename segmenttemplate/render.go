@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// MaxOutputBytes bounds what a template is rendered to.
+	// MaxOutputBytes limits the size of a rendered template.
 	MaxOutputBytes = 8 << 20
-	// maxWork bounds a rendering in values that are read and bytes that are made.
+	// maxWork limits the work of one rendering, counted as values read plus bytes produced.
 	maxWork = 64 << 20
-	// workBetweenChecks is how often a renderer checks whether it is to stop.
+	// workBetweenChecks is the amount of work after which a renderer checks its context again.
 	workBetweenChecks = 1 << 14
 )
 
@@ -37,43 +37,42 @@ func (t valueType) String() string {
 	return [...]string{"a string", "a number", "a boolean", "a list"}[t]
 }
 
-// expression is a part of a template that has a value. eval returns a value of the Go
-// type that belongs to its type.
+// expression is a compiled template expression. eval returns a value of the Go type that corresponds to
+// its valueType.
 type expression struct {
 	valueType
 	eval func(r *renderer) any
 }
 
-// statement is a part of a template that writes.
+// statement is a compiled part of a template that writes output.
 type statement func(r *renderer)
 
 // renderer renders a template once.
 type renderer struct {
 	ctx    context.Context
 	groups []string
-	loops  []loop // under way, the innermost last
-	item   string // that select or reject tests
+	loops  []loop // the running loops, the innermost last
+	item   string // the list item that select or reject is testing
 	output strings.Builder
 	work   int
 }
 
-// loop is a {% for %} under way.
+// loop is the state of a running {% for %}.
 type loop struct {
 	items []string
-	at    int
+	index int
 }
 
-// Render renders the template for groups. It fails only where a bound is exceeded or
-// the context ends.
+// Render renders the template for the given groups. It fails only if a limit is exceeded or the context ends.
 func (t *Template) Render(ctx context.Context, groups []string) (_ string, err error) {
-	defer catch(&err)
+	defer recoverAbort(&err)
 	r := &renderer{ctx: ctx, groups: groups}
 	r.run(t.body)
 	return r.output.String(), nil
 }
 
-// spend counts work.
-func (r *renderer) spend(work int) {
+// chargeWork adds to the work counter. It aborts the rendering beyond maxWork, or if the context has ended.
+func (r *renderer) chargeWork(work int) {
 	before := r.work
 	if r.work += work; r.work > maxWork {
 		panic(abort{errTooMuchWork})
@@ -85,7 +84,7 @@ func (r *renderer) spend(work int) {
 
 func (r *renderer) run(body []statement) {
 	for _, s := range body {
-		r.spend(1)
+		r.chargeWork(1)
 		s(r)
 	}
 }
@@ -96,7 +95,7 @@ func writeText(text string) statement {
 			panic(abort{errTooMuchOutput})
 		}
 		r.output.WriteString(text)
-		r.spend(len(text))
+		r.chargeWork(len(text))
 	}
 }
 
@@ -104,7 +103,7 @@ func writeValue(value expression) statement {
 	return func(r *renderer) { writeText(textOf(value.eval(r)))(r) }
 }
 
-// textOf returns a value that is not a list as it is written.
+// textOf formats a string, number or boolean for the output.
 func textOf(v any) string {
 	switch v := v.(type) {
 	case string:
@@ -130,7 +129,7 @@ func isTrue(v any) bool {
 	return v == true
 }
 
-// branch is a part of an {% if %}.
+// branch is one condition of an {% if %}, with its body.
 type branch struct {
 	condition expression
 	body      []statement
@@ -148,7 +147,8 @@ func ifStatement(branches []branch, otherwise []statement) statement {
 	}
 }
 
-// forStatement writes its body for each of the items for which the condition holds.
+// forStatement returns a statement that runs body for each item that satisfies the condition. If there
+// is no such item, it runs otherwise.
 func forStatement(items, condition expression, body, otherwise []statement) statement {
 	return func(r *renderer) {
 		v := items.eval(r)
@@ -164,8 +164,8 @@ func forStatement(items, condition expression, body, otherwise []statement) stat
 			return
 		}
 		for i := range r.loops[depth].items {
-			r.loops[depth].at = i
-			r.spend(1) // the body may be empty
+			r.loops[depth].index = i
+			r.chargeWork(1) // count each iteration, since the body may be empty
 			r.run(body)
 		}
 	}
@@ -174,8 +174,8 @@ func forStatement(items, condition expression, body, otherwise []statement) stat
 func (r *renderer) filterLoop(depth int, condition expression) {
 	var kept []string
 	for i, item := range r.loops[depth].items {
-		r.loops[depth].at = i
-		r.spend(wordBytes)
+		r.loops[depth].index = i
+		r.chargeWork(listItemBytes)
 		if isTrue(condition.eval(r)) {
 			kept = append(kept, item)
 		}
@@ -183,8 +183,9 @@ func (r *renderer) filterLoop(depth int, condition expression) {
 	r.loops[depth] = loop{items: kept}
 }
 
-// wordBytes is what an item of a list takes.
-const wordBytes = 16
+// listItemBytes is the memory size of one list item, a string header. Operations on lists and strings
+// count their work towards maxWork in this unit.
+const listItemBytes = 16
 
 // toJSON encodes a value as MiniJinja's filter does, so that it is safe in YAML.
 func toJSON(r *renderer, v any) any {
@@ -197,7 +198,7 @@ func toJSON(r *renderer, v any) any {
 			size += 6*len(item) + 3
 		}
 	}
-	r.spend(size)
+	r.chargeWork(size)
 	if list, ok := v.([]string); ok && list == nil {
 		v = []string{}
 	}

@@ -16,16 +16,16 @@ import (
 )
 
 const (
-	// Timeout bounds a rendering.
+	// Timeout limits the duration of one rendering.
 	Timeout = time.Second
-	// maxEntries bounds the entries of the YAML, which cost far more than their text.
+	// maxEntries limits the entries of the rendered YAML, which cost far more once parsed than as text.
 	maxEntries = 100_000
 	// maxErrorBytes bounds the text of an error.
 	maxErrorBytes = 500
 )
 
-// Segments renders a template for groups, which must be in order, and reads the result.
-// It takes a second at most, or until the context ends. The error is one line.
+// Segments renders a template for the groups, which must be sorted, and parses the result as segments.
+// It gives up after Timeout, or when the context ends. The error's text is one line.
 func Segments(ctx context.Context, source string, groups []string) ([]*slimcppb.Segment, error) {
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
@@ -35,25 +35,25 @@ func Segments(ctx context.Context, source string, groups []string) ([]*slimcppb.
 		text, err = template.Render(ctx, groups)
 	}
 	if err != nil {
-		return nil, oneLine("failed to render segments-template", err)
+		return nil, oneLineError("failed to render segments-template", err)
 	}
 	segments, err := parseSegments(ctx, text)
 	if ctx.Err() != nil {
-		return nil, oneLine("failed to render segments-template", ctx.Err())
+		return nil, oneLineError("failed to render segments-template", ctx.Err())
 	}
 	if err != nil {
-		return nil, oneLine("segments-template rendered invalid YAML", err)
+		return nil, oneLineError("segments-template rendered invalid YAML", err)
 	}
 	return segments, nil
 }
 
-// oneLine puts what an error belongs to in front, in one line of bounded length.
-func oneLine(prefix string, err error) error {
+// oneLineError wraps an error with a prefix, and shortens its text to one line of limited length.
+func oneLineError(prefix string, err error) error {
 	text := shorten.Text(strings.Join(strings.Fields(err.Error()), " "), maxErrorBytes, "...")
 	return fmt.Errorf("%s: %s%.0w", prefix, text, err)
 }
 
-// contextReader reads until the context ends, so that a parser does, too.
+// contextReader is a reader that fails once the context ends, which stops the YAML parser.
 type contextReader struct {
 	ctx context.Context
 	io.Reader
@@ -66,31 +66,31 @@ func (r contextReader) Read(p []byte) (int, error) {
 	return r.Reader.Read(p)
 }
 
-// parseSegments reads what a template was rendered to: a list of segments, or nothing.
+// parseSegments parses a rendered template, which must be a YAML list of segments, or empty.
 func parseSegments(ctx context.Context, text string) (_ []*slimcppb.Segment, err error) {
-	defer catch(&err)
+	defer recoverAbort(&err)
 	if strings.Count(text, ",")+strings.Count(text, "\n")+strings.Count(text, "- ") > maxEntries {
 		return nil, fmt.Errorf("more than %d entries", maxEntries)
 	}
-	root, err := input.Document(contextReader{ctx, strings.NewReader(text)})
+	root, err := input.SingleDocument(contextReader{ctx, strings.NewReader(text)})
 	if root == nil {
 		return nil, err
 	}
-	return list(root, "segments", parseSegment), nil
+	return parseYAMLList(root, "segments", parseSegment), nil
 }
 
-func wrong(node *yaml.Node, format string, args ...any) abort {
+func errorAt(node *yaml.Node, format string, args ...any) abort {
 	return abort{fmt.Errorf("line %d: %s", node.Line, fmt.Sprintf(format, args...))}
 }
 
-// list reads the items of a list. Null, which is what a loop leaves that wrote nothing,
-// is an empty one.
-func list[T any](node *yaml.Node, what string, item func(*yaml.Node) T) (items []T) {
+// parseYAMLList parses each item of a YAML list. Null counts as an empty list, since that is what a
+// loop without output leaves.
+func parseYAMLList[T any](node *yaml.Node, what string, item func(*yaml.Node) T) (items []T) {
 	if node.ShortTag() == "!!null" {
 		return nil
 	}
 	if node.Kind != yaml.SequenceNode {
-		panic(wrong(node, "expected a list of %s", what))
+		panic(errorAt(node, "expected a list of %s", what))
 	}
 	for _, child := range node.Content {
 		items = append(items, item(child))
@@ -98,19 +98,19 @@ func list[T any](node *yaml.Node, what string, item func(*yaml.Node) T) (items [
 	return items
 }
 
-// name reads a scalar as it is written: a group may be called 2021, true or null.
-func name(node *yaml.Node) string {
+// parseName returns a scalar's literal text, since a group may be called 2021, true or null.
+func parseName(node *yaml.Node) string {
 	if node.Kind != yaml.ScalarNode {
-		panic(wrong(node, "expected a string: names like this one need quotes, as the filter tojson writes them"))
+		panic(errorAt(node, "expected a string: names like this one need quotes, as the filter tojson writes them"))
 	}
 	return node.Value
 }
 
-// object reads the values of a map in which every key must be there once. name and group
-// stand for domain where that is a key.
-func object(node *yaml.Node, keys ...string) map[string]*yaml.Node {
+// parseYAMLMap returns the values of a YAML map, which must have each of the keys exactly once. If
+// "domain" is one of the keys, "name" and "group" are aliases for it.
+func parseYAMLMap(node *yaml.Node, keys ...string) map[string]*yaml.Node {
 	if node.Kind != yaml.MappingNode {
-		panic(wrong(node, "expected a map with %s", strings.Join(keys, " and ")))
+		panic(errorAt(node, "expected a map with %s", strings.Join(keys, " and ")))
 	}
 	found := make(map[string]*yaml.Node, len(keys))
 	for i := 0; i+1 < len(node.Content); i += 2 {
@@ -120,26 +120,26 @@ func object(node *yaml.Node, keys ...string) map[string]*yaml.Node {
 		}
 		switch {
 		case !slices.Contains(keys, key):
-			panic(wrong(node.Content[i], "unknown field %.40q, expected %s", key, strings.Join(keys, " and ")))
+			panic(errorAt(node.Content[i], "unknown field %.40q, expected %s", key, strings.Join(keys, " and ")))
 		case found[key] != nil:
-			panic(wrong(node.Content[i], "duplicate field '%s'", key))
+			panic(errorAt(node.Content[i], "duplicate field '%s'", key))
 		}
 		found[key] = node.Content[i+1]
 	}
 	for _, key := range keys {
 		if found[key] == nil {
-			panic(wrong(node, "missing field '%s'", key))
+			panic(errorAt(node, "missing field '%s'", key))
 		}
 	}
 	return found
 }
 
 func parseSegment(node *yaml.Node) *slimcppb.Segment {
-	found := object(node, "name", "links")
-	return &slimcppb.Segment{Name: name(found["name"]), Links: list(found["links"], "links", parseAdjacency)}
+	found := parseYAMLMap(node, "name", "links")
+	return &slimcppb.Segment{Name: parseName(found["name"]), Links: parseYAMLList(found["links"], "links", parseAdjacency)}
 }
 
 func parseAdjacency(node *yaml.Node) *slimcppb.Adjacency {
-	found := object(node, "domain", "neighbors")
-	return &slimcppb.Adjacency{Group: name(found["domain"]), Neighbors: list(found["neighbors"], "neighbors", name)}
+	found := parseYAMLMap(node, "domain", "neighbors")
+	return &slimcppb.Adjacency{Group: parseName(found["domain"]), Neighbors: parseYAMLList(found["neighbors"], "neighbors", parseName)}
 }

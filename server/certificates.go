@@ -118,10 +118,10 @@ func (c *certWatcher) warnIfExpiring(each *listenerCert, now time.Time) {
 func describeExpiring(security *auth.Security, now time.Time) (texts []string) {
 	own, authority := security.Expiring(now)
 	if own != nil {
-		texts = append(texts, "the certificate "+expiry.Text(own, now))
+		texts = append(texts, "the certificate "+expiry.Describe(own, now))
 	}
 	if authority != nil && !authority.Equal(own) {
-		texts = append(texts, "the clients' CA "+expiry.Text(authority, now))
+		texts = append(texts, "the clients' CA "+expiry.Describe(authority, now))
 	}
 	return texts
 }
@@ -156,7 +156,7 @@ func (c *certWatcher) firstToExpire() (first *slimcppb.CertificateExpiry) {
 	for _, each := range c.all() {
 		own := &slimcppb.CertificateExpiry{Listener: each.listenerKey, NeedsRenewal: true}
 		if certificate := each.security.FirstToExpire(); certificate != nil {
-			own.Subject, own.NotAfterUnixSeconds = expiry.Name(certificate), certificate.NotAfter.Unix()
+			own.Subject, own.NotAfterUnixSeconds = expiry.CertificateName(certificate), certificate.NotAfter.Unix()
 			own.NeedsRenewal = each.security.ExpiresSoon(time.Now())
 		}
 		if first == nil || own.GetNotAfterUnixSeconds() < first.GetNotAfterUnixSeconds() {

@@ -20,7 +20,7 @@ const maxStatusBytes = 1024
 // rolling restart. But systemctl must not block an operator for whose action the replica waits. So the
 // start is also complete if the replica is not a member yet, and after readyTimeout.
 func (s *Server) reportToSystemd(ctx context.Context) {
-	if !systemd.Listens() {
+	if !systemd.NotifyEnabled() {
 		return
 	}
 	var sent string

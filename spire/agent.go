@@ -21,15 +21,15 @@ import (
 )
 
 const (
-	// firstAnswer is how long a start waits for an agent, which answers in
-	// milliseconds if it is there.
-	firstAnswer = time.Second
-	// watchPause is the wait before an agent is asked again that ended a watch. Other
-	// failures have the library's own waits, from 1 to 30 s.
-	watchPause = time.Second
+	// firstAnswerTimeout is how long startup waits for an agent's first response. A running agent
+	// responds within milliseconds.
+	firstAnswerTimeout = time.Second
+	// rewatchDelay is the wait before a watch is restarted after it has ended. For other failures
+	// go-spiffe has its own back-off, from 1 to 30 s.
+	rewatchDelay = time.Second
 )
 
-// ErrUnavailable is wrapped by errors that the next answer of an agent may end.
+// ErrUnavailable is wrapped by temporary errors, which the agent's next update may resolve.
 var ErrUnavailable = errors.New("not known yet")
 
 // Agents are the SPIRE agents that this process uses, one for each socket.
@@ -39,33 +39,32 @@ type Agents struct {
 	stop    context.CancelFunc
 	running sync.WaitGroup
 
-	renewed chan struct{} // holds a value when a certificate or an authority is new
+	renewed chan struct{} // signalled when an agent sends new certificates or CAs
 
 	mu        sync.Mutex
 	byAddress map[string]*Agent
 }
 
-// Renewed returns a channel that gets a value when some agent has said something new about
-// certificates. It is for one reader.
+// Renewed returns a channel that is signalled when any agent sends new certificates or CAs. It supports
+// only one receiver.
 func (a *Agents) Renewed() <-chan struct{} { return a.renewed }
 
-// NewAgents returns agents of which none is asked yet. Close ends all of them.
+// NewAgents returns an empty set of agents. Each agent is connected on first use. Close disconnects all of them.
 func NewAgents(logger hclog.Logger) *Agents {
 	a := &Agents{logger: logger, renewed: make(chan struct{}, 1), byAddress: map[string]*Agent{}}
 	a.ctx, a.stop = context.WithCancel(context.Background())
 	return a
 }
 
-// Close ends the connections. What the agents said last stays known.
+// Close closes the connections. Each agent's last update stays available.
 func (a *Agents) Close() {
 	a.stop()
 	a.running.Wait()
 }
 
-// Agent returns the agent behind a socket, unix:///PATH or tcp://IP:PORT; an empty
-// address is that of the environment variable SPIFFE_ENDPOINT_SOCKET. The first call for
-// a socket blocks until the agent has answered or failed, a second at most. An error
-// says that there cannot be an agent.
+// Agent returns the agent at a socket, unix:///PATH or tcp://IP:PORT. An empty address means the
+// environment variable SPIFFE_ENDPOINT_SOCKET. The first call for a socket blocks until the agent has
+// responded or failed, for at most a second. It fails only if the address is missing or invalid.
 func (a *Agents) Agent(address string) (*Agent, error) {
 	address = cmp.Or(address, os.Getenv(workloadapi.SocketEnv))
 	if address == "" {
@@ -79,35 +78,37 @@ func (a *Agents) Agent(address string) (*Agent, error) {
 			a.mu.Unlock()
 			return nil, fmt.Errorf("SPIRE agent's socket %q: accepted: unix:///PATH, tcp://IP:PORT: %w", address, err)
 		}
-		agent = &Agent{address: address, renewed: a.renewed, logger: a.logger.With("agent", address), asked: make(chan struct{})}
+		agent = &Agent{address: address, renewed: a.renewed, logger: a.logger.With("agent", address), firstResult: make(chan struct{})}
 		a.byAddress[address] = agent
 		a.running.Go(func() { agent.watch(a.ctx, client) })
 	}
 	a.mu.Unlock()
 	select {
-	case <-agent.asked:
-	case <-time.After(firstAnswer):
+	case <-agent.firstResult:
+	case <-time.After(firstAnswerTimeout):
 	case <-a.ctx.Done():
 	}
 	return agent, nil
 }
 
-// Agent is what one SPIRE agent said last. Any goroutine may ask; nothing blocks.
+// Agent caches the latest update from one SPIRE agent. It is safe for concurrent use, and its methods
+// do not block.
 type Agent struct {
 	address string
 	logger  hclog.Logger
-	renewed chan<- struct{} // of all agents
+	renewed chan<- struct{} // shared by all agents
 
-	asked     chan struct{} // closed when it has answered or failed
-	askedOnce sync.Once
-	documents atomic.Pointer[workloadapi.X509Context]
-	keys      atomic.Pointer[jwtbundle.Set]
-	problem   atomic.Pointer[string] // why it does not answer, nil if it does
-	// keysStale: the watch of the keys has failed since they were told, so there may be newer ones.
-	keysStale atomic.Bool
+	firstResult     chan struct{} // closed at the agent's first X.509 update or first failure
+	firstResultOnce sync.Once
+	x509Context     atomic.Pointer[workloadapi.X509Context]
+	jwtBundles      atomic.Pointer[jwtbundle.Set]
+	problem         atomic.Pointer[string] // the agent's last error; nil while it responds
+	// jwtBundlesStale is true if the watch of the JWT bundles has failed since their last update, so
+	// newer keys may exist.
+	jwtBundlesStale atomic.Bool
 }
 
-// watch takes over what the agent says, until the context ends.
+// watch receives the agent's X.509 and JWT updates until the context ends.
 func (a *Agent) watch(ctx context.Context, client *workloadapi.Client) {
 	defer func() { _ = client.Close() }()
 	var watching sync.WaitGroup
@@ -117,46 +118,46 @@ func (a *Agent) watch(ctx context.Context, client *workloadapi.Client) {
 	} {
 		watching.Go(func() {
 			for ctx.Err() == nil {
-				a.failed(watch()) // it tries again by itself after most errors
-				sleep.For(ctx, watchPause)
+				a.recordFailure(watch()) // go-spiffe retries most errors itself
+				sleep.For(ctx, rewatchDelay)
 			}
 		})
 	}
 	watching.Wait()
 }
 
-// watcher is told by the library what an agent says.
+// watcher receives an agent's updates and errors from go-spiffe.
 type watcher struct{ agent *Agent }
 
 // OnX509ContextUpdate implements workloadapi.X509ContextWatcher.
 func (w watcher) OnX509ContextUpdate(answer *workloadapi.X509Context) {
-	idsBefore, domainsBefore := describe(w.agent.documents.Swap(answer))
-	w.agent.askedOnce.Do(func() { close(w.agent.asked) })
-	w.agent.answered()
+	idsBefore, domainsBefore := describeIdentity(w.agent.x509Context.Swap(answer))
+	w.agent.firstResultOnce.Do(func() { close(w.agent.firstResult) })
+	w.agent.recordSuccess()
 	sleep.Wake(w.agent.renewed)
-	if ids, domains := describe(answer); ids != idsBefore || domains != domainsBefore {
+	if ids, domains := describeIdentity(answer); ids != idsBefore || domains != domainsBefore {
 		w.agent.logger.Info("identity by the SPIRE agent", "spiffe_ids", ids, "trust_domains", domains)
 	}
 }
 
 // OnX509ContextWatchError implements workloadapi.X509ContextWatcher.
-func (w watcher) OnX509ContextWatchError(err error) { w.agent.failed(err) }
+func (w watcher) OnX509ContextWatchError(err error) { w.agent.recordFailure(err) }
 
 // OnJWTBundlesUpdate implements workloadapi.JWTBundleWatcher.
 func (w watcher) OnJWTBundlesUpdate(keys *jwtbundle.Set) {
-	w.agent.keys.Store(keys)
-	w.agent.keysStale.Store(false)
-	w.agent.answered()
+	w.agent.jwtBundles.Store(keys)
+	w.agent.jwtBundlesStale.Store(false)
+	w.agent.recordSuccess()
 }
 
 // OnJWTBundlesWatchError implements workloadapi.JWTBundleWatcher.
 func (w watcher) OnJWTBundlesWatchError(err error) {
-	w.agent.keysStale.Store(true)
-	w.agent.failed(err)
+	w.agent.jwtBundlesStale.Store(true)
+	w.agent.recordFailure(err)
 }
 
-// describe names the SVIDs of this process, and the trust domains that it can verify.
-func describe(answer *workloadapi.X509Context) (ids, domains string) {
+// describeIdentity lists the SPIFFE ids of this process, and the trust domains that it can verify.
+func describeIdentity(answer *workloadapi.X509Context) (ids, domains string) {
 	if answer == nil {
 		return "", ""
 	}
@@ -171,15 +172,15 @@ func describe(answer *workloadapi.X509Context) (ids, domains string) {
 	return strings.Join(ofSVIDs, ", "), strings.Join(ofBundles, ", ")
 }
 
-// answered notes that the agent answers.
-func (a *Agent) answered() {
+// recordSuccess clears the agent's problem, and logs its recovery.
+func (a *Agent) recordSuccess() {
 	if a.problem.Swap(nil) != nil {
 		a.logger.Info("SPIRE agent answers again")
 	}
 }
 
-// failed notes why the agent does not answer. The log says it once.
-func (a *Agent) failed(err error) {
+// recordFailure stores the error of a failed watch. It logs only the first error of an outage.
+func (a *Agent) recordFailure(err error) {
 	if err == nil || errors.Is(err, context.Canceled) {
 		return
 	}
@@ -187,10 +188,10 @@ func (a *Agent) failed(err error) {
 	if before := a.problem.Swap(&problem); before == nil {
 		a.logger.Warn("SPIRE agent does not answer: check that it runs and has an entry for this process", "error", problem)
 	}
-	a.askedOnce.Do(func() { close(a.asked) })
+	a.firstResultOnce.Do(func() { close(a.firstResult) })
 }
 
-// Problem says why the agent does not answer, "" if it does.
+// Problem describes why the agent does not respond. It returns "" if the agent responds.
 func (a *Agent) Problem() string {
 	if problem := a.problem.Load(); problem != nil {
 		return "SPIRE agent " + a.address + ": " + *problem
@@ -198,17 +199,18 @@ func (a *Agent) Problem() string {
 	return ""
 }
 
-// unavailable is the error about something that the agent has not said.
-func (a *Agent) unavailable(what string) error {
+// unavailableError returns an ErrUnavailable for data that the agent has not sent.
+func (a *Agent) unavailableError(what string) error {
 	return fmt.Errorf("%s: %w: %s", what, ErrUnavailable, cmp.Or(a.Problem(), "SPIRE agent "+a.address+" has not told it"))
 }
 
-// trusted returns trust domains by their names, or that of this process if none is given.
-func (a *Agent) trusted(names []string) ([]spiffeid.TrustDomain, error) {
+// resolveTrustDomains parses the names of trust domains. Without names it returns the trust domain of
+// this process.
+func (a *Agent) resolveTrustDomains(names []string) ([]spiffeid.TrustDomain, error) {
 	if len(names) == 0 {
-		answer := a.documents.Load()
+		answer := a.x509Context.Load()
 		if answer == nil {
-			return nil, a.unavailable("trust domain of this process")
+			return nil, a.unavailableError("trust domain of this process")
 		}
 		return []spiffeid.TrustDomain{answer.SVIDs[0].ID.TrustDomain()}, nil
 	}

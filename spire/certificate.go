@@ -10,12 +10,12 @@ import (
 	"github.com/spiffe/go-spiffe/v2/svid/x509svid"
 )
 
-// Certificate returns the newest X.509-SVID of this process: the one with a SPIFFE id,
-// or the agent's first if the id is empty. It may have expired.
+// Certificate returns the newest X.509-SVID of this process with the given SPIFFE id, or the agent's
+// first SVID if id is empty. The SVID may have expired.
 func (a *Agent) Certificate(id string) (tls.Certificate, error) {
-	answer := a.documents.Load()
+	answer := a.x509Context.Load()
 	if answer == nil {
-		return tls.Certificate{}, a.unavailable("X.509-SVID of this process")
+		return tls.Certificate{}, a.unavailableError("X.509-SVID of this process")
 	}
 	for _, svid := range answer.SVIDs {
 		if id == "" || svid.ID.String() == id {
@@ -26,22 +26,21 @@ func (a *Agent) Certificate(id string) (tls.Certificate, error) {
 			return certificate, nil
 		}
 	}
-	return tls.Certificate{}, a.unavailable("X.509-SVID " + id)
+	return tls.Certificate{}, a.unavailableError("X.509-SVID " + id)
 }
 
-// Authorities verify X.509-SVIDs of some trust domains, each by its own bundle.
+// Authorities verifies the X.509-SVIDs of a set of trust domains, each against its own domain's bundle.
 type Authorities struct{ bundles *x509bundle.Set }
 
-// Authorities returns those of some trust domains, or of this process's own one if none
-// is named. Domains that the agent has no bundle of are left out; the error says that it
-// has none at all.
+// Authorities returns the CAs of the given trust domains, or of this process's trust domain if none is
+// given. Domains for which the agent has no bundle are omitted. It fails if that leaves no domain.
 func (a *Agent) Authorities(trustDomains []string) (*Authorities, error) {
-	domains, err := a.trusted(trustDomains)
+	domains, err := a.resolveTrustDomains(trustDomains)
 	if err != nil {
 		return nil, err
 	}
 	bundles := x509bundle.NewSet()
-	if answer := a.documents.Load(); answer != nil {
+	if answer := a.x509Context.Load(); answer != nil {
 		for _, domain := range domains {
 			if bundle, ok := answer.Bundles.Get(domain); ok {
 				bundles.Add(bundle)
@@ -49,7 +48,7 @@ func (a *Agent) Authorities(trustDomains []string) (*Authorities, error) {
 		}
 	}
 	if bundles.Len() == 0 {
-		return nil, a.unavailable("bundle of trust domain " + strings.Join(trustDomains, ", "))
+		return nil, a.unavailableError("bundle of trust domain " + strings.Join(trustDomains, ", "))
 	}
 	return &Authorities{bundles}, nil
 }
@@ -63,9 +62,9 @@ func (a *Authorities) Certificates() []*x509.Certificate {
 	return certificates
 }
 
-// Verify checks the other side of a TLS connection, as tls.Config.VerifyConnection: it
-// has to be in one of the trust domains, by the word of that domain's own authorities,
-// and accepted by its SPIFFE id. Accept nil: any id is.
+// Verify returns a function for tls.Config.VerifyConnection. The peer's SVID must be in one of the
+// trust domains, be signed by that domain's own CAs, and have a SPIFFE id that accept allows. A nil
+// accept allows any id.
 func (a *Authorities) Verify(accept func(id string) bool) func(tls.ConnectionState) error {
 	return func(state tls.ConnectionState) error {
 		id, _, err := x509svid.Verify(state.PeerCertificates, a.bundles)

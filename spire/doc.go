@@ -1,10 +1,9 @@
-// Package spire asks SPIRE agents who this process is and whose word counts.
+// Package spire gets this process's identity and its trust bundles from SPIRE agents.
 //
-// An agent pushes what it knows: the identity documents of this process (SVIDs), and the
-// bundles, the keys by which documents of each trust domain are verified. Both stay in
-// memory until the agent says something newer, so nobody waits for an agent, and one
-// that is gone for a while does no harm before the last SVID expires.
+// An agent pushes the identity documents of this process (SVIDs), and the bundles, which have the keys
+// that verify the SVIDs of each trust domain. Both stay in memory until the agent sends an update. So
+// no verification waits for an agent, and an agent's outage does no harm until the last SVID expires.
 //
-// An SVID vouches for a process, not for what it may do: a trust domain has nodes and
-// applications beside replicas. Whoever uses this package also checks the SPIFFE id.
+// An SVID authenticates a process, but does not authorize it: a trust domain has nodes and applications
+// as well as replicas. Callers must also check the SPIFFE id.
 package spire

@@ -17,96 +17,95 @@ import (
 )
 
 const (
-	// maxTokenBytes is many times what agents issue.
+	// maxTokenBytes limits the size of a token. It is many times the size of the tokens that agents issue.
 	maxTokenBytes = 16 << 10
-	// maxVerified bounds the tokens that a verifier remembers, 100 bytes each. Only
-	// holders of a good token can fill it; it begins anew then.
+	// maxVerified limits the cache of verified tokens, at 100 bytes each. Only callers with valid
+	// tokens can fill it. A full cache is cleared.
 	maxVerified = 10_000
-	// nodeAudience is what nodes have their tokens made for.
+	// nodeAudience is the audience of the nodes' tokens.
 	nodeAudience = "slim"
 )
 
-// ErrRefused is wrapped by errors about a token that proves nothing here.
+// ErrRefused is wrapped by errors about a token that is not accepted.
 var ErrRefused = errors.New("JWT-SVID was not accepted")
 
-// ErrExpired is wrapped beside ErrRefused if the time of a token is over.
+// ErrExpired is wrapped together with ErrRefused if a token has expired.
 var ErrExpired = errors.New("it has expired")
 
-// algorithms are those that JWT-SVIDs may have.
+// algorithms are the signature algorithms allowed for JWT-SVIDs.
 var algorithms = []jose.SignatureAlgorithm{
 	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512,
 }
 
-// verifier checks JWT-SVIDs of every trust domain that the agent has a bundle of. A
-// signature is verified once: nodes send the same token at every registration, callers
-// with every call.
+// verifier checks the JWT-SVIDs of every trust domain for which the agent has a bundle. It caches
+// verified tokens, since nodes send the same token at every registration, and callers with every call.
 type verifier struct {
 	agent     *Agent
 	audiences []string
 
 	mu       sync.Mutex
-	keys     *jwtbundle.Set // that verified them: others may be good when keys were revoked
-	verified map[[sha256.Size]byte]document
+	keys     *jwtbundle.Set // the bundles that verified the cached tokens; new bundles may have revoked keys
+	verified map[[sha256.Size]byte]verifiedToken
 }
 
-// document is a token that was verified.
-type document struct {
-	id      spiffeid.ID
-	expires time.Time
+// verifiedToken is the cached result of verifying a token.
+type verifiedToken struct {
+	id        spiffeid.ID
+	expiresAt time.Time
 }
 
 func (v *verifier) verify(token string) (spiffeid.ID, error) {
-	stale := v.agent.keysStale.Load() || v.agent.Problem() != "" // before the keys, which are stored first
-	keys := v.agent.keys.Load()
+	stale := v.agent.jwtBundlesStale.Load() || v.agent.Problem() != "" // Read staleness before the bundles, since an update stores the bundles before it clears the flag.
+	keys := v.agent.jwtBundles.Load()
 	switch {
 	case keys == nil:
-		return spiffeid.ID{}, v.agent.unavailable("JWT bundles")
+		return spiffeid.ID{}, v.agent.unavailableError("JWT bundles")
 	case token == "":
 		return spiffeid.ID{}, fmt.Errorf("%w: there is none", ErrRefused)
 	case len(token) > maxTokenBytes:
 		return spiffeid.ID{}, fmt.Errorf("%w: %d bytes, at most %d are accepted", ErrRefused, len(token), maxTokenBytes)
 	}
 	hash := sha256.Sum256([]byte(token))
-	if id, ok := v.known(keys, hash); ok {
+	if id, ok := v.lookupVerified(keys, hash); ok {
 		return id, nil
 	}
 	svid, err := jwtsvid.ParseAndValidate(token, keys, v.audiences)
 	if err != nil {
-		return spiffeid.ID{}, v.explain(token, keys, stale, err)
+		return spiffeid.ID{}, v.classifyFailure(token, keys, stale, err)
 	}
-	v.remember(keys, hash, document{svid.ID, svid.Expiry})
+	v.cacheVerified(keys, hash, verifiedToken{svid.ID, svid.Expiry})
 	return svid.ID, nil
 }
 
-// explain says why the library did not accept a token. That a key is not among stale ones says
-// nothing: the agent would have told a new key by now.
-func (v *verifier) explain(token string, keys *jwtbundle.Set, stale bool, cause error) error {
+// classifyFailure returns the error for a token that go-spiffe rejected. If the bundles are stale and
+// lack the token's key, the error wraps ErrUnavailable, since the agent may have a newer key.
+func (v *verifier) classifyFailure(token string, keys *jwtbundle.Set, stale bool, cause error) error {
 	var claims jwt.Claims
 	if parsed, err := jwt.ParseSigned(token, algorithms); err == nil && parsed.UnsafeClaimsWithoutVerification(&claims) == nil {
 		if id, err := spiffeid.FromString(claims.Subject); err == nil && stale {
 			if bundle, ok := keys.Get(id.TrustDomain()); !ok || !bundle.HasJWTAuthority(parsed.Headers[0].KeyID) {
-				return v.agent.unavailable(fmt.Sprintf("key %.100q of trust domain %.100q", parsed.Headers[0].KeyID, id.TrustDomain()))
+				return v.agent.unavailableError(fmt.Sprintf("key %.100q of trust domain %.100q", parsed.Headers[0].KeyID, id.TrustDomain()))
 			}
 		}
 		if claims.Expiry != nil && claims.Expiry.Time().Before(time.Now()) {
 			return fmt.Errorf("%w: %w", ErrRefused, ErrExpired)
 		}
 	}
-	return fmt.Errorf("%w: %.300s", ErrRefused, cause.Error()) // it quotes the token's audiences
+	return fmt.Errorf("%w: %.300s", ErrRefused, cause.Error()) // truncated, since the error quotes the token's audiences
 }
 
-func (v *verifier) known(keys *jwtbundle.Set, hash [sha256.Size]byte) (spiffeid.ID, bool) {
+func (v *verifier) lookupVerified(keys *jwtbundle.Set, hash [sha256.Size]byte) (spiffeid.ID, bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	found, ok := v.verified[hash]
-	return found.id, ok && v.keys == keys && time.Now().Before(found.expires)
+	return found.id, ok && v.keys == keys && time.Now().Before(found.expiresAt)
 }
 
-func (v *verifier) remember(keys *jwtbundle.Set, hash [sha256.Size]byte, found document) {
+func (v *verifier) cacheVerified(keys *jwtbundle.Set, hash [sha256.Size]byte, found verifiedToken) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.keys != keys || len(v.verified) >= maxVerified {
-		v.keys, v.verified = keys, map[[sha256.Size]byte]document{}
+		v.keys, v.verified = keys, map[[sha256.Size]byte]verifiedToken{}
 	}
 	v.verified[hash] = found
 }
@@ -117,16 +116,16 @@ type Callers struct {
 	trustDomains []string
 }
 
-// NewCallers returns a verifier for tokens that are made for one of the audiences, of
-// callers in one of the trust domains, or in that of this process if none is named.
+// NewCallers returns a verifier for tokens that have one of the audiences and belong to one of the
+// trust domains. Without trust domains, it accepts only the domain of this process.
 func NewCallers(agent *Agent, audiences, trustDomains []string) *Callers {
 	return &Callers{verifier{agent: agent, audiences: audiences}, trustDomains}
 }
 
-// Verify returns the SPIFFE id that a token proves. ErrUnavailable says that the agent has
-// not told yet by what to judge, which is not the caller's fault. It does not block.
+// Verify returns the SPIFFE id that a token proves. It returns ErrUnavailable if the agent has not yet
+// sent the data needed to verify it, which is not the caller's fault. It does not block.
 func (c *Callers) Verify(token string) (spiffeID string, err error) {
-	domains, err := c.agent.trusted(c.trustDomains)
+	domains, err := c.agent.resolveTrustDomains(c.trustDomains)
 	if err != nil {
 		return "", err
 	}
@@ -146,23 +145,22 @@ type Nodes struct {
 	matchNodeID bool
 }
 
-// NewNodes returns a verifier for nodes of every trust domain that the agent has a bundle
-// of. With matchNodeID the last part of a SPIFFE id has to be the node's id.
+// NewNodes returns a verifier for nodes of every trust domain for which the agent has a bundle. With
+// matchNodeID, the last part of a SPIFFE id must equal the node's id.
 func NewNodes(agent *Agent, matchNodeID bool) *Nodes {
 	return &Nodes{verifier{agent: agent, audiences: []string{nodeAudience}}, matchNodeID}
 }
 
-// Problem says why no token can be judged, "" if tokens can be.
+// Problem describes why no token can be verified. It returns "" if tokens can be verified.
 func (n *Nodes) Problem() string {
-	if n.agent.keys.Load() == nil {
-		return n.agent.unavailable("JWT bundles").Error()
+	if n.agent.jwtBundles.Load() == nil {
+		return n.agent.unavailableError("JWT bundles").Error()
 	}
 	return ""
 }
 
-// Prove returns the SPIFFE id of a node's token, which has to be of the trust domain whose
-// name is the node's group. ErrUnavailable says that it cannot be judged yet. It does not
-// block.
+// Prove verifies a node's token and returns its SPIFFE id. The token's trust domain must equal the
+// node's group. It returns ErrUnavailable if the token cannot be verified yet. It does not block.
 func (n *Nodes) Prove(group, node, token string) (spiffeID string, err error) {
 	id, err := n.verify(token)
 	switch {

@@ -22,11 +22,11 @@ const (
 	flushTimeout = time.Second
 )
 
-// Options say where spans go.
+// Options configures the export of spans.
 type Options struct {
 	Address string            // host:port of a collector's OTLP/gRPC port
 	TLS     *tls.Config       // nil: plaintext
-	Headers map[string]string // none: those of OTEL_EXPORTER_OTLP_HEADERS
+	Headers map[string]string // if empty, OTEL_EXPORTER_OTLP_HEADERS is used
 	// Resource describes this replica; empty values are left out.
 	Resource map[string]string
 	// Ratio is the share of changes that are traced. Replicas with the same ratio choose
@@ -42,7 +42,7 @@ func New(ctx context.Context, options Options) (*Tracer, error) {
 		transport = credentials.NewTLS(options.TLS)
 	}
 	settings := []otlptracegrpc.Option{otlptracegrpc.WithEndpoint(options.Address), otlptracegrpc.WithTLSCredentials(transport)}
-	if len(options.Headers) > 0 { // Even none would replace those of the environment.
+	if len(options.Headers) > 0 { // Even an empty map would replace the headers from the environment.
 		settings = append(settings, otlptracegrpc.WithHeaders(options.Headers))
 	}
 	exporter, err := otlptracegrpc.New(ctx, settings...)
@@ -56,8 +56,8 @@ func New(ctx context.Context, options Options) (*Tracer, error) {
 		}
 	}
 	provider := sdk.NewTracerProvider(
-		sdk.WithBatcher(logged{exporter, options.Logger.With("endpoint", options.Address)}, sdk.WithBatchTimeout(exportInterval)),
-		sdk.WithResource(resource.NewSchemaless(attributes...)), sdk.WithIDGenerator(ids{}), sdk.WithSampler(sdk.TraceIDRatioBased(options.Ratio)))
+		sdk.WithBatcher(loggingExporter{exporter, options.Logger.With("endpoint", options.Address)}, sdk.WithBatchTimeout(exportInterval)),
+		sdk.WithResource(resource.NewSchemaless(attributes...)), sdk.WithIDGenerator(idGenerator{}), sdk.WithSampler(sdk.TraceIDRatioBased(options.Ratio)))
 	return &Tracer{provider: provider, tracer: provider.Tracer("slim-cp")}, nil
 }
 
@@ -68,20 +68,20 @@ func (t *Tracer) Close(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, flushTimeout)
 	defer cancel()
-	_ = t.provider.Shutdown(ctx) // a collector that is down must not keep the process
+	_ = t.provider.Shutdown(ctx) // an unreachable collector must not keep the process from exiting
 }
 
-// logged reports failures in the replica's log, where repeats are counted, and not through
-// the library's global handler.
-type logged struct {
+// loggingExporter reports export failures in the replica's log, which rate-limits repeats, instead of
+// through OpenTelemetry's global error handler.
+type loggingExporter struct {
 	sdk.SpanExporter
 	logger hclog.Logger
 }
 
 // ExportSpans implements sdk.SpanExporter.
-func (l logged) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
+func (l loggingExporter) ExportSpans(ctx context.Context, spans []sdk.ReadOnlySpan) error {
 	if err := l.SpanExporter.ExportSpans(ctx, spans); err != nil {
-		l.logger.Warn("cannot export traces", "spans", len(spans), "error", fmt.Sprintf("%.*s", maxText, err))
+		l.logger.Warn("cannot export traces", "spans", len(spans), "error", fmt.Sprintf("%.*s", maxTextChars, err))
 	}
 	return nil
 }

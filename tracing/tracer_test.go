@@ -11,7 +11,7 @@ import (
 )
 
 func TestSpanSaysWhyACommandFailed(t *testing.T) {
-	long := strings.Repeat("x", maxText)
+	long := strings.Repeat("x", maxTextChars)
 	for problem, want := range map[string]sdk.Status{
 		"":         {},
 		"refused":  {Code: codes.Error, Description: "refused"},

@@ -14,9 +14,9 @@ import (
 // maxPathBytes bounds the dotted path of a nested claim.
 const maxPathBytes = 512
 
-// texts returns the values of claims by their names, and those of nested claims by their
-// dotted paths. Of two claims with one path the less nested one counts.
-func texts(all map[string]any) map[string][]string {
+// flattenClaims maps the name of each claim, and the dotted path of each nested claim, to its values.
+// If two claims have the same path, the less nested claim wins.
+func flattenClaims(all map[string]any) map[string][]string {
 	type object struct {
 		prefix  string
 		members map[string]any
@@ -27,14 +27,14 @@ func texts(all map[string]any) map[string][]string {
 		for _, name := range slices.Sorted(maps.Keys(members)) {
 			path := prefix + name
 			if _, taken := found[path]; !taken {
-				found[path] = valuesOf(members[name])
+				found[path] = claimValues(members[name])
 			}
 			if nested, ok := members[name].(map[string]any); ok && len(path) < maxPathBytes {
 				queue = append(queue, object{path + ".", nested})
 			}
 		}
 	}
-	for _, name := range []string{"scope", "scp"} { // OAuth puts scopes into one text.
+	for _, name := range []string{"scope", "scp"} { // OAuth puts all scopes into one string.
 		if text, ok := all[name].(string); ok {
 			found[name] = append(found[name], strings.Fields(text)...)
 		}
@@ -42,8 +42,9 @@ func texts(all map[string]any) map[string][]string {
 	return found
 }
 
-// valuesOf returns a value, or the values of a list, as a file would spell them.
-func valuesOf(claim any) (values []string) {
+// claimValues returns a claim's value, or the values of a list, as strings in the form used in the
+// configuration file.
+func claimValues(claim any) (values []string) {
 	list, ok := claim.([]any)
 	if !ok {
 		list = []any{claim}
@@ -55,7 +56,7 @@ func valuesOf(claim any) (values []string) {
 		case bool:
 			values = append(values, strconv.FormatBool(value))
 		case float64:
-			if value > -1<<53 && value < 1<<53 { // Larger numbers were rounded, maybe to somebody else's.
+			if value > -1<<53 && value < 1<<53 { // Skip larger numbers: float64 has rounded them, so they might match another caller's value.
 				values = append(values, strconv.FormatFloat(value, 'f', -1, 64))
 			}
 		}
@@ -63,13 +64,13 @@ func valuesOf(claim any) (values []string) {
 	return values
 }
 
-// owns reports whether a subject is the id of a key, or the did:key of an Ed25519 key.
-func owns(key jose.JSONWebKey, subject string) bool {
+// subjectOwnsKey reports whether the subject equals the key's id, or the did:key of an Ed25519 key.
+func subjectOwnsKey(key jose.JSONWebKey, subject string) bool {
 	public, ok := key.Key.(ed25519.PublicKey)
 	return subject != "" && subject == key.KeyID || ok && subject == didKey(public)
 }
 
-// didKey encodes a key behind its multicodec prefix in base58btc.
+// didKey returns the did:key of a public key: its multicodec prefix and its bytes, in base58btc.
 func didKey(public ed25519.PublicKey) string {
 	const alphabet = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 	var text []byte

@@ -1,6 +1,7 @@
-// Package login checks who calls by the authorization header: users with passwords, and
-// tokens that an issuer has signed.
+// Package login authenticates callers by the authorization header: users with passwords, and tokens
+// signed by an issuer.
 //
-// A Login is made from the auth section of a listener. What cannot be judged yet, because
-// an issuer does not answer or somebody guesses passwords, is no refusal: ErrLater says so.
+// A Login is created from the auth section of a listener. Credentials cannot always be verified at
+// once, because an issuer does not answer or a host is guessing passwords. The error then wraps
+// ErrLater, and is not a rejection.
 package login

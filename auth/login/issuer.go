@@ -24,55 +24,55 @@ import (
 )
 
 const (
-	// defaultKeyAge is how old the keys of an issuer get until they are fetched again.
-	defaultKeyAge = time.Hour
-	// fetchPause is the least time between two requests to an issuer: anybody can name
-	// a key that it does not have.
-	fetchPause = 5 * time.Second
-	// fetchTimeout bounds one request.
+	// defaultMaxKeyAge is the age at which an issuer's keys are fetched again.
+	defaultMaxKeyAge = time.Hour
+	// minFetchInterval is the minimum time between two fetches from an issuer. It is needed because any
+	// caller can trigger a fetch by naming an unknown key.
+	minFetchInterval = 5 * time.Second
+	// fetchTimeout limits one fetch of an issuer's keys.
 	fetchTimeout = 5 * time.Second
-	// failingPatience is how long a call with an old key waits for an issuer that failed last
-	// time. It is also the least age at which keys are old.
-	failingPatience = time.Second
-	// maxAnswerBytes bounds the answer.
-	maxAnswerBytes = 1 << 20
+	// failingIssuerWait is how long a call waits for fresh keys if the issuer's previous fetch failed;
+	// it then uses the stale keys. It is also the minimum age at which keys count as stale.
+	failingIssuerWait = time.Second
+	// maxResponseBytes limits the size of an issuer's HTTP response.
+	maxResponseBytes = 1 << 20
 )
 
 var errIssuer = errors.New("wrong answer of the issuer")
 
-// issuer is the one of tokens, who publishes the keys that verify them. While it does not
-// answer its last keys stay in use.
+// issuer fetches and caches the verification keys that a token issuer publishes. While the issuer does
+// not answer, its last keys stay in use.
 type issuer struct {
-	url    string
-	maxAge time.Duration
-	logger hclog.Logger
-	caFile string // vouches for the issuer; "": the system's authorities do
-	pause  time.Duration
+	url           string
+	maxAge        time.Duration
+	logger        hclog.Logger
+	caFile        string // the CAs that verify the issuer's certificate; "" for the system's CAs
+	fetchInterval time.Duration
 
-	current atomic.Pointer[published]
-	// failed is when the issuer last failed to answer in time, nil if it has answered since.
-	failed atomic.Pointer[time.Time]
-	// turn holds the one who fetches, who owns the fields below it.
-	turn       chan struct{}
-	attempted  time.Time
-	problem    error
-	discovered bool // the issuer has had a discovery document
+	current atomic.Pointer[publishedKeys]
+	// failedAt is when a fetch last failed or took too long. It is nil if a fetch has succeeded since.
+	failedAt atomic.Pointer[time.Time]
+	// fetchPermit is a semaphore that allows one fetch at a time. It guards the fields below.
+	fetchPermit  chan struct{}
+	attemptedAt  time.Time
+	fetchErr     error
+	hasDiscovery bool // true once the issuer has served a discovery document
 }
 
-// published are the keys of an issuer at a time.
-type published struct {
+// publishedKeys is an issuer's key set, with the time when it was fetched.
+type publishedKeys struct {
 	keySet
-	fetched time.Time
+	fetchedAt time.Time
 }
 
 func newIssuer(key, address string, maxAge time.Duration, logger hclog.Logger) *issuer {
 	return &issuer{
-		url: address, maxAge: maxAge, logger: logger.With("listener", key, "issuer", address), pause: fetchPause, turn: make(chan struct{}, 1),
+		url: address, maxAge: maxAge, logger: logger.With("listener", key, "issuer", address), fetchInterval: minFetchInterval, fetchPermit: make(chan struct{}, 1),
 	}
 }
 
-// transportFor returns a transport that trusts the authorities in a file, or those of the
-// system if none is named. It can be used after an error that input.Skipped reports.
+// transportFor returns a transport that trusts the CAs in caFile, or the system's CAs if caFile is
+// empty. The transport is usable despite an error for which input.IsSkippedBlock is true.
 func transportFor(caFile string) (*http.Transport, error) {
 	transport := &http.Transport{Proxy: dial.RequestProxy, ForceAttemptHTTP2: true, DisableKeepAlives: true}
 	if caFile == "" {
@@ -83,74 +83,75 @@ func transportFor(caFile string) (*http.Transport, error) {
 	return transport, err
 }
 
-// known implements keys.
-func (i *issuer) known(ctx context.Context) ([]jose.JSONWebKey, error) {
+// cachedKeys returns the issuer's keys, and fetches them first if there are none or a refresh is due.
+func (i *issuer) cachedKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
 	if now := i.current.Load(); now == nil || len(now.keys) == 0 {
-		return i.newest(ctx)
+		return i.freshKeys(ctx)
 	}
-	if err := i.renew(ctx); err != nil {
-		return nil, i.later(err)
+	if err := i.refreshIfDue(ctx); err != nil {
+		return nil, i.retryLaterError(err)
 	}
 	return i.current.Load().keys, nil
 }
 
-// newest implements keys.
-func (i *issuer) newest(ctx context.Context) ([]jose.JSONWebKey, error) {
+// freshKeys returns keys that were fetched after the call began. It waits for fetchInterval since the
+// previous fetch, and concurrent calls share one fetch.
+func (i *issuer) freshKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
 	arrived := time.Now()
 	select {
-	case i.turn <- struct{}{}:
-		defer func() { <-i.turn }()
+	case i.fetchPermit <- struct{}{}:
+		defer func() { <-i.fetchPermit }()
 	case <-ctx.Done():
-		return nil, i.later(ctx.Err())
+		return nil, i.retryLaterError(ctx.Err())
 	}
-	if !i.attempted.After(arrived) {
-		if !sleep.For(ctx, i.pause-time.Since(i.attempted)) {
-			return nil, i.later(ctx.Err())
+	if !i.attemptedAt.After(arrived) {
+		if !sleep.For(ctx, i.fetchInterval-time.Since(i.attemptedAt)) {
+			return nil, i.retryLaterError(ctx.Err())
 		}
 		i.fetch(ctx)
 	}
-	if i.problem != nil {
-		return nil, i.later(i.problem)
+	if i.fetchErr != nil {
+		return nil, i.retryLaterError(i.fetchErr)
 	}
 	return i.current.Load().keys, nil
 }
 
-func (i *issuer) later(cause error) error {
+func (i *issuer) retryLaterError(cause error) error {
 	return fmt.Errorf("%w: no keys of issuer %s: %w", ErrLater, i.url, cause)
 }
 
-// due reports whether the keys are old and the issuer has not just failed.
-func (i *issuer) due() bool {
-	failed := i.failed.Load()
-	return time.Since(i.current.Load().fetched) > max(i.maxAge, min(i.pause, failingPatience)) &&
-		(failed == nil || time.Since(*failed) > i.pause)
+// refreshDue reports whether the keys are stale and no fetch has failed within the last fetch interval.
+func (i *issuer) refreshDue() bool {
+	failed := i.failedAt.Load()
+	return time.Since(i.current.Load().fetchedAt) > max(i.maxAge, min(i.fetchInterval, failingIssuerWait)) &&
+		(failed == nil || time.Since(*failed) > i.fetchInterval)
 }
 
-// renew fetches keys that have become old, and waits for that: one of them may have been
-// withdrawn. The error is that of the context.
-func (i *issuer) renew(ctx context.Context) error {
-	if !i.due() {
+// refreshIfDue fetches the keys again if they are stale. It waits for the fetch, since a key may have
+// been withdrawn. It returns an error only if the context ends.
+func (i *issuer) refreshIfDue(ctx context.Context) error {
+	if !i.refreshDue() {
 		return nil
 	}
-	var impatient <-chan time.Time
-	if i.failed.Load() != nil {
-		impatient = time.After(failingPatience)
+	var giveUp <-chan time.Time
+	if i.failedAt.Load() != nil {
+		giveUp = time.After(failingIssuerWait)
 	}
-	turn, fetched := i.turn, make(chan struct{})
+	permit, fetched := i.fetchPermit, make(chan struct{})
 	for {
 		select {
-		case turn <- struct{}{}:
-			turn = nil
+		case permit <- struct{}{}:
+			permit = nil
 			go func() {
-				defer func() { <-i.turn; close(fetched) }()
-				if i.due() {
+				defer func() { <-i.fetchPermit; close(fetched) }()
+				if i.refreshDue() {
 					i.fetch(ctx)
 				}
 			}()
 		case <-fetched:
 			return nil
-		case <-impatient:
-			i.failed.Store(new(time.Now()))
+		case <-giveUp:
+			i.failedAt.Store(new(time.Now()))
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -158,30 +159,30 @@ func (i *issuer) renew(ctx context.Context) error {
 	}
 }
 
-// fetch asks the issuer. The caller has the turn.
+// fetch downloads the issuer's keys and records the result. The caller must have fetchPermit.
 func (i *issuer) fetch(ctx context.Context) {
-	i.attempted = time.Now()
+	i.attemptedAt = time.Now()
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), fetchTimeout)
 	defer cancel()
-	found, err := i.ask(ctx)
-	before := i.problem
-	i.problem = err
+	found, err := i.downloadKeys(ctx)
+	before := i.fetchErr
+	i.fetchErr = err
 	if err != nil {
-		i.failed.Store(new(time.Now()))
+		i.failedAt.Store(new(time.Now()))
 		if before == nil {
 			i.logger.Warn("cannot fetch the keys of an issuer: callers with new tokens have to wait", "error", err)
 		}
 		return
 	}
-	logSkipped(i.logger, cmp.Or(i.current.Swap(&published{found, time.Now()}), &published{}).keySet, found)
-	i.failed.Store(nil)
+	logSkipped(i.logger, cmp.Or(i.current.Swap(&publishedKeys{found, time.Now()}), &publishedKeys{}).keySet, found)
+	i.failedAt.Store(nil)
 	if before != nil {
 		i.logger.Info("issuer answers again")
 	}
 }
 
-func (i *issuer) ask(ctx context.Context) (keySet, error) {
-	address, undiscovered, err := i.discover(ctx)
+func (i *issuer) downloadKeys(ctx context.Context) (keySet, error) {
+	address, undiscovered, err := i.discoverKeysURL(ctx)
 	if err != nil {
 		return keySet{}, err
 	}
@@ -189,16 +190,17 @@ func (i *issuer) ask(ctx context.Context) (keySet, error) {
 	if err != nil {
 		return keySet{}, errors.Join(undiscovered, err)
 	}
-	found, err := parseSet(content)
+	found, err := parseJWKS(content)
 	if err != nil {
 		return keySet{}, errors.Join(undiscovered, fmt.Errorf("%w: %s: %w", errIssuer, address, err))
 	}
 	return found, nil
 }
 
-// discover returns where the keys are. An issuer that has never had a discovery document has
-// them at a known path, and undiscovered says what it answered instead.
-func (i *issuer) discover(ctx context.Context) (keys string, undiscovered, err error) {
+// discoverKeysURL returns the URL of the issuer's keys from its discovery document. If the issuer has
+// never served that document, it returns the well-known path of the keys, and in undiscovered the error
+// of the request for that document.
+func (i *issuer) discoverKeysURL(ctx context.Context) (keys string, undiscovered, err error) {
 	wellKnown := strings.TrimSuffix(i.url, "/") + "/.well-known/"
 	var discovery struct {
 		Issuer string `json:"issuer"`
@@ -208,7 +210,7 @@ func (i *issuer) discover(ctx context.Context) (keys string, undiscovered, err e
 	if err == nil && (json.Unmarshal(content, &discovery) != nil || discovery.Keys == "") {
 		err = fmt.Errorf("%w: its discovery document has no jwks_uri", errIssuer)
 	}
-	if errors.Is(err, errIssuer) && !i.discovered {
+	if errors.Is(err, errIssuer) && !i.hasDiscovery {
 		return wellKnown + "jwks.json", err, nil
 	}
 	if err != nil {
@@ -218,7 +220,7 @@ func (i *issuer) discover(ctx context.Context) (keys string, undiscovered, err e
 	if cmp.Or(discovery.Issuer, i.url) != i.url || err != nil || !config.SafeForKeys(address) {
 		return "", nil, fmt.Errorf("%w: it calls itself %.200q, with keys at %.200q", errIssuer, discovery.Issuer, discovery.Keys)
 	}
-	i.discovered = true
+	i.hasDiscovery = true
 	return discovery.Keys, nil, nil
 }
 
@@ -227,8 +229,8 @@ func (i *issuer) get(ctx context.Context, address string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport, err := transportFor(i.caFile) // The file may have been renewed.
-	if err != nil && !input.Skipped(err) {
+	transport, err := transportFor(i.caFile) // Reread the CA file, which may have been renewed.
+	if err != nil && !input.IsSkippedBlock(err) {
 		return nil, fmt.Errorf("ca_file: %w", err)
 	}
 	client := http.Client{Transport: transport, CheckRedirect: func(to *http.Request, via []*http.Request) error {
@@ -245,9 +247,9 @@ func (i *issuer) get(ctx context.Context, address string) ([]byte, error) {
 	if response.StatusCode != http.StatusOK {
 		return nil, fmt.Errorf("%w: %s: %s", errIssuer, address, response.Status)
 	}
-	content, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes+1))
-	if len(content) > maxAnswerBytes {
-		return nil, fmt.Errorf("%w: %s has over %d bytes", errIssuer, address, maxAnswerBytes)
+	content, err := io.ReadAll(io.LimitReader(response.Body, maxResponseBytes+1))
+	if len(content) > maxResponseBytes {
+		return nil, fmt.Errorf("%w: %s has over %d bytes", errIssuer, address, maxResponseBytes)
 	}
 	return content, err
 }

@@ -137,13 +137,13 @@ func TestFormsOfASecret(t *testing.T) {
 		}
 	}
 	l, _ := loginOf(t, "{type: jwt, "+keyOfFile+"}", "HS512", "pem", secret)
-	wantLogin(t, "HS512 with 32 bytes", l, token(t, padded([]byte(secret)), jose.HS512, "", nil), nil)
+	wantLogin(t, "HS512 with 32 bytes", l, token(t, padSecret([]byte(secret)), jose.HS512, "", nil), nil)
 }
 
 func TestWithdrawnKeys(t *testing.T) {
 	p, key := newProvider(t), newKey(t)
 	verifier := newOIDC("northbound.auth", config.OIDC{IssuerURL: p.URL, Audience: "slim-cp"}, hclog.NewNullLogger())
-	verifier.keys.(*issuer).pause = 0
+	verifier.keys.(*issuer).fetchInterval = 0
 	l, header := &Login{scheme: "Bearer", verify: verifier.verify}, token(t, key, jose.ES256, "1", map[string]any{"iss": p.URL})
 	for withdrawn, want := range map[*[]jose.JSONWebKey]error{{{Key: newKey(t).Public(), KeyID: "2"}}: ErrRefused, {}: ErrLater} {
 		p.set(false, jose.JSONWebKey{Key: key.Public(), KeyID: "1"})
@@ -186,7 +186,7 @@ func TestClaimsAsProvidersShapeThem(t *testing.T) {
 		"realm_access.roles": {"ops"}, "kubernetes.io.namespace": {"slim"}, "a.b": {"exact"}, "a": nil, "roles": nil,
 		"scope": {"openid slim.read", "openid", "slim.read"}, "scp": {"a b"}, "team": {"a b"}, "admin": {"true"}, "level": {"7"},
 	} {
-		if got := texts(all)[path]; !slices.Equal(got, want) {
+		if got := flattenClaims(all)[path]; !slices.Equal(got, want) {
 			t.Errorf("%s: %q, want %q", path, got, want)
 		}
 	}

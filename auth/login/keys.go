@@ -15,86 +15,88 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// fixedKeys are those of the configuration, or of a file that it names.
-type fixedKeys struct {
+// configuredKeys provides the verification keys that are in the configuration, or in a file that it names.
+type configuredKeys struct {
 	settings config.JWTKey
 	logger   hclog.Logger
 
-	mu      sync.Mutex
-	last    keySet
-	read    os.FileInfo // of the file when it was read last
-	problem string      // why the file is not used, "" if it is
+	mu          sync.Mutex
+	current     keySet
+	fileInfo    os.FileInfo // the key file's metadata when it was last read
+	fileProblem string      // why the key file cannot be used; "" if it is in use
 }
 
-func newFixedKeys(key string, settings config.JWTKey, logger hclog.Logger) (*fixedKeys, error) {
-	f := &fixedKeys{settings: settings, logger: logger}
+func newConfiguredKeys(key string, settings config.JWTKey, logger hclog.Logger) (*configuredKeys, error) {
+	f := &configuredKeys{settings: settings, logger: logger}
 	var err error
 	if settings.File == "" {
-		err = f.take([]byte(settings.Data.Reveal()))
+		err = f.parseAndStore([]byte(settings.Data.Reveal()))
 	} else {
 		err = f.refresh()
 	}
 	switch {
 	case err != nil:
 		return f, fmt.Errorf("%s: %w", key, err)
-	case len(f.last.keys) == 0:
-		return f, fmt.Errorf("%s: the set has no key that can be used %s", key, f.last.skipped)
+	case len(f.current.keys) == 0:
+		return f, fmt.Errorf("%s: the set has no key that can be used %s", key, f.current.skipped)
 	}
 	return f, nil
 }
 
-// newest implements keys.
-func (f *fixedKeys) newest(ctx context.Context) ([]jose.JSONWebKey, error) { return f.known(ctx) }
+// freshKeys implements keySource.
+func (f *configuredKeys) freshKeys(ctx context.Context) ([]jose.JSONWebKey, error) {
+	return f.cachedKeys(ctx)
+}
 
-// known implements keys. A file that cannot be read leaves the keys that it had.
-func (f *fixedKeys) known(context.Context) ([]jose.JSONWebKey, error) {
+// cachedKeys implements keySource. If the key file cannot be read, the previous keys stay in use.
+func (f *configuredKeys) cachedKeys(context.Context) ([]jose.JSONWebKey, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.settings.File != "" {
 		if err := f.refresh(); err == nil {
-			f.problem = ""
-		} else if f.problem != err.Error() {
-			f.problem = err.Error()
+			f.fileProblem = ""
+		} else if f.fileProblem != err.Error() {
+			f.fileProblem = err.Error()
 			f.logger.Warn("cannot use the file of keys: the previous keys stay in use", "file", f.settings.File, "error", err)
 		}
 	}
-	return f.last.keys, nil
+	return f.current.keys, nil
 }
 
-// refresh reads the file, if that has changed.
-func (f *fixedKeys) refresh() error {
+// refresh rereads the key file if it has changed.
+func (f *configuredKeys) refresh() error {
 	info, err := os.Stat(f.settings.File)
 	if err != nil && f.settings.File != input.Stdin {
 		return err
 	}
-	if f.read != nil && info != nil && os.SameFile(info, f.read) && info.ModTime().Equal(f.read.ModTime()) && info.Size() == f.read.Size() {
+	if f.fileInfo != nil && info != nil && os.SameFile(info, f.fileInfo) && info.ModTime().Equal(f.fileInfo.ModTime()) && info.Size() == f.fileInfo.Size() {
 		return nil
 	}
 	content, err := input.Read(context.Background(), f.settings.File, input.Keys)
 	if err == nil {
-		err = f.take(content)
+		err = f.parseAndStore(content)
 	}
 	if err == nil {
-		f.read = info
+		f.fileInfo = info
 	}
 	return err
 }
 
-func (f *fixedKeys) take(content []byte) error {
+func (f *configuredKeys) parseAndStore(content []byte) error {
 	found, err := parseKeys(content, f.settings)
 	if err == nil {
-		logSkipped(f.logger, f.last, found)
-		text := string(input.Text(content))
+		logSkipped(f.logger, f.current, found)
+		text := string(input.ToUTF8(content))
 		secret := strings.HasPrefix(f.settings.Algorithm, "HS") && !strings.HasPrefix(f.settings.Format, "jwk")
-		if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" && secret && utf8.ValidString(text) {
-			f.logger.Warn("tokens may be refused: the secret that verifies them "+doubt, "file", f.settings.File)
+		if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(text)); warning != "" && secret && utf8.ValidString(text) {
+			f.logger.Warn("tokens may be refused: the secret that verifies them "+warning, "file", f.settings.File)
 		}
-		f.last = found
+		f.current = found
 	}
 	return err
 }
 
-// logSkipped names the keys that cannot be read, when they are others than before.
+// logSkipped logs the unreadable keys of a key set, unless the previous set had the same ones.
 func logSkipped(logger hclog.Logger, before, now keySet) {
 	if now.skipped != "" && now.skipped != before.skipped {
 		logger.Warn("skipped keys that cannot be read: tokens by them are not accepted", "reason", now.skipped)

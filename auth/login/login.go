@@ -20,59 +20,62 @@ import (
 )
 
 var (
-	// ErrRefused is wrapped by errors about credentials that prove nothing here.
+	// ErrRefused is wrapped by errors about credentials that this listener does not accept.
 	ErrRefused = errors.New("login refused")
-	// ErrLater is wrapped by errors about credentials that cannot be judged now.
+	// ErrLater is wrapped by errors about credentials that cannot be verified at the moment.
 	ErrLater = errors.New("login is not possible now")
-	// ErrHeldBack is wrapped beside ErrRefused if a node should wait instead of being lost:
-	// an earlier version accepted its token, or time will make the token valid.
+	// ErrHeldBack is wrapped together with ErrRefused if a node's token is refused, but the node should
+	// be kept waiting instead of being rejected permanently. That is so if an earlier version of
+	// slim-cp accepted such a token, or if the token will become valid later.
 	ErrHeldBack = errors.New("held back")
-	// ErrExpired is wrapped beside ErrRefused if the time of a token is over.
+	// ErrExpired is wrapped together with ErrRefused if a token has expired.
 	ErrExpired = errors.New("the token expired")
 )
 
-// heldBack returns a refusal that wraps ErrHeldBack without saying so.
-func heldBack(format string, args ...any) error {
+// retryableRefusal returns an error that wraps ErrRefused and ErrHeldBack. Its message omits the text
+// of ErrHeldBack.
+func retryableRefusal(format string, args ...any) error {
 	return fmt.Errorf("%w: %s%.0w", ErrRefused, fmt.Sprintf(format, args...), ErrHeldBack)
 }
 
-// noName stands for the name of a caller whose token has no subject.
+// noName is the placeholder name of a caller whose token has no subject.
 const noName = "(no subject)"
 
-// Login checks the callers of one listener. Any number of goroutines may use it.
+// Login authenticates the callers of one listener. It is safe for concurrent use.
 type Login struct {
 	scheme string
 	verify func(ctx context.Context, credentials string) (caller.Caller, error)
 }
 
-// New returns the login of a listener, nil if its callers need none. The error is about
-// a key that cannot be read.
+// New returns the Login of a listener, or nil if the listener requires no authentication. It fails if a
+// key or CA file cannot be read.
 func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Logger) (*Login, error) {
-	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); input.Skipped(err) {
+	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); input.IsSkippedBlock(err) {
 		logger.Warn("a CA of the issuer is left out", "listener", key, "error", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s.ca_file: %w", key, err)
 	}
 	switch settings.Type {
 	case config.AuthBasic:
-		return &Login{scheme: "Basic", verify: newUsers(settings.Users).verify}, nil
+		return &Login{scheme: "Basic", verify: newPasswordVerifier(settings.Users).verify}, nil
 	case config.AuthJWT:
 		verifier, err := newJWT(key, settings.JWT, logger)
 		return &Login{scheme: "Bearer", verify: verifier.verify}, err
 	case config.AuthOIDC:
 		return &Login{scheme: "Bearer", verify: newOIDC(key, settings.OIDC, logger).verify}, nil
 	case config.AuthSPIRE:
-		verifier, err := newSVIDs(key, settings.SPIRE, agents)
+		verifier, err := newSVIDVerifier(key, settings.SPIRE, agents)
 		return &Login{scheme: "Bearer", verify: verifier.verify}, err
 	}
 	return nil, nil //nolint:nilnil // no authentication
 }
 
-// wanted is what callers have to send, by the scheme of the header.
-var wanted = map[string]string{"Basic": "a user name and a password", "Bearer": "a bearer token"}
+// credentialsByScheme describes the credentials that each authorization scheme requires, for error messages.
+var credentialsByScheme = map[string]string{"Basic": "a user name and a password", "Bearer": "a bearer token"}
 
-// Caller returns who proves a name by the authorization header of a call: the name, all
-// names, the proof and the claims. It blocks while keys are fetched, some seconds at most.
+// Caller authenticates a call by its authorization header, and returns the caller with its names,
+// authentication method and claims. The caller must have a name. It may block for some seconds while
+// keys are fetched.
 func (l *Login) Caller(ctx context.Context) (caller.Caller, error) {
 	c, err := l.Anybody(ctx)
 	if err == nil && len(c.Names) == 0 {
@@ -81,12 +84,13 @@ func (l *Login) Caller(ctx context.Context) (caller.Caller, error) {
 	return c, err
 }
 
-// Anybody is Caller where no name is needed: it also accepts a token without a subject.
+// Anybody authenticates a call by its authorization header. Unlike Caller, it also accepts a token
+// without a subject.
 func (l *Login) Anybody(ctx context.Context) (caller.Caller, error) {
 	headers := metadata.ValueFromIncomingContext(ctx, "authorization")
 	scheme, credentials, _ := strings.Cut(cmp.Or(headers...), " ")
 	if len(headers) != 1 || !strings.EqualFold(scheme, l.scheme) {
-		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, wanted[l.scheme])
+		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, credentialsByScheme[l.scheme])
 	}
 	c, err := l.verify(ctx, strings.TrimSpace(credentials))
 	if err == nil {
@@ -95,10 +99,10 @@ func (l *Login) Anybody(ctx context.Context) (caller.Caller, error) {
 	return c, err
 }
 
-// IsPassing reports whether the same credentials may be accepted later.
+// IsPassing reports whether an error is temporary, so that the same credentials may be accepted later.
 func IsPassing(err error) bool { return errors.Is(err, ErrLater) }
 
-// Status turns an error of Caller into a gRPC status.
+// Status converts an error from Login.Caller into a gRPC status.
 func Status(err error) error {
 	switch {
 	case errors.Is(err, ErrRefused):

@@ -114,13 +114,13 @@ func TestUsers(t *testing.T) {
 
 // A password that was right does not wait for others, nor for the time of a hash.
 func TestPasswordsAreVerifiedOnce(t *testing.T) {
-	u := newUsers(map[string][]config.Secret{"alice": {hashed(t, "a")}})
+	u := newPasswordVerifier(map[string][]config.Secret{"alice": {hashed(t, "a")}})
 	credentials := strings.TrimPrefix(basic("alice", "a"), "Basic ")
 	ctx := with(t.Context(), "192.0.2.1")
 	if _, err := u.verify(ctx, credentials); err != nil {
 		t.Fatal(err)
 	}
-	u.turn.Lock()
+	u.compareMu.Lock()
 	if _, err := u.verify(ctx, credentials); err != nil {
 		t.Error(err)
 	}
@@ -130,7 +130,7 @@ func TestPasswordsAreVerifiedOnce(t *testing.T) {
 		t.Errorf("an unknown user costs no time: %v", err)
 	}
 	u.mu.Lock()
-	clear(u.verified)
+	clear(u.verifiedHashes)
 	u.mu.Unlock()
 	var callers sync.WaitGroup // more than a host may guess
 	for range 5 * maxGuesses {
@@ -140,13 +140,13 @@ func TestPasswordsAreVerifiedOnce(t *testing.T) {
 			}
 		})
 	}
-	u.turn.Unlock()
+	u.compareMu.Unlock()
 	callers.Wait()
 }
 
 // Those who guess at the same time have no more guesses together.
 func TestGuessesAtTheSameTime(t *testing.T) {
-	u := newUsers(map[string][]config.Secret{"alice": {hashed(t, "a")}})
+	u := newPasswordVerifier(map[string][]config.Secret{"alice": {hashed(t, "a")}})
 	var refused atomic.Int32
 	var guessers sync.WaitGroup
 	for i := range 10 * maxGuesses {
@@ -346,7 +346,7 @@ func TestKeysOfAnIssuer(t *testing.T) {
 	p, key, newer := newProvider(t), newKey(t), newKey(t)
 	first, second := jose.JSONWebKey{Key: key.Public(), KeyID: "1"}, jose.JSONWebKey{Key: newer.Public(), KeyID: "2"}
 	verifier := newOIDC("northbound.auth", config.OIDC{IssuerURL: p.URL, Audience: "slim-cp", JWKSTTL: time.Hour}, hclog.NewNullLogger())
-	verifier.keys.(*issuer).pause = 0
+	verifier.keys.(*issuer).fetchInterval = 0
 	l := &Login{scheme: "Bearer", verify: verifier.verify}
 	call := func(key *ecdsa.PrivateKey, id string) error {
 		_, err := l.Caller(with(t.Context(), "192.0.2.1", token(t, key, jose.ES256, id, map[string]any{"iss": p.URL})))
@@ -393,7 +393,7 @@ func TestKeysOfAnIssuer(t *testing.T) {
 func TestNewKeysWithoutAnID(t *testing.T) {
 	p, key, newer := newProvider(t), newKey(t), newKey(t)
 	verifier := newOIDC("northbound.auth", config.OIDC{IssuerURL: p.URL, Audience: "slim-cp", JWKSTTL: time.Hour}, hclog.NewNullLogger())
-	verifier.keys.(*issuer).pause = 0
+	verifier.keys.(*issuer).fetchInterval = 0
 	file := filepath.Join(t.TempDir(), "key")
 	fixed := config.JWTKey{Algorithm: "ES256", File: file}
 	written := time.Now()
@@ -422,12 +422,12 @@ func TestIssuersAreNotFlooded(t *testing.T) {
 	p := newProvider(t)
 	p.set(false, jose.JSONWebKey{Key: newKey(t).Public(), KeyID: "1"})
 	i := newIssuer("northbound.auth", p.URL, time.Hour, hclog.NewNullLogger())
-	if _, err := i.newest(t.Context()); err != nil {
+	if _, err := i.freshKeys(t.Context()); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := i.newest(ctx); !IsPassing(err) {
+	if _, err := i.freshKeys(ctx); !IsPassing(err) {
 		t.Errorf("%v, and not a wait", err)
 	}
 	p.mu.Lock()
@@ -442,13 +442,13 @@ func TestWrongIssuers(t *testing.T) {
 		"another issuer":     `{"issuer": "https://other.example", "jwks_uri": "https://other.example/keys"}`,
 		"keys by plain HTTP": `{"issuer": "URL", "jwks_uri": "http://other.example/keys"}`,
 		"no JSON":            `<html>`,
-		"endless":            strings.Repeat(" ", maxAnswerBytes+1),
+		"endless":            strings.Repeat(" ", maxResponseBytes+1),
 	} {
 		server := httptest.NewServer(nil)
 		server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte(strings.ReplaceAll(answer, "URL", server.URL)))
 		})
-		if _, err := newIssuer("x", server.URL, time.Hour, hclog.NewNullLogger()).known(t.Context()); !errors.Is(err, ErrLater) || !errors.Is(err, errIssuer) {
+		if _, err := newIssuer("x", server.URL, time.Hour, hclog.NewNullLogger()).cachedKeys(t.Context()); !errors.Is(err, ErrLater) || !errors.Is(err, errIssuer) {
 			t.Errorf("%s: %v", name, err)
 		}
 		server.Close()

@@ -15,11 +15,11 @@ import (
 )
 
 const (
-	// minSecretBytes is the shortest secret that signs tokens, that of SHA-256.
+	// minSecretBytes is the minimum length of an HMAC secret, the size of a SHA-256 hash.
 	minSecretBytes = 32
-	// hmacBlockBytes is the shortest block of the hashes that sign tokens.
+	// hmacBlockBytes is the smallest block size among the hashes that sign tokens.
 	hmacBlockBytes = 64
-	// forEncryption is the use of a key that must not verify tokens.
+	// forEncryption is the JWK "use" value of an encryption key, which must not verify tokens.
 	forEncryption = "enc"
 )
 
@@ -29,15 +29,15 @@ var (
 	errShortSecret = fmt.Errorf("a secret of less than %d bytes", minSecretBytes)
 )
 
-// keySet is what a file or an issuer offers. It may have no key at all.
+// keySet has the keys from a file or an issuer. It may be empty.
 type keySet struct {
 	keys []jose.JSONWebKey
-	// skipped says which keys could not be read and why, "" if all could.
+	// skipped lists the keys that could not be read, with the reasons. It is empty if all were read.
 	skipped string
 }
 
-// skip notes a key that cannot be read. The first few are enough for a log line.
-func (s *keySet) skip(number int, why error) {
+// recordSkipped records an unreadable key. Only the first few are kept, which is enough for a log line.
+func (s *keySet) recordSkipped(number int, why error) {
 	if len(s.skipped) < 500 {
 		s.skipped = strings.TrimPrefix(fmt.Sprintf("%s; key %d: %.200s", s.skipped, number, why), "; ")
 	}
@@ -46,9 +46,9 @@ func (s *keySet) skip(number int, why error) {
 func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
 	switch {
 	case settings.Format == "jwks":
-		return parseSet(input.Text(content))
+		return parseJWKS(input.ToUTF8(content))
 	case settings.Format == "jwk":
-		key, err := parseJWK(input.Text(content))
+		key, err := parseJWK(input.ToUTF8(content))
 		return keySet{keys: []jose.JSONWebKey{key}}, err
 	case strings.HasPrefix(settings.Algorithm, "HS"):
 		return parseSecret(content)
@@ -56,30 +56,31 @@ func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
 	return parsePEM(content)
 }
 
-// parseSecret returns a secret in each form that those who sign may have read.
+// parseSecret returns an HMAC secret in each form in which a signer may have read it, such as with and
+// without a final newline.
 func parseSecret(content []byte) (keySet, error) {
 	if len(content) < minSecretBytes {
 		return keySet{}, errShortSecret
 	}
 	var set keySet
-	for _, form := range input.Spellings(content, minSecretBytes) {
-		set.keys = append(set.keys, jose.JSONWebKey{Key: padded(form)})
+	for _, form := range input.SecretVariants(content, minSecretBytes) {
+		set.keys = append(set.keys, jose.JSONWebKey{Key: padSecret(form)})
 	}
 	return set, nil
 }
 
-// padded fills a secret with zeros, as HMAC does anyway. The library wants 48 bytes for HS384
-// and 64 for HS512, while nodes sign with any secret.
-func padded(secret []byte) []byte {
+// padSecret pads a secret with zeros, as HMAC does anyway. go-jose requires 48 bytes for HS384 and 64
+// for HS512, while nodes sign with a secret of any length.
+func padSecret(secret []byte) []byte {
 	return slices.Concat(secret, make([]byte, max(0, hmacBlockBytes-len(secret))))
 }
 
-// parsePEM returns the keys of all blocks. The authorities behind a certificate only vouch for
-// it, so their keys are left out.
+// parsePEM returns the public keys of all PEM blocks. It omits the key of a CA that signed an earlier
+// certificate in the file, since that CA only completes the chain.
 func parsePEM(content []byte) (keySet, error) {
 	var set keySet
 	var certificates []*x509.Certificate
-	blocks, err := input.PEM(content)
+	blocks, err := input.ParsePEM(content)
 	if err != nil {
 		return set, err
 	}
@@ -94,7 +95,7 @@ func parsePEM(content []byte) (keySet, error) {
 		} else if key, err := x509.ParsePKIXPublicKey(block.Bytes); err == nil {
 			set.keys = append(set.keys, jose.JSONWebKey{Key: key})
 		} else {
-			set.skip(i+1, fmt.Errorf("a block %.40q that is no public key of a known type", block.Type))
+			set.recordSkipped(i+1, fmt.Errorf("a block %.40q that is no public key of a known type", block.Type))
 		}
 	}
 	if len(set.keys) == 0 {
@@ -103,8 +104,8 @@ func parsePEM(content []byte) (keySet, error) {
 	return set, nil
 }
 
-// parseSet skips the keys that it cannot read (RFC 7517, section 5).
-func parseSet(content []byte) (keySet, error) {
+// parseJWKS parses a JSON Web Key Set, and skips the keys that it cannot read (RFC 7517, section 5).
+func parseJWKS(content []byte) (keySet, error) {
 	var document struct {
 		Keys []json.RawMessage `json:"keys"`
 	}
@@ -117,7 +118,7 @@ func parseSet(content []byte) (keySet, error) {
 	var set keySet
 	for i, text := range document.Keys {
 		if key, err := parseJWK(text); err != nil {
-			set.skip(i+1, err)
+			set.recordSkipped(i+1, err)
 		} else {
 			set.keys = append(set.keys, key)
 		}
@@ -130,7 +131,8 @@ func parseJWK(content []byte) (key jose.JSONWebKey, err error) {
 	if err := json.Unmarshal(content, &members); err != nil {
 		return key, err
 	}
-	// Only the public key counts. The library refuses a key for a fault in any other member.
+	// Drop the JWK members that the public key does not need: go-jose would reject the key for an error
+	// in any of them.
 	for _, unused := range []string{"x5c", "x5t", "x5t#S256", "x5u", "d", "p", "q", "dp", "dq", "qi"} {
 		delete(members, unused)
 	}
@@ -143,7 +145,7 @@ func parseJWK(content []byte) (key jose.JSONWebKey, err error) {
 		err = key.UnmarshalJSON(content)
 	}
 	if secret, ok := key.Key.([]byte); ok && len(secret) >= minSecretBytes {
-		key.Key = padded(secret)
+		key.Key = padSecret(secret)
 	}
 	operations, _ := members["key_ops"].([]any)
 	if len(operations) > 0 && !slices.Contains(operations, "verify") && !slices.Contains(operations, "sign") ||

@@ -10,18 +10,18 @@ import (
 	"github.com/slim-cp/slim-cp/spire"
 )
 
-// svids verifies JWT-SVIDs.
-type svids struct{ callers *spire.Callers }
+// svidVerifier verifies JWT-SVIDs.
+type svidVerifier struct{ callers *spire.Callers }
 
-func newSVIDs(key string, settings config.SPIRE, agents *spire.Agents) (svids, error) {
+func newSVIDVerifier(key string, settings config.SPIRE, agents *spire.Agents) (svidVerifier, error) {
 	agent, err := agents.Agent(settings.SocketPath)
 	if err != nil {
-		return svids{}, fmt.Errorf("%s: %w", key, err)
+		return svidVerifier{}, fmt.Errorf("%s: %w", key, err)
 	}
-	return svids{spire.NewCallers(agent, settings.JWTAudiences, settings.TrustDomains)}, nil
+	return svidVerifier{spire.NewCallers(agent, settings.JWTAudiences, settings.TrustDomains)}, nil
 }
 
-func (s svids) verify(_ context.Context, token string) (caller.Caller, error) {
+func (s svidVerifier) verify(_ context.Context, token string) (caller.Caller, error) {
 	id, err := s.callers.Verify(token)
 	switch {
 	case errors.Is(err, spire.ErrUnavailable):

@@ -20,68 +20,69 @@ import (
 )
 
 const (
-	// maxGuesses wrong passwords may come from one host at once, and one more each
-	// guessPause.
-	maxGuesses = 10
-	guessPause = 6 * time.Second
-	// maxHosts are remembered for it.
+	// maxGuesses is the burst of wrong passwords that one host may try. The host regains one attempt
+	// every guessRefillInterval.
+	maxGuesses          = 10
+	guessRefillInterval = 6 * time.Second
+	// maxHosts limits the number of hosts whose wrong passwords are counted.
 	maxHosts = 10_000
-	// maxVerified bounds the passwords that are known to be right. There are more than
-	// users: one for each host, and a hash does not look beyond 72 bytes.
+	// maxVerified limits the cache of verified passwords. The number of users does not bound it: each
+	// host gets its own entry, and many passwords match one hash, since bcrypt ignores everything after
+	// 72 bytes.
 	maxVerified = 50_000
 )
 
-// users know passwords. A hash takes some 70 ms of a core. So passwords are verified one
-// at a time, each once however many callers have it, and what was right is kept under a
-// hash with a key of this process.
-type users struct {
-	byName map[string][]config.Secret
-	key    []byte
-	// unknown takes the time of a real hash for a user who does not exist. Nil: no
-	// password is hashed.
-	unknown []byte
-	flights singleflight.Group
-	turn    sync.Mutex
+// passwordVerifier checks user names and passwords. A bcrypt hash takes about 70 ms of a core. So
+// passwords are verified one at a time, and concurrent callers with the same password share one check.
+// Correct passwords are cached as HMACs, with a random key of this process.
+type passwordVerifier struct {
+	passwordsByUser map[string][]config.Secret
+	hmacKey         []byte
+	// decoyHash is a real bcrypt hash that is compared for an unknown user, so that the check takes
+	// equally long. It is nil if no password is hashed.
+	decoyHash    []byte
+	sharedChecks singleflight.Group
+	compareMu    sync.Mutex
 
-	mu       sync.Mutex
-	verified map[[sha256.Size]byte]struct{}
-	guesses  map[netip.Addr]guesses
+	mu             sync.Mutex
+	verifiedHashes map[[sha256.Size]byte]struct{}
+	guessesByHost  map[netip.Addr]guessBucket
 }
 
-// guesses are the wrong passwords that a host may try yet.
-type guesses struct {
-	left  int
-	since time.Time
+// guessBucket is a token bucket that limits the wrong passwords of one host.
+type guessBucket struct {
+	remaining  int
+	refilledAt time.Time
 }
 
-func newUsers(byName map[string][]config.Secret) *users {
-	u := &users{
-		byName: byName, key: make([]byte, sha256.Size),
-		verified: map[[sha256.Size]byte]struct{}{}, guesses: map[netip.Addr]guesses{},
+func newPasswordVerifier(byName map[string][]config.Secret) *passwordVerifier {
+	u := &passwordVerifier{
+		passwordsByUser: byName, hmacKey: make([]byte, sha256.Size),
+		verifiedHashes: map[[sha256.Size]byte]struct{}{}, guessesByHost: map[netip.Addr]guessBucket{},
 	}
-	_, _ = rand.Read(u.key) // never fails
+	_, _ = rand.Read(u.hmacKey) // never fails
 	for _, passwords := range byName {
 		for _, password := range passwords {
 			if password.IsHash() {
-				u.unknown = []byte(password.Reveal())
+				u.decoyHash = []byte(password.Reveal())
 			}
 		}
 	}
 	return u
 }
 
-func (u *users) verify(ctx context.Context, credentials string) (caller.Caller, error) {
+func (u *passwordVerifier) verify(ctx context.Context, credentials string) (caller.Caller, error) {
 	user, password, err := userAndPassword(credentials)
 	if err != nil {
 		return caller.Caller{}, err
 	}
-	known := u.sum(user + ":" + password)
+	credentialsHash := u.keyedHash(user + ":" + password)
 	host := hostOf(ctx)
-	result := u.flights.DoChan(string(known[:])+host.String(), func() (any, error) { return nil, u.judge(host, known, user, password) })
+	result := u.sharedChecks.DoChan(string(credentialsHash[:])+host.String(), func() (any, error) { return nil, u.checkPassword(host, credentialsHash, user, password) })
 	select {
-	case judged := <-result:
-		if judged.Err != nil {
-			return caller.Caller{}, judged.Err
+	case outcome := <-result:
+		if outcome.Err != nil {
+			return caller.Caller{}, outcome.Err
 		}
 	case <-ctx.Done():
 		return caller.Caller{}, fmt.Errorf("%w: other passwords are verified: %w", ErrLater, ctx.Err())
@@ -89,109 +90,112 @@ func (u *users) verify(ctx context.Context, credentials string) (caller.Caller, 
 	return caller.Caller{Name: user, Names: []string{user}, Proof: caller.Basic}, nil
 }
 
-// judge returns nil if a password is right. A host that has guessed too often is not
-// answered: its passwords would take the time of others. Only a password that this very host
-// has proved passes that limit, or the answer would tell it when it has guessed right.
-func (u *users) judge(host netip.Addr, known [sha256.Size]byte, user, password string) error {
-	ofHost := u.sum(string(known[:]) + host.String())
+// checkPassword returns nil if a password is correct. A host that has guessed too often gets ErrLater
+// without a check, since its checks would delay other callers. Only a password already verified for
+// this same host bypasses that limit; otherwise the response would reveal a correct guess.
+func (u *passwordVerifier) checkPassword(host netip.Addr, credentialsHash [sha256.Size]byte, user, password string) error {
+	ofHost := u.keyedHash(string(credentialsHash[:]) + host.String())
 	if u.wasVerified(ofHost) {
 		return nil
 	}
-	if !u.guess(host, -1) {
-		return fmt.Errorf("%w: too many wrong passwords from this host, try again in %v", ErrLater, guessPause)
+	if !u.adjustGuesses(host, -1) {
+		return fmt.Errorf("%w: too many wrong passwords from this host, try again in %v", ErrLater, guessRefillInterval)
 	}
-	if !u.wasVerified(known) && !u.isRight(known, user, password) {
+	if !u.wasVerified(credentialsHash) && !u.passwordMatches(credentialsHash, user, password) {
 		return fmt.Errorf("%w: wrong user name or password (user %.64q)", ErrRefused, user)
 	}
-	u.guess(host, 1) // it was none
-	u.remember(ofHost)
+	u.adjustGuesses(host, 1) // refund the attempt, since the password was correct
+	u.recordVerified(ofHost)
 	return nil
 }
 
-// isRight compares a password with those of a user, when it is its turn. What it takes does
-// not tell whether the user exists.
-func (u *users) isRight(known [sha256.Size]byte, user, password string) bool {
-	u.turn.Lock()
-	defer u.turn.Unlock()
-	if u.wasVerified(known) { // for another host, while this one waited
+// passwordMatches reports whether a password is one of the user's passwords. Comparisons run one at a
+// time. An unknown user is compared with a decoy hash, so it takes as long as a user with one hash of
+// the decoy's cost.
+func (u *passwordVerifier) passwordMatches(credentialsHash [sha256.Size]byte, user, password string) bool {
+	u.compareMu.Lock()
+	defer u.compareMu.Unlock()
+	if u.wasVerified(credentialsHash) { // verified for another host while this call waited for the lock
 		return true
 	}
-	// A node sends a password from a file with all that an editor has added.
-	bare := func(text string) string { return cmp.Or(input.Bare(text), text) }
+	// A node sends a password file's content as it is, so ignore what an editor may have added, such as
+	// a final newline.
+	bare := func(text string) string { return cmp.Or(input.TrimBOMAndNewline(text), text) }
 	hashes := func(hash []byte) bool {
 		return bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil ||
 			bare(password) != password && bcrypt.CompareHashAndPassword(hash, []byte(bare(password))) == nil
 	}
 	right, hashed := false, false
-	for _, accepted := range u.byName[user] {
+	for _, accepted := range u.passwordsByUser[user] {
 		if accepted.IsHash() {
 			hashed = true
 			right = hashes([]byte(accepted.Reveal())) || right
 			continue
 		}
-		own, given := u.sum(bare(accepted.Reveal())), u.sum(bare(password))
+		own, given := u.keyedHash(bare(accepted.Reveal())), u.keyedHash(bare(password))
 		right = hmac.Equal(own[:], given[:]) || right
 	}
-	if !hashed && u.unknown != nil {
-		hashes(u.unknown)
+	if !hashed && u.decoyHash != nil {
+		hashes(u.decoyHash)
 	}
 	if right {
-		u.remember(known)
+		u.recordVerified(credentialsHash)
 	}
 	return right
 }
 
-func (u *users) sum(text string) (sum [sha256.Size]byte) {
-	mac := hmac.New(sha256.New, u.key)
+func (u *passwordVerifier) keyedHash(text string) (sum [sha256.Size]byte) {
+	mac := hmac.New(sha256.New, u.hmacKey)
 	_, _ = mac.Write([]byte(text))
 	mac.Sum(sum[:0])
 	return sum
 }
 
-func (u *users) wasVerified(known [sha256.Size]byte) bool {
+func (u *passwordVerifier) wasVerified(credentialsHash [sha256.Size]byte) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	_, ok := u.verified[known]
+	_, ok := u.verifiedHashes[credentialsHash]
 	return ok
 }
 
-func (u *users) remember(known [sha256.Size]byte) {
+func (u *passwordVerifier) recordVerified(credentialsHash [sha256.Size]byte) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.verified) >= maxVerified {
-		clear(u.verified)
+	if len(u.verifiedHashes) >= maxVerified {
+		clear(u.verifiedHashes)
 	}
-	u.verified[known] = struct{}{}
+	u.verifiedHashes[credentialsHash] = struct{}{}
 }
 
-// guess changes how many passwords a host may try yet, and reports whether it may.
-func (u *users) guess(host netip.Addr, change int) bool {
+// adjustGuesses adds change to a host's remaining password attempts. It returns false if the host has
+// too few left.
+func (u *passwordVerifier) adjustGuesses(host netip.Addr, change int) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if len(u.guesses) >= maxHosts {
-		clear(u.guesses)
+	if len(u.guessesByHost) >= maxHosts {
+		clear(u.guessesByHost)
 	}
 	now, ok := time.Now(), true
-	g, known := u.guesses[host]
-	if !known {
-		g = guesses{left: maxGuesses, since: now}
+	g, credentialsHash := u.guessesByHost[host]
+	if !credentialsHash {
+		g = guessBucket{remaining: maxGuesses, refilledAt: now}
 	}
-	if more := int(now.Sub(g.since) / guessPause); more > 0 {
-		g.left, g.since = min(maxGuesses, g.left+more), g.since.Add(time.Duration(more)*guessPause)
+	if more := int(now.Sub(g.refilledAt) / guessRefillInterval); more > 0 {
+		g.remaining, g.refilledAt = min(maxGuesses, g.remaining+more), g.refilledAt.Add(time.Duration(more)*guessRefillInterval)
 	}
-	if g.left += change; g.left < 0 {
-		g.left, ok = 0, false
+	if g.remaining += change; g.remaining < 0 {
+		g.remaining, ok = 0, false
 	}
-	u.guesses[host] = g
+	u.guessesByHost[host] = g
 	return ok
 }
 
-// hostOf returns where a call came from. One that has IPv6 addresses has many: the network
-// counts.
+// hostOf returns the IP address that a call came from. For IPv6 it returns the /64 network, since one
+// host may have many addresses.
 func hostOf(ctx context.Context) netip.Addr {
-	address, _ := netip.ParseAddr(caller.FromPeer(ctx).Host()) // All behind a Unix socket have the zero address.
+	address, _ := netip.ParseAddr(caller.FromPeer(ctx).Host()) // All callers on a Unix socket get the zero address.
 	if address = address.Unmap().WithZone(""); address.Is6() {
-		network, _ := address.Prefix(64) // there is one
+		network, _ := address.Prefix(64) // cannot fail for an IPv6 address
 		return network.Addr()
 	}
 	return address

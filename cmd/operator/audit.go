@@ -34,7 +34,7 @@ func (t *commandTree) listChanges(command *cobra.Command) error {
 		if name := t.replicaLabel(who); from.GetProof() == "replica" {
 			who, subject = name, strings.ReplaceAll(subject, who, name)
 		}
-		if from.GetAction() == fleetdoc.Action {
+		if from.GetAction() == fleetdoc.AuditAction {
 			subject, keys = fleetdoc.CutSummary(subject)
 		}
 		added := list.add(change, nanosText(change.GetTimeUnixNanos()), who, orAbsent(from.GetProof()), orAbsent(from.GetAddress()),

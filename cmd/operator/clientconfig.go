@@ -264,7 +264,7 @@ func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	document, err := input.YAML(text, input.Settings)
+	document, err := input.ParseYAML(text, input.Settings)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
@@ -272,5 +272,5 @@ func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
 }
 
 func yamlWarnings(path string, document *yaml.Node) []string {
-	return mapSlice(input.Doubts(document), func(warning error) string { return path + ": " + warning.Error() })
+	return mapSlice(input.CharWarnings(document), func(warning error) string { return path + ": " + warning.Error() })
 }

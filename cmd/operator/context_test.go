@@ -23,7 +23,7 @@ func TestContextsChooseServerAndCredentials(t *testing.T) {
 			t.Errorf("%q: %d calls with %q, want one with %q", flags, want.calls()-before, want.lastAuthorization(), authorization)
 		}
 	}
-	alice := dial.Basic("alice", "s3cret")
+	alice := dial.BasicAuthHeader("alice", "s3cret")
 	writeFile(t, "token", "t0ken")
 	do("context add prod --server 127.0.0.1:1,PROD --token-file token")
 	do("context add test --server TEST -b alice:s3cret")

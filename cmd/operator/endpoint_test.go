@@ -139,7 +139,7 @@ func TestEveryVariable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.Address != "env.example:2" || got.timeout != 90*time.Second || got.Authorization != dial.Basic("ann", "pass:word") {
+	if got.Address != "env.example:2" || got.timeout != 90*time.Second || got.Authorization != dial.BasicAuthHeader("ann", "pass:word") {
 		t.Errorf("resolved %q, %v, %q", got.Address, got.timeout, got.Authorization)
 	}
 	if got.TLS == nil || !got.TLS.InsecureSkipVerify || got.TLS.RootCAs == nil || len(got.TLS.Certificates) != 1 {

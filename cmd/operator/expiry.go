@@ -23,10 +23,10 @@ func clusterStatusWithExpiry(ctx context.Context, c client) (answer *slimcppb.Cl
 	answer, err = c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
 	now := time.Now()
 	if own := c.server.firstExpiringCertificate(); own != nil && expiry.Soon(own, now) {
-		warnings = append(warnings, "your client certificate "+expiry.Text(own, now)+": get a new one before then")
+		warnings = append(warnings, "your client certificate "+expiry.Describe(own, now)+": get a new one before then")
 	}
 	if authority := lastExpiringRootCA(replica); authority != nil && expiry.Soon(authority, now) {
-		warnings = append(warnings, "the replicas' CA "+expiry.Text(authority, now)+": replace it for operators and sites before then")
+		warnings = append(warnings, "the replicas' CA "+expiry.Describe(authority, now)+": replace it for operators and sites before then")
 	}
 	return answer, warnings, err
 }
@@ -40,7 +40,7 @@ func (e endpoint) expiredCertificateNote() string {
 		return ""
 	}
 	return fmt.Sprintf("; your client certificate %s, and those of the replicas may have too: renew them, and see --%s",
-		expiry.Text(own, now), certFileFlag)
+		expiry.Describe(own, now), certFileFlag)
 }
 
 // firstExpiringCertificate returns the certificate in the client's chain that expires first, or nil if the client

@@ -233,7 +233,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 				return nil, err
 			}
 		}
-		if server.Proxy, err = file.Proxy.For(ctx, server.Endpoint, &server.warnings); err != nil {
+		if server.Proxy, err = file.Proxy.ProxyFor(ctx, server.Endpoint, &server.warnings); err != nil {
 			return nil, fmt.Errorf("%s: %w", file.Path, err)
 		}
 		resolved = append(resolved, server)
@@ -292,7 +292,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 		return header, nil
 	}
 	if c.tokenFile != "" {
-		return dial.Bearer(ctx, c.tokenFile)
+		return dial.BearerAuthHeader(ctx, c.tokenFile)
 	}
 	if c.basicAuth != "" {
 		username, password, found := strings.Cut(c.basicAuth, ":")
@@ -300,7 +300,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 			// The value may be a password, so the error does not show it.
 			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.sources[basicAuthFlag])
 		}
-		return dial.Basic(username, password), nil
+		return dial.BasicAuthHeader(username, password), nil
 	}
 	if v.configVariable == "" {
 		return "", nil
@@ -309,7 +309,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.Cl
 }
 
 func parseDuration(text string) (time.Duration, error) {
-	length, ok := input.Duration(text)
+	length, ok := input.ParseDuration(text)
 	if !ok {
 		return 0, fmt.Errorf("duration %q: accepted are texts like 15s, 200ms or 1m30s", text)
 	}

@@ -150,7 +150,7 @@ func (j *groupJoin) readCertificate(ctx context.Context) error {
 	if err := cmp.Or(problems[:]...); err != nil {
 		return err
 	}
-	pair, err := input.KeyPair(j.Cert, j.Key)
+	pair, err := input.ParseKeyPair(j.Cert, j.Key)
 	if err != nil {
 		return err
 	}

@@ -119,6 +119,6 @@ func isDiallable(endpoint string) bool {
 	if address, err := netip.ParseAddr(host); err == nil {
 		return !address.IsUnspecified() && address.Zone() == ""
 	}
-	certified, ok := linkkey.Host(endpoint)
+	certified, ok := linkkey.CertificateHost(endpoint)
 	return ok && strings.EqualFold(certified, strings.TrimSuffix(host, "."))
 }

@@ -85,7 +85,7 @@ func (t *commandTree) readSecret(command *cobra.Command, args []string, path str
 	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)
 	}
-	if warning := input.DoubtAboutValue(input.Bare(string(content))); warning != "" {
+	if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(string(content))); warning != "" {
 		warn(command, "the secret "+warning)
 	}
 	if !utf8.Valid(content) {
@@ -106,7 +106,7 @@ func (t *commandTree) setGroupSecret(command *cobra.Command, word groupNaming, n
 	// The response of upstream's RPC has no field for a warning, so warn of a guessable secret here.
 	// The server refuses a secret that is too short.
 	if len(secret) >= fsm.MinSecretBytes && linkkey.Guessable(secret) {
-		warn(command, linkkey.GuessableText(name))
+		warn(command, linkkey.GuessableWarning(name))
 	}
 	return submitAndPrint(t, command, action, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, word.add, text, name)
 }

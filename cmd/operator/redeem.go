@@ -64,7 +64,7 @@ func untrustedAdvice(line *slimcppb.InvitationLine) string {
 // printProxyNote prints a note if the cluster was reached through a proxy, since the site's service
 // does not inherit the shell's proxy variables.
 func (j *groupJoin) printProxyNote(command *cobra.Command) {
-	if j.dialRoute != "" && j.dialRoute != dial.Directly {
+	if j.dialRoute != "" && j.dialRoute != dial.DirectRoute {
 		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", printable(j.dialRoute))
 	}
 }

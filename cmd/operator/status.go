@@ -131,7 +131,7 @@ func (e *statusCriteria) missingGroups(ctx context.Context, c client) (missing [
 		if is, known := connected[group]; !known {
 			text := "group " + group + " not found"
 			expected := func(other string) bool { return slices.Contains(e.expectedGroups, other) }
-			if match := nearest.Match(group, nearest.Beside(group, slices.Sorted(maps.Keys(connected)), expected)); match != "" {
+			if match := nearest.Match(group, nearest.WithoutSameSeries(group, slices.Sorted(maps.Keys(connected)), expected)); match != "" {
 				text += " (did you mean " + match + "?)"
 			}
 			missing = append(missing, text)

@@ -152,7 +152,7 @@ func loadCA(ctx context.Context, file string) (*tls.Config, error) {
 		return nil, nil //nolint:nilnil // no file, no TLS
 	}
 	authorities, err := input.ReadCertificates(ctx, file)
-	if input.Skipped(err) {
+	if input.IsSkippedBlock(err) {
 		fmt.Fprintln(os.Stderr, "Warning: --tls-ca:", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("--tls-ca: %w", err)

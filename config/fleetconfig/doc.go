@@ -1,3 +1,3 @@
-// Package fleetconfig makes the fleet configuration, by which all replicas work,
-// out of what one replica's configuration file says (protocol T1).
+// Package fleetconfig derives the fleet configuration, which all replicas share, from one replica's
+// configuration file (protocol T1).
 package fleetconfig

@@ -11,19 +11,20 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Load reads a configuration file and returns its fleet configuration, and what
-// the file says in vain. It refuses a file with which no replica would start. The
-// error may have several lines.
+// Load reads a configuration file, and returns its fleet configuration and the file's warnings, such as
+// ignored settings. It rejects a file with which no replica would start. The error may have several
+// lines.
 func Load(path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
 	return LoadContext(context.Background(), path)
 }
 
-// LoadContext is Load that waits for a pipe only until the context ends.
+// LoadContext is like Load, but stops waiting for a pipe when the context ends.
 func LoadContext(ctx context.Context, path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
 	return FromLoaded(config.LoadContext(ctx, path))
 }
 
-// FromLoaded is Load for the result of a function that has read the file.
+// FromLoaded returns the fleet configuration and the warnings of a file that is already loaded. Its
+// arguments are the results of a function such as config.Load.
 func FromLoaded(settings *config.Config, err error) (*slimcppb.FleetConfig, []string, error) {
 	if err != nil {
 		return nil, nil, err
@@ -34,8 +35,7 @@ func FromLoaded(settings *config.Config, err error) (*slimcppb.FleetConfig, []st
 	return FromSettings(settings), settings.Warnings, nil
 }
 
-// FromSettings returns the part of a replica's settings that all replicas work
-// by.
+// FromSettings returns the fleet configuration: the part of a replica's settings that all replicas share.
 func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 	fleet := &slimcppb.FleetConfig{
 		Topology:         &slimcppb.Topology{SegmentsTemplate: settings.Topology.SegmentsTemplate},
@@ -68,7 +68,7 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		}
 		fleet.Topology.Segments = append(fleet.Topology.Segments, converted)
 	}
-	// In order, so that the same file always makes the same document.
+	// Sort the groups, so that the same file always yields the same fleet configuration.
 	for _, group := range slices.Sorted(maps.Keys(settings.RegistrationAuth.Secrets)) {
 		secret := groupSecret(group, settings.RegistrationAuth.Secrets[group])
 		if old, ok := settings.RegistrationAuth.OldSecrets[group]; ok {
@@ -92,7 +92,7 @@ func groupSecret(group string, value config.Secret) *slimcppb.GroupSecret {
 
 func enforcedConnection(settings config.EnforceNodeConnection) *slimcppb.EnforcedConnection {
 	if settings == (config.EnforceNodeConnection{}) {
-		return nil // the defaults are not written out, or the fingerprint of a file would change with them
+		return nil // Store no defaults, or the same file would get another fingerprint whenever the defaults change.
 	}
 	enforced := &slimcppb.EnforcedConnection{
 		TimeoutMs: settings.Timeout, BackoffMs: settings.Backoff, NoKeepalive: settings.NoKeepalive, NoTestDials: settings.NoTestDials,

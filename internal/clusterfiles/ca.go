@@ -50,7 +50,7 @@ func (d *directory) openCA(ctx context.Context, name string) (ca, error) {
 	if err != nil {
 		return ca{}, fmt.Errorf("%w: put the CA's certificate back, or use another directory for a new cluster", err)
 	}
-	trusted, err := input.Certificates(content)
+	trusted, err := input.ParseCertificates(content)
 	if err != nil {
 		return ca{}, fmt.Errorf("%s: %w", d.path(name+".pem"), err)
 	}
@@ -80,7 +80,7 @@ func (d *directory) signer(ctx context.Context, c ca) (*x509.Certificate, crypto
 		return nil, nil, fmt.Errorf("the CA's key is needed to sign a certificate: %w", err)
 	}
 	for _, certificate := range c.trusted {
-		pair, mismatch := input.KeyPair(encodePEM(certificate), key)
+		pair, mismatch := input.ParseKeyPair(encodePEM(certificate), key)
 		if mismatch == nil {
 			return certificate, pair.PrivateKey, nil
 		}

@@ -107,7 +107,7 @@ func (d *directory) readAndDetectEdit(ctx context.Context, name string) (present
 // another encoding, other line endings, and trailing white space. Generated files are already
 // normalized.
 func normalizeText(content []byte) []byte {
-	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(input.Text(content)))
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(input.ToUTF8(content)))
 	plain := []byte{}
 	for line := range strings.Lines(strings.TrimRight(text, " \t\n")) {
 		plain = append(plain, strings.TrimRight(line, " \t\n")+"\n"...)

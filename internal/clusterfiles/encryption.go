@@ -40,7 +40,7 @@ func (d *directory) openEncryptionKeys(ctx context.Context) (keys []file, err er
 		if err != nil {
 			return nil, err
 		}
-		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(input.Text(text))))
+		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(input.ToUTF8(text))))
 		if err != nil || len(key) != encryptionKeyBytes {
 			return nil, fmt.Errorf("%s is not an encryption key: accepted are 32 bytes in base64", d.path(entry.Name()))
 		}

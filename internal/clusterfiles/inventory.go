@@ -46,7 +46,7 @@ type inventory struct {
 }
 
 func (v *inventory) decode(content []byte) error {
-	err := json.Unmarshal(input.Text(content), v)
+	err := json.Unmarshal(input.ToUTF8(content), v)
 	if v.Format > guardedFormat { // Checked before err, since a newer format may change a field's type.
 		return errNewerFormat
 	}

@@ -24,7 +24,7 @@ func isKey(name string) bool {
 
 // ignoreKeys adds the patterns of keys to .gitignore, and keeps that file's existing lines.
 func (d *directory) ignoreKeys(ctx context.Context) error {
-	present, err := d.read(ctx, gitignore.Name)
+	present, err := d.read(ctx, gitignore.FileName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -33,8 +33,8 @@ func (d *directory) ignoreKeys(ctx context.Context) error {
 	if d.inventory.Kubernetes != nil {
 		patterns = slices.Concat(gitignorePatterns, []string{SecretFile + "*"})
 	}
-	if addition := gitignore.Addition(present, comment, patterns); addition != "" {
-		d.pendingSources = append(d.pendingSources, file{gitignore.Name, append(present, addition...)})
+	if addition := gitignore.TextToAppend(present, comment, patterns); addition != "" {
+		d.pendingSources = append(d.pendingSources, file{gitignore.FileName, append(present, addition...)})
 	}
 	return nil
 }

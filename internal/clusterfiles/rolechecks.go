@@ -123,7 +123,7 @@ func (v *inventory) formerOperators() (names []string) {
 // have no role. Roles go by the names in a certificate, and not by its folder.
 func (d *directory) warnOfUnlistedCertificate(ctx context.Context, operator string, settings *yaml.Node) {
 	present, edited, _ := d.readAndDetectEdit(ctx, OperatorFolder(operator)+"/operator.pem") // updateLeaf has already returned any error.
-	chain, _ := input.Certificates(present.content)
+	chain, _ := input.ParseCertificates(present.content)
 	if !edited || len(chain) == 0 {
 		return
 	}

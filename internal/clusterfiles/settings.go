@@ -70,7 +70,7 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 // parseTree parses a YAML file and expands its aliases. It returns nil for an empty file. References
 // such as ${env:NAME} stay unresolved, since only the replicas' machines can resolve them.
 func parseTree(content []byte) (root *yaml.Node, err error) {
-	if root, err = input.YAML(content, input.Configuration); root == nil {
+	if root, err = input.ParseYAML(content, input.Configuration); root == nil {
 		return nil, err
 	}
 	fail := func(line int, _, text string) { err = cmp.Or[error](err, &input.LineError{Line: line, Text: text}) }

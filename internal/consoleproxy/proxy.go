@@ -76,7 +76,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	secret, path, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	switch {
-	case !sameorigin.NamesLoopback(r.Host):
+	case !sameorigin.IsLoopbackHost(r.Host):
 		http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
 	case subtle.ConstantTimeCompare([]byte(secret), []byte(p.secret)) != 1 || !hasSlash:
 		http.Error(w, `open the whole address that "slim-cp console" has printed: each run has a new one`, http.StatusForbidden)

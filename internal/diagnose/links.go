@@ -85,7 +85,7 @@ func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 }
 
 func failedDialFinding(link *fsm.Link, history []string) *Finding {
-	kind, why := dialfailure.In(link.StatusMessage), link.StatusMessage
+	kind, why := dialfailure.KindIn(link.StatusMessage), link.StatusMessage
 	if link.Status != fsm.LinkFailed {
 		why = "earlier dials have failed, and it is trying again"
 	}
@@ -140,7 +140,7 @@ func adviseOnFailedDialStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
 		f.withRemedy("check that the proxy of node %s runs, allows CONNECT to this port, and reaches this address", source)
 	case dialfailure.Slow:
 		f.withRemedy("check the name servers and the line of node %s; if it lasts, set enforce_node_connection.timeout", source)
-	case dialfailure.NodeAlone:
+	case dialfailure.OnlyNodeFails:
 		f.withRemedy("give node %s the proxy variables of its sidecar; its log has the error", source)
 	}
 	onlyDirectly := step == dialfailure.Lookup || step == dialfailure.Silent || step == dialfailure.Closed

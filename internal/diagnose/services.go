@@ -200,7 +200,7 @@ func (c *checker) checkNameRules() (advice Findings) {
 		advice.add(newFinding(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{},
 			"there are rules for names but no topology.registration_auth: a node names its own group, so it can pass for the owner"))
 	}
-	for _, missed := range fleetdoc.MissedRules(c.view, fleet.GetNames()) {
+	for _, missed := range fleetdoc.UnmatchedRuleWarnings(c.view, fleet.GetNames()) {
 		advice.add(newFinding(slimcppb.Reason_REASON_RULES_UNPROTECTED, Subject{}, "%s", missed))
 	}
 	return advice

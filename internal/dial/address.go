@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// Scheme is what an endpoint's text says about TLS.
+// Scheme is the URL scheme of an endpoint, which determines whether TLS is used.
 type Scheme int
 
 // An endpoint has no scheme, http or https.
@@ -20,14 +20,14 @@ const (
 	SchemeTLS
 )
 
-// unixScheme begins the endpoint of a Unix socket; the path follows.
+// unixScheme is the prefix of a Unix socket's endpoint. The path follows it.
 const unixScheme = "unix://"
 
 var errEndpoint = errors.New("accepted are HOST:PORT, http://HOST:PORT, https://HOST:PORT and unix:///PATH, " +
 	"or several with commas between them; an IPv6 address needs brackets")
 
-// Parse splits an endpoint into address and scheme. With a scheme the
-// port may be left out and is then the scheme's.
+// Parse splits an endpoint into address and scheme. With a scheme the port may be omitted, and defaults
+// to 80 or 443.
 func Parse(text string) (string, Scheme, error) {
 	if path, unix := strings.CutPrefix(text, unixScheme); unix {
 		if !strings.HasPrefix(path, "/") || strings.ContainsAny(path, "?#") {
@@ -73,7 +73,7 @@ func CheckAddress(address string) error {
 // IsUnix reports whether an address is that of a Unix socket.
 func IsUnix(address string) bool { return strings.HasPrefix(address, unixScheme) }
 
-// Authority returns the host that calls name for the setting "origin", which may be a URL.
+// Authority returns the :authority of gRPC calls for the setting "origin", which may be a host or a URL.
 func Authority(origin string) (string, error) {
 	if !strings.Contains(origin, "://") {
 		return origin, nil

@@ -15,29 +15,31 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// stagger is the head start of one address over the next. Most attempts succeed within it, so that a
-// sidecar costs one replica a handshake, and not all of them.
-const stagger = 250 * time.Millisecond
+// attemptStagger is the delay between the attempts to connect to two addresses. Most attempts succeed within
+// it, so a sidecar usually starts a handshake with only one replica.
+const attemptStagger = 250 * time.Millisecond
 
-// anyOf connects to the first of several addresses that answers.
+// addressRacer connects to the first of several addresses that answers.
 //
 // gRPC could be given the list, but it dials no address a second time while another one hangs. Here
-// each name and each IP address has attempts of its own, so one that is silent delays no other.
-type anyOf struct {
-	// common is how each address is dialled. Its Address is not used.
-	common  Endpoint
-	options []grpc.DialOption
-	lookUp  func(context.Context, string) ([]string, error)
+// each name and each IP address is attempted independently, so an unresponsive address delays no other.
+type addressRacer struct {
+	// template has the settings with which each address is dialled. Its Address is not used.
+	template   Endpoint
+	options    []grpc.DialOption
+	lookupHost func(context.Context, string) ([]string, error)
 }
 
-// connect starts with the first address. Each is HOST:PORT or a Unix socket.
-func (a anyOf) connect(ctx context.Context, addresses []string) (*grpc.ClientConn, error) {
-	return firstOf(ctx, addresses, a.connectName)
+// connect returns a connection to the first address that answers, and starts its attempts in the given
+// order. Each address is HOST:PORT or a Unix socket.
+func (a addressRacer) connect(ctx context.Context, addresses []string) (*grpc.ClientConn, error) {
+	return raceTargets(ctx, addresses, a.connectName)
 }
 
-// connectName connects to any IP address of a name. A proxy resolves the name by itself.
-func (a anyOf) connectName(ctx context.Context, address string) (*grpc.ClientConn, error) {
-	to := a.common
+// connectName resolves a host name and connects to any of its IP addresses. With a proxy, the proxy
+// resolves the name.
+func (a addressRacer) connectName(ctx context.Context, address string) (*grpc.ClientConn, error) {
+	to := a.template
 	to.Address = address
 	if IsUnix(address) || to.Proxy != nil {
 		return connectReady(ctx, to, a.options)
@@ -46,24 +48,24 @@ func (a anyOf) connectName(ctx context.Context, address string) (*grpc.ClientCon
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	ips, err := a.lookUp(ctx, host)
+	ips, err := a.lookupHost(ctx, host)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}
-	return firstOf(ctx, shuffled(ips), func(ctx context.Context, ip string) (*grpc.ClientConn, error) {
+	return raceTargets(ctx, shuffled(ips), func(ctx context.Context, ip string) (*grpc.ClientConn, error) {
 		resolved := manual.NewBuilderWithScheme("dns")
 		resolved.InitialState(resolver.State{Addresses: []resolver.Address{{Addr: net.JoinHostPort(ip, port), ServerName: address}}})
 		return connectReady(ctx, to, append(slices.Clone(a.options), grpc.WithResolvers(resolved)))
 	})
 }
 
-// firstOf races the attempts for some targets.
-func firstOf(ctx context.Context, targets []string, connect func(context.Context, string) (*grpc.ClientConn, error)) (*grpc.ClientConn, error) {
-	routes := make([]route, len(targets))
+// raceTargets makes staggered attempts to connect to the targets, and returns the first connection that succeeds.
+func raceTargets(ctx context.Context, targets []string, connect func(context.Context, string) (*grpc.ClientConn, error)) (*grpc.ClientConn, error) {
+	routes := make([]dialRoute, len(targets))
 	for i, target := range targets {
-		routes[i] = route{target, func(ctx context.Context) (*grpc.ClientConn, error) { return connect(ctx, target) }}
+		routes[i] = dialRoute{target, func(ctx context.Context) (*grpc.ClientConn, error) { return connect(ctx, target) }}
 	}
-	connection, _, err := race(ctx, routes, stagger)
+	connection, _, err := race(ctx, routes, attemptStagger)
 	return connection, err
 }
 
@@ -96,7 +98,7 @@ func awaitReady(ctx context.Context, connection *grpc.ClientConn) error {
 		case state == connectivity.Ready:
 			return nil
 		case state == connectivity.TransientFailure:
-			// gRPC tells the reason only to a call, which fails without being sent.
+			// gRPC reveals why a connection failed only to a call, so start one. It fails without being sent.
 			_, err := connection.NewStream(ctx, &grpc.StreamDesc{}, "/grpc.health.v1.Health/Check")
 			return err
 		case !connection.WaitForStateChange(ctx, state):

@@ -47,7 +47,7 @@ func connectInBubble(t *testing.T, cluster Cluster, refusesFor time.Duration, op
 		listener, server, began := bufconn.Listen(1<<10), grpc.NewServer(), time.Now()
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		cluster.lookUp = lookUp
+		cluster.lookupHost = lookUp
 		network := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			if address == dark+":1" {
 				<-ctx.Done()
@@ -72,14 +72,14 @@ func TestSilentAddressDelaysNoOther(t *testing.T) {
 		refusesFor, within time.Duration
 	}{
 		"dead replicas and name servers":         {addresses: "silent:1 all:1 unknown:1", within: time.Second},
-		"the name of the replica is slow":        {addresses: dark + ":1 slow:1", within: 5*time.Second + stagger},
-		"the replica restarts":                   {addresses: dark + ":1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
-		"it restarts, and one name has them all": {addresses: "all:1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
-		"it restarts, and a name is silent":      {addresses: "silent:1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
-		"only a further address answers":         {addresses: dark + ":1", further: alive + ":1", within: stagger},
+		"the name of the replica is slow":        {addresses: dark + ":1 slow:1", within: 5*time.Second + attemptStagger},
+		"the replica restarts":                   {addresses: dark + ":1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryInterval},
+		"it restarts, and one name has them all": {addresses: "all:1", refusesFor: 2 * time.Second, within: 2*time.Second + retryInterval},
+		"it restarts, and a name is silent":      {addresses: "silent:1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryInterval},
+		"only a further address answers":         {addresses: dark + ":1", further: alive + ":1", within: attemptStagger},
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster := Cluster{Addresses: strings.Fields(c.addresses), Further: strings.Fields(c.further)}
+			cluster := Cluster{Addresses: strings.Fields(c.addresses), ExtraAddresses: strings.Fields(c.further)}
 			if took, err := connectInBubble(t, cluster, c.refusesFor); err != nil || took > c.within {
 				t.Errorf("after %v, want %v at most: %v", took, c.within, err)
 			}
@@ -97,9 +97,9 @@ func TestFailureNamesEachAddress(t *testing.T) {
 }
 
 func TestFurtherAddressesComeLastAndOnce(t *testing.T) {
-	cluster, firsts := Cluster{Addresses: []string{"a:1", "b:1"}, Further: []string{"b:1", "c:1"}}, map[string]bool{}
+	cluster, firsts := Cluster{Addresses: []string{"a:1", "b:1"}, ExtraAddresses: []string{"b:1", "c:1"}}, map[string]bool{}
 	for range 64 {
-		order := cluster.inOrder()
+		order := cluster.dialOrder()
 		if len(order) != 3 || slices.Index(order, "c:1") != 2 {
 			t.Fatalf("the order is %v", order)
 		}
@@ -111,9 +111,9 @@ func TestFurtherAddressesComeLastAndOnce(t *testing.T) {
 }
 
 func TestAnEqualFurtherAddressMayComeFirst(t *testing.T) {
-	cluster := Cluster{Addresses: []string{"a:1"}, Further: []string{"a:1", "b:1"}, Equal: true}
+	cluster := Cluster{Addresses: []string{"a:1"}, ExtraAddresses: []string{"a:1", "b:1"}, ShuffleAll: true}
 	for range 64 {
-		if slices.Equal(cluster.inOrder(), []string{"b:1", "a:1"}) {
+		if slices.Equal(cluster.dialOrder(), []string{"b:1", "a:1"}) {
 			return
 		}
 	}
@@ -152,9 +152,9 @@ func TestSiteThatNeededNoProxyGivesTheDirectRouteItsHeadStartAgain(t *testing.T)
 	}()
 	setProxies(t, "HTTP_PROXY="+proxy.Addr().String())
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), headStart/2)
+		ctx, cancel := context.WithTimeout(t.Context(), directHeadStart/2)
 		defer cancel()
-		cluster := Cluster{Addresses: []string{"silent:1"}, LastRoute: Directly, lookUp: lookUp}
+		cluster := Cluster{Addresses: []string{"silent:1"}, LastRoute: DirectRoute, lookupHost: lookUp}
 		if _, _, err := cluster.Connect(ctx); err == nil || asked.Load() {
 			t.Errorf("the proxy was asked: %t, and the error is %v", asked.Load(), err)
 		}

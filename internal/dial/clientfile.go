@@ -16,8 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// ClientFile is slimctl's configuration file: upstream's client settings, of
-// which the keys for reaching a control plane are read and the others ignored.
+// ClientFile is slimctl's configuration file, in the format of upstream's client settings. Only the
+// keys needed to reach a control plane are read.
 type ClientFile struct {
 	Endpoint       string            `yaml:"endpoint"`
 	Server         string            `yaml:"server"`
@@ -30,11 +30,11 @@ type ClientFile struct {
 	Proxy          *ProxySettings    `yaml:"proxy"`
 
 	Path     string        `yaml:"-"`
-	Timeout  time.Duration `yaml:"-"` // It is what RequestTimeout says.
+	Timeout  time.Duration `yaml:"-"` // RequestTimeout, parsed
 	Warnings []string      `yaml:"-"`
 }
 
-// authSettings says how calls are authorized; Type selects which fields count.
+// authSettings has the credentials sent with each call. Type selects which fields are used.
 type authSettings struct {
 	Type      string `yaml:"type"`
 	Username  string `yaml:"username"`
@@ -43,21 +43,21 @@ type authSettings struct {
 	TokenFile string `yaml:"token_file"`
 }
 
-// ClientFilePath returns the named file or, if none is named, the first of the usual places
-// that exists. Without any it returns the first place.
+// ClientFilePath returns named if it is not empty. Otherwise it returns the first default path that
+// exists, or the first default path if none exists.
 func ClientFilePath(named string) string {
-	places := []string{"config.yaml"}
+	paths := []string{"config.yaml"}
 	if home, err := os.UserHomeDir(); err == nil {
-		places = []string{filepath.Join(home, ".slimctl", "config.yaml"), "config.yaml"}
+		paths = []string{filepath.Join(home, ".slimctl", "config.yaml"), "config.yaml"}
 	}
-	at := slices.IndexFunc(places, func(place string) bool {
-		_, err := os.Stat(place)
+	at := slices.IndexFunc(paths, func(path string) bool {
+		_, err := os.Stat(path)
 		return !errors.Is(err, fs.ErrNotExist)
 	})
-	return cmp.Or(named, places[max(at, 0)])
+	return cmp.Or(named, paths[max(at, 0)])
 }
 
-// ReadClientFile reads the client file. One that is not named need not exist.
+// ReadClientFile reads slimctl's configuration file. If no file is named, a missing default file is no error.
 func ReadClientFile(ctx context.Context, named string) (file ClientFile, err error) {
 	file.Path = ClientFilePath(named)
 	file.Warnings, err = input.Format{Syntax: input.WholeValues, IgnoreUnknown: true}.Read(ctx, file.Path, &file)
@@ -67,31 +67,31 @@ func ReadClientFile(ctx context.Context, named string) (file ClientFile, err err
 	file.Endpoint = cmp.Or(file.Endpoint, file.Server)
 	if file.RequestTimeout != "" {
 		var ok bool
-		if file.Timeout, ok = input.Duration(file.RequestTimeout); !ok {
+		if file.Timeout, ok = input.ParseDuration(file.RequestTimeout); !ok {
 			return file, fmt.Errorf("%s: request_timeout %q: accepted are texts like 15s, 200ms or 1m30s", file.Path, file.RequestTimeout)
 		}
 	}
 	return file, nil
 }
 
-// Authorization returns the header's value that the file asks for. Without an
-// auth block it is the token that a login left in ~/.slimctl/token, if any.
+// Authorization returns the value of the authorization header that the file configures. Without an auth
+// block it uses the token that a login saved in ~/.slimctl/token, if any.
 func (f ClientFile) Authorization(ctx context.Context) (string, error) {
 	switch f.Auth.Type {
 	case "basic":
-		return Basic(f.Auth.Username, f.Auth.Password), nil
+		return BasicAuthHeader(f.Auth.Username, f.Auth.Password), nil
 	case "static_jwt":
 		path := cmp.Or(f.Auth.File, f.Auth.TokenFile)
 		if path == "" {
 			return "", fmt.Errorf("%s: auth: type static_jwt needs the key file", f.Path)
 		}
-		return Bearer(ctx, path)
+		return BearerAuthHeader(ctx, path)
 	case "", "none":
 		home, err := os.UserHomeDir()
 		if err != nil {
 			return "", nil
 		}
-		value, err := Bearer(ctx, filepath.Join(home, ".slimctl", "token"))
+		value, err := BearerAuthHeader(ctx, filepath.Join(home, ".slimctl", "token"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return "", nil
 		}
@@ -101,13 +101,13 @@ func (f ClientFile) Authorization(ctx context.Context) (string, error) {
 	}
 }
 
-// Basic returns the value of the header for a password.
-func Basic(username, password string) string {
+// BasicAuthHeader returns the value of an authorization header for a user name and password.
+func BasicAuthHeader(username, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
 }
 
-// Bearer returns the value of the header for the token in a file.
-func Bearer(ctx context.Context, path string) (string, error) {
+// BearerAuthHeader reads a token from a file, and returns the value of an authorization header for it.
+func BearerAuthHeader(ctx context.Context, path string) (string, error) {
 	text, err := input.ReadText(ctx, path, input.Token)
 	if err != nil {
 		return "", fmt.Errorf("read token: %w", err)

@@ -10,57 +10,62 @@ import (
 	"google.golang.org/grpc"
 )
 
-// Directly describes a connection without a proxy.
-const Directly = "directly"
+// DirectRoute is the name that Connect returns for a connection without a proxy.
+const DirectRoute = "directly"
 
-// headStart is how long the direct route is tried alone. A firewall may drop packets in silence.
-const headStart = 2 * time.Second
+// directHeadStart is how long a direct connection is tried before the proxy is tried too. The direct
+// attempt may never fail, since a firewall may drop packets silently.
+const directHeadStart = 2 * time.Second
 
-// Cluster is the replicas as a site reaches them.
+// Cluster describes how a site reaches the replicas.
 type Cluster struct {
-	// Addresses are HOST:PORT of each, or one Unix socket.
+	// Addresses has the HOST:PORT of each configured replica, or one Unix socket.
 	Addresses []string
-	// Further are HOST:PORT of more replicas. They are tried after the Addresses.
-	Further []string
-	// Equal gives the Further addresses the same chance to come first.
-	Equal bool
-	// Common is what they share. Its Address and Proxy are not used.
-	Common Endpoint
-	// Proxy is nil if the settings have no such block.
+	// ExtraAddresses has the HOST:PORT of further replicas, which are tried after Addresses.
+	ExtraAddresses []string
+	// ShuffleAll is true if ExtraAddresses have the same chance to be tried first as Addresses.
+	ShuffleAll bool
+	// Template has the settings that all addresses share. Its Address and Proxy are not used.
+	Template Endpoint
+	// Proxy is nil if the settings have no proxy block.
 	Proxy *ProxySettings
-	// LastRoute is what the last successful Connect has said of its route, if there was one.
+	// LastRoute is how the last successful Connect reached a replica: DirectRoute, or the name that it
+	// returned for the proxy. It may be empty.
 	LastRoute string
 
-	lookUp func(context.Context, string) ([]string, error) // Tests replace the system's resolver.
+	lookupHost func(context.Context, string) ([]string, error) // Tests replace the system's resolver.
 }
 
-// Connect blocks until a replica has answered, and says by which route. Unless the settings prescribe
-// a proxy, it dials directly first, and then through the proxy of the environment.
+// Connect blocks until a replica has answered, and returns the connection and how it was made: directly
+// or through a proxy. Unless the settings require a proxy, it dials directly first, and then through
+// the proxy from the environment.
 func (c Cluster) Connect(ctx context.Context, options ...grpc.DialOption) (_ *grpc.ClientConn, how string, err error) {
-	routes, err := c.routes(ctx, options)
+	routes, err := c.dialRoutes(ctx, options)
 	if err != nil {
 		return nil, "", err
 	}
-	if c.LastRoute != "" && c.LastRoute != Directly { // This site needs its proxy, and must not wait for it again.
+	if c.LastRoute != "" && c.LastRoute != DirectRoute { // The last connection needed the proxy, so give the direct route no head start.
 		return race(ctx, routes, 0)
 	}
-	return race(ctx, routes, headStart)
+	return race(ctx, routes, directHeadStart)
 }
 
-// routes decides for each address, since NO_PROXY may name only some. They have one scheme, and so one proxy.
-func (c Cluster) routes(ctx context.Context, options []grpc.DialOption) (routes []route, _ error) {
+// dialRoutes returns the alternatives to try: direct connections, and connections through the proxy. It
+// decides for each address, since NO_PROXY may exempt only some. All addresses have the same scheme,
+// and so the same proxy.
+func (c Cluster) dialRoutes(ctx context.Context, options []grpc.DialOption) (routes []dialRoute, _ error) {
 	var direct, proxied []string
 	var through *Proxy
 	var unusable error
-	for _, address := range c.inOrder() {
-		to := Endpoint{Address: address, TLS: c.Common.TLS}
-		proxy, err := c.Proxy.For(ctx, to, new([]string))
+	for _, address := range c.dialOrder() {
+		to := Endpoint{Address: address, TLS: c.Template.TLS}
+		proxy, err := c.Proxy.ProxyFor(ctx, to, new([]string))
 		if err != nil {
 			return nil, err
 		}
 		if proxy == nil {
 			direct = append(direct, address)
-			proxy, err = c.Proxy.fallback(ctx, to)
+			proxy, err = c.Proxy.fallbackProxy(ctx, to)
 			unusable = cmp.Or(unusable, err)
 		}
 		if proxy != nil {
@@ -68,17 +73,17 @@ func (c Cluster) routes(ctx context.Context, options []grpc.DialOption) (routes 
 		}
 	}
 	if len(direct) > 0 {
-		routes = append(routes, route{Directly, func(ctx context.Context) (*grpc.ClientConn, error) {
+		routes = append(routes, dialRoute{DirectRoute, func(ctx context.Context) (*grpc.ClientConn, error) {
 			return c.connect(ctx, direct, nil, options)
 		}})
 	}
 	if through != nil {
-		routes = append(routes, route{"through the proxy " + through.address, func(ctx context.Context) (*grpc.ClientConn, error) {
+		routes = append(routes, dialRoute{"through the proxy " + through.address, func(ctx context.Context) (*grpc.ClientConn, error) {
 			return c.connect(ctx, proxied, through, options)
 		}})
 	}
-	if unusable != nil { // The variable may be meant for other programs, so it matters only if all else fails.
-		routes = append(routes, route{"through the proxy of the environment", func(context.Context) (*grpc.ClientConn, error) {
+	if unusable != nil { // An invalid proxy variable may be meant for other programs, so it is reported only if all routes fail.
+		routes = append(routes, dialRoute{"through the proxy of the environment", func(context.Context) (*grpc.ClientConn, error) {
 			return nil, unusable
 		}})
 	}
@@ -86,23 +91,24 @@ func (c Cluster) routes(ctx context.Context, options []grpc.DialOption) (routes 
 }
 
 func (c Cluster) connect(ctx context.Context, addresses []string, proxy *Proxy, options []grpc.DialOption) (*grpc.ClientConn, error) {
-	replicas := anyOf{common: c.Common, options: options, lookUp: c.lookUp}
-	replicas.common.Proxy = proxy
-	if replicas.lookUp == nil {
-		replicas.lookUp = net.DefaultResolver.LookupHost
+	replicas := addressRacer{template: c.Template, options: options, lookupHost: c.lookupHost}
+	replicas.template.Proxy = proxy
+	if replicas.lookupHost == nil {
+		replicas.lookupHost = net.DefaultResolver.LookupHost
 	}
 	return replicas.connect(ctx, addresses)
 }
 
-// inOrder returns each address once: the configured ones in a random order, and then the further ones.
-func (c Cluster) inOrder() []string {
+// dialOrder returns each address once: Addresses in random order, then ExtraAddresses. With ShuffleAll
+// the two are mixed.
+func (c Cluster) dialOrder() []string {
 	addresses := shuffled(c.Addresses)
-	for _, address := range shuffled(c.Further) {
+	for _, address := range shuffled(c.ExtraAddresses) {
 		if !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
 		}
 	}
-	if c.Equal {
+	if c.ShuffleAll {
 		return shuffled(addresses)
 	}
 	return addresses

@@ -47,7 +47,7 @@ func startProxy(t *testing.T, to string) string {
 	t.Helper()
 	listener := listen(t)
 	server := &http.Server{ReadHeaderTimeout: time.Minute, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Proxy-Authorization") != Basic("u", "s3cret") {
+		if r.Header.Get("Proxy-Authorization") != BasicAuthHeader("u", "s3cret") {
 			w.WriteHeader(http.StatusProxyAuthRequired)
 			return
 		}
@@ -91,7 +91,7 @@ func TestClusterIsReachedWhereANodeReachesIt(t *testing.T) {
 		common                 Endpoint
 		route, failure         string
 	}{
-		"no proxy":         {addresses: near, route: Directly},
+		"no proxy":         {addresses: near, route: DirectRoute},
 		"HTTPS_PROXY":      {addresses: far, environment: "HTTPS_PROXY=http://" + login, route: proxied},
 		"https_proxy":      {addresses: far, environment: "https_proxy=" + login, route: proxied},
 		"ALL_PROXY":        {addresses: far, environment: "ALL_PROXY=" + login, route: proxied},
@@ -100,19 +100,19 @@ func TestClusterIsReachedWhereANodeReachesIt(t *testing.T) {
 		"NO_PROXY for one": {addresses: "gone.test:1 " + far, environment: "NO_PROXY=gone.test HTTPS_PROXY=" + login, route: proxied},
 		"intercepted":      {addresses: intercepted, environment: "HTTPS_PROXY=" + login, route: proxied},
 		"wrong password":   {addresses: far, environment: "HTTPS_PROXY=x" + login, failure: "407"},
-		"SOCKS, unneeded":  {addresses: near, environment: "ALL_PROXY=socks5://" + login, route: Directly},
+		"SOCKS, unneeded":  {addresses: near, environment: "ALL_PROXY=socks5://" + login, route: DirectRoute},
 		"SOCKS, needed":    {addresses: far, environment: "ALL_PROXY=socks5://" + login, failure: "accepted are http://"},
 		"empty block":      {addresses: near, environment: "HTTPS_PROXY=" + login, block: &ProxySettings{}, route: proxied},
-		"origin":           {addresses: "gone.test:1 " + near, common: Endpoint{Authority: "ingress.test"}, route: Directly},
+		"origin":           {addresses: "gone.test:1 " + near, common: Endpoint{Authority: "ingress.test"}, route: DirectRoute},
 		"wrong name":       {addresses: near, common: Endpoint{ServerName: "other.test"}, failure: "not other.test"},
 		"IPv6":             {addresses: "[::1]:1", block: &ProxySettings{URL: login}, common: Endpoint{ServerName: "far.test"}, route: proxied},
-		"IPv6 with a zone": {addresses: strings.Replace(replica, "127.0.0.1", "[::1%lo]", 1), common: Endpoint{ServerName: "far.test"}, route: Directly},
+		"IPv6 with a zone": {addresses: strings.Replace(replica, "127.0.0.1", "[::1%lo]", 1), common: Endpoint{ServerName: "far.test"}, route: DirectRoute},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setProxies(t, c.environment)
 			c.common.TLS = trust
-			cluster := Cluster{Addresses: strings.Fields(c.addresses), Common: c.common, Proxy: c.block}
-			cluster.lookUp = func(_ context.Context, host string) ([]string, error) {
+			cluster := Cluster{Addresses: strings.Fields(c.addresses), Template: c.common, Proxy: c.block}
+			cluster.lookupHost = func(_ context.Context, host string) ([]string, error) {
 				if host == "near.test" || host == "::1%lo" {
 					return []string{"127.0.0.1"}, nil
 				}
@@ -135,8 +135,8 @@ func TestClusterIsReachedWhereANodeReachesIt(t *testing.T) {
 
 func TestDirectRouteComesFirst(t *testing.T) {
 	setProxies(t, "HTTP_PROXY=proxy.test")
-	routes, err := Cluster{Addresses: []string{"far.test:1"}}.routes(t.Context(), nil)
-	if err != nil || len(routes) != 2 || routes[0].name != Directly {
+	routes, err := Cluster{Addresses: []string{"far.test:1"}}.dialRoutes(t.Context(), nil)
+	if err != nil || len(routes) != 2 || routes[0].name != DirectRoute {
 		t.Errorf("%v, %v", routes, err)
 	}
 }
@@ -159,12 +159,12 @@ func TestSiteThatNeededItsProxyDoesNotWaitForItAgain(t *testing.T) {
 	replica, trust := startReplica(t, "far.test")
 	proxy := startProxy(t, replica)
 	setProxies(t, "HTTPS_PROXY=u:s3cret@"+proxy)
-	cluster := Cluster{Addresses: []string{"far.test:1"}, Common: Endpoint{TLS: trust}, LastRoute: "through the proxy " + proxy}
-	cluster.lookUp = func(ctx context.Context, _ string) ([]string, error) {
+	cluster := Cluster{Addresses: []string{"far.test:1"}, Template: Endpoint{TLS: trust}, LastRoute: "through the proxy " + proxy}
+	cluster.lookupHost = func(ctx context.Context, _ string) ([]string, error) {
 		<-ctx.Done() // The firewall drops all that is direct.
 		return nil, ctx.Err()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), headStart)
+	ctx, cancel := context.WithTimeout(t.Context(), directHeadStart)
 	defer cancel()
 	connection, _, err := cluster.Connect(ctx)
 	if err != nil {

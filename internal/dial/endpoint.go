@@ -14,25 +14,24 @@ import (
 	experimental "google.golang.org/grpc/experimental/credentials"
 )
 
-// maxMessageBytes bounds one answer. The lists of a node's connections and
-// routes arrive as one message each; gRPC's default of 4 MiB is too small for a
-// large node.
+// maxMessageBytes limits the size of one response. The lists of a node's connections and routes arrive
+// as one message each; gRPC's default of 4 MiB is too small for a large node.
 const maxMessageBytes = 64 << 20
 
-// Endpoint is a gRPC server and how to talk to it.
+// Endpoint is the address of a gRPC server, with the settings for connecting to it.
 type Endpoint struct {
 	// Address is HOST:PORT or unix:///PATH.
 	Address string
 	// TLS is nil for plain text.
 	TLS *tls.Config
-	// ServerName is what the certificate has to hold, and Authority is the host that calls
-	// name. Empty, each is that of the address.
+	// ServerName is the name that the server's certificate must contain. Authority is the :authority
+	// header of calls. If empty, each is derived from Address.
 	ServerName, Authority string
 	// Proxy is nil for a direct connection.
 	Proxy *Proxy
 	// Headers are sent with each call.
 	Headers map[string]string
-	// Authorization is the value of the header, or empty.
+	// Authorization is the value of the authorization header, or empty.
 	Authorization string
 	UserAgent     string
 }
@@ -42,10 +41,11 @@ type Endpoint struct {
 func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	transport := insecure.NewCredentials()
 	if e.TLS != nil {
-		// These credentials offer h2, but do not insist on it: nodes and many TLS terminators select no protocol.
+		// These credentials offer h2 by ALPN but do not require it, since nodes and many TLS
+		// terminators select no protocol.
 		transport = experimental.NewTLSWithALPNDisabled(e.TLS)
 		if e.ServerName != "" || e.Authority != "" {
-			transport = namedTLS{transport, e.ServerName, e.Address}
+			transport = serverNameTLS{transport, e.ServerName, e.Address}
 		}
 	}
 	for _, option := range more {
@@ -59,10 +59,11 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(maxMessageBytes)),
 		grpc.WithDisableRetry(),
 		grpc.WithDisableServiceConfig(),
-		// gRPC would use the proxy of the environment without trying a direct connection.
+		// Turn off gRPC's own proxy support, which would use the environment's proxy without trying a
+		// direct connection.
 		grpc.WithNoProxy(),
 	}, more...)
-	sent := headers{}
+	sent := headerCredentials{}
 	for name, value := range e.Headers {
 		sent[strings.ToLower(name)] = value
 	}
@@ -70,9 +71,9 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 		sent["authorization"] = e.Authorization
 	}
 	options = append(options, grpc.WithPerRPCCredentials(sent), grpc.WithAuthority(e.Authority))
-	escaped := strings.ReplaceAll(e.Address, "%", "%25") // An IPv6 address may have a zone.
+	escaped := strings.ReplaceAll(e.Address, "%", "%25") // Escape the "%" before the zone of an IPv6 address.
 	target := "dns:///" + escaped
-	if e.Proxy != nil { // It resolves the name.
+	if e.Proxy != nil { // The proxy resolves the name.
 		target, options = "passthrough:///"+escaped, append(options, grpc.WithContextDialer(e.Proxy.Dial))
 	} else if IsUnix(e.Address) {
 		target = e.Address
@@ -84,8 +85,8 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return connection, nil
 }
 
-// WrapTransport is an option of Dial for a caller that has to see the bytes of its connections. gRPC
-// itself ignores it.
+// WrapTransport returns an option for Endpoint.Dial that wraps the transport credentials, so that the
+// caller can observe the bytes of its connections. gRPC itself ignores the option.
 func WrapTransport(wrap func(credentials.TransportCredentials) credentials.TransportCredentials) grpc.DialOption {
 	return transportWrapper{wrap: wrap}
 }
@@ -95,22 +96,23 @@ type transportWrapper struct {
 	wrap func(credentials.TransportCredentials) credentials.TransportCredentials
 }
 
-// namedTLS verifies a name of its own, where gRPC would verify the authority of the calls.
-type namedTLS struct {
+// serverNameTLS is TLS credentials that verify the server's certificate against name, or against
+// address if name is empty. gRPC would verify it against the :authority of the calls.
+type serverNameTLS struct {
 	credentials.TransportCredentials
 	name, address string
 }
 
-func (n namedTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+func (n serverNameTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	return n.TransportCredentials.ClientHandshake(ctx, cmp.Or(n.name, n.address), conn)
 }
 
-// headers are sent with every call, also in plain text: whether the network
-// between is trusted is for whoever chose the endpoint to say.
-type headers map[string]string
+// headerCredentials sends fixed headers with every call, even without TLS: whoever chose the endpoint
+// decides whether the network is trusted.
+type headerCredentials map[string]string
 
-func (h headers) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+func (h headerCredentials) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	return h, nil
 }
 
-func (h headers) RequireTransportSecurity() bool { return false }
+func (h headerCredentials) RequireTransportSecurity() bool { return false }

@@ -15,40 +15,42 @@ import (
 	"golang.org/x/net/http/httpproxy"
 )
 
-// variable is a proxy variable of the environment. Its value is empty if it is not set.
-type variable struct{ name, value string }
+// envVar is a proxy environment variable. Its value is empty if it is not set.
+type envVar struct{ name, value string }
 
-func firstSet(names ...string) variable {
+func firstSetEnv(names ...string) envVar {
 	for _, name := range names {
 		if value := os.Getenv(name); value != "" {
-			return variable{name, value}
+			return envVar{name, value}
 		}
 	}
-	return variable{}
+	return envVar{}
 }
 
 // proxyVariable returns the variable that names the proxy for a scheme.
-func proxyVariable(scheme string) variable {
-	return firstSet(scheme+"_proxy", strings.ToUpper(scheme)+"_PROXY")
+func proxyVariable(scheme string) envVar {
+	return firstSetEnv(scheme+"_proxy", strings.ToUpper(scheme)+"_PROXY")
 }
 
-// nodeProxyVariable is proxyVariable as a node has it. Unlike Go, a node knows ALL_PROXY.
-func nodeProxyVariable(scheme string) variable {
-	return cmp.Or(proxyVariable(scheme), firstSet("ALL_PROXY", "all_proxy"))
+// nodeProxyVariable returns the proxy variable that a node would use for a scheme. Unlike Go, a node
+// falls back on ALL_PROXY.
+func nodeProxyVariable(scheme string) envVar {
+	return cmp.Or(proxyVariable(scheme), firstSetEnv("ALL_PROXY", "all_proxy"))
 }
 
 func noProxy() string { return httpproxy.FromEnvironment().NoProxy }
 
-// isExempt reports whether a URL is on loopback, or a value of NO_PROXY names it. The library is asked only for
-// that, since it ignores or misreads a variable that it cannot parse.
-func isExempt(to *url.URL, exceptions string) bool {
+// bypassesProxy reports whether a URL is on loopback or matches the given NO_PROXY value. Only this
+// check is left to package httpproxy, and not the choice of the proxy, since that package ignores or
+// misreads a proxy variable that it cannot parse.
+func bypassesProxy(to *url.URL, exceptions string) bool {
 	const anyProxy = "proxy.invalid"
 	at, _ := (&httpproxy.Config{HTTPProxy: anyProxy, HTTPSProxy: anyProxy, NoProxy: exceptions}).ProxyFunc()(to)
 	return at == nil
 }
 
-// parse returns nil for a variable that is not set.
-func (v variable) parse(parse func(string) (*url.URL, error)) (*url.URL, error) {
+// parse parses the variable's value as a proxy URL. It returns nil if the variable is not set.
+func (v envVar) parse(parse func(string) (*url.URL, error)) (*url.URL, error) {
 	if v.value == "" {
 		return nil, nil
 	}
@@ -59,9 +61,10 @@ func (v variable) parse(parse func(string) (*url.URL, error)) (*url.URL, error) 
 	return at, nil
 }
 
-// tunnelTo returns the proxy that a variable names for a URL, or nil if there is none.
-func (v variable) tunnelTo(to *url.URL) (*url.URL, error) {
-	if isExempt(to, noProxy()) {
+// proxyURLFor returns the variable's proxy for a target URL, or nil if the variable is not set or the
+// target is exempt.
+func (v envVar) proxyURLFor(to *url.URL) (*url.URL, error) {
+	if bypassesProxy(to, noProxy()) {
 		return nil, nil
 	}
 	return v.parse(parseTunnelProxy)
@@ -74,43 +77,47 @@ func (e Endpoint) url() *url.URL {
 	return &url.URL{Scheme: "http", Host: e.Address}
 }
 
-// fallback returns the proxy to try if an endpoint is not reached directly, nil if there is none.
-func (s *ProxySettings) fallback(ctx context.Context, to Endpoint) (*Proxy, error) {
+// fallbackProxy returns the proxy to try if an endpoint cannot be reached directly, or nil if there is none.
+func (s *ProxySettings) fallbackProxy(ctx context.Context, to Endpoint) (*Proxy, error) {
 	if IsUnix(to.Address) {
 		return nil, nil
 	}
-	at, err := nodeProxyVariable(to.url().Scheme).tunnelTo(to.url())
+	at, err := nodeProxyVariable(to.url().Scheme).proxyURLFor(to.url())
 	if at == nil {
 		return nil, err
 	}
-	return cmp.Or(s, &ProxySettings{}).proxyAt(ctx, at, new([]string))
+	return cmp.Or(s, &ProxySettings{}).newProxy(ctx, at, new([]string))
 }
 
-// NodeWouldUseProxy reports whether a node with this environment sends TLS for an address to a
-// proxy. It makes no exception for loopback, and only addresses and networks in NO_PROXY count.
+// NodeWouldUseProxy reports whether a node with this environment would use a proxy for a TLS connection
+// to an IP address. A node does not exempt loopback, and matches only the addresses and networks in
+// NO_PROXY.
 func NodeWouldUseProxy(address netip.Addr) bool {
-	return NamesProxy("https") && !nodeExcepts(noProxy(), address.String())
+	return HasProxyEnv("https") && !nodeBypassesProxy(noProxy(), address.String())
 }
 
-// NamesProxy reports whether the environment names a proxy for the links of a scheme, whatever NO_PROXY says.
-func NamesProxy(scheme string) bool { return nodeProxyVariable(scheme).value != "" }
+// HasProxyEnv reports whether the environment names a proxy for links with the given scheme, regardless
+// of NO_PROXY.
+func HasProxyEnv(scheme string) bool { return nodeProxyVariable(scheme).value != "" }
 
-// RequestProxy is http.ProxyFromEnvironment with the logins and errors of this package. Like that, and
-// unlike the other readers here, it prefers the variables in upper case.
+// RequestProxy is like http.ProxyFromEnvironment, but parses logins and reports errors as the rest of
+// this package does. Like net/http, and unlike the other functions here, it prefers the upper-case
+// variables.
 func RequestProxy(request *http.Request) (*url.URL, error) {
-	if isExempt(request.URL, firstSet("NO_PROXY", "no_proxy").value) {
+	if bypassesProxy(request.URL, firstSetEnv("NO_PROXY", "no_proxy").value) {
 		return nil, nil
 	}
 	name := request.URL.Scheme + "_proxy"
-	return firstSet(strings.ToUpper(name), name).parse(func(text string) (*url.URL, error) {
-		if strings.HasPrefix(strings.ToLower(text), "socks5") { // Package http speaks that too.
+	return firstSetEnv(strings.ToUpper(name), name).parse(func(text string) (*url.URL, error) {
+		if strings.HasPrefix(strings.ToLower(text), "socks5") { // net/http also supports SOCKS5.
 			return parseProxy(text)
 		}
 		return parseTunnelProxy(text)
 	})
 }
 
-// HTTPClient returns a client for HTTPS that obeys HTTPS_PROXY. Without that, it falls back on ALL_PROXY.
+// HTTPClient returns an HTTPS client that uses HTTPS_PROXY. If that is not set, the client dials
+// directly and falls back on ALL_PROXY.
 func HTTPClient() *http.Client {
 	transport := &http.Transport{Proxy: RequestProxy, ForceAttemptHTTP2: true, DisableKeepAlives: true, TLSHandshakeTimeout: raceTimeout}
 	if proxyVariable("https").value == "" {
@@ -122,11 +129,11 @@ func HTTPClient() *http.Client {
 func directOrTunnel(ctx context.Context, network, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, raceTimeout)
 	defer cancel()
-	proxy, _ := new(ProxySettings).fallback(ctx, Endpoint{Address: address, TLS: &tls.Config{}})
-	if proxy == nil { // One that we cannot speak to counts as none.
+	proxy, _ := new(ProxySettings).fallbackProxy(ctx, Endpoint{Address: address, TLS: &tls.Config{}})
+	if proxy == nil { // An invalid or unsupported proxy counts as none.
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	conn, direct := (&net.Dialer{Timeout: headStart}).DialContext(ctx, network, address)
+	conn, direct := (&net.Dialer{Timeout: directHeadStart}).DialContext(ctx, network, address)
 	if direct == nil {
 		return conn, nil
 	}

@@ -13,8 +13,8 @@ func proxyReaders(t *testing.T) map[string]func() (*Proxy, error) {
 	t.Helper()
 	to, hub := Endpoint{Address: "hub.test:1", TLS: &tls.Config{}}, &url.URL{Scheme: "https", Host: "hub.test:1"}
 	return map[string]func() (*Proxy, error){
-		"fallback": func() (*Proxy, error) { return new(ProxySettings).fallback(t.Context(), to) },
-		"block":    func() (*Proxy, error) { return new(ProxySettings).For(t.Context(), to, new([]string)) },
+		"fallback": func() (*Proxy, error) { return new(ProxySettings).fallbackProxy(t.Context(), to) },
+		"block":    func() (*Proxy, error) { return new(ProxySettings).ProxyFor(t.Context(), to, new([]string)) },
 		"link":     func() (*Proxy, error) { return LinkProxy(t.Context(), hub) },
 		"HTTP": func() (*Proxy, error) {
 			at, err := RequestProxy(&http.Request{URL: hub})
@@ -43,11 +43,11 @@ func TestLoginOfAProxyIsTakenAsTyped(t *testing.T) {
 		t.Setenv("HTTPS_PROXY", typed+"@proxy.test:3128")
 		readers := proxyReaders(t)
 		readers["setting"] = func() (*Proxy, error) {
-			return (&ProxySettings{URL: typed + "@proxy.test:3128"}).For(t.Context(), Endpoint{Address: "hub.test:1"}, new([]string))
+			return (&ProxySettings{URL: typed + "@proxy.test:3128"}).ProxyFor(t.Context(), Endpoint{Address: "hub.test:1"}, new([]string))
 		}
 		for name, read := range readers {
 			proxy, err := read()
-			if proxy == nil || proxy.address != "proxy.test:3128" || proxy.headers.Get("Proxy-Authorization") != Basic(want[0], want[1]) {
+			if proxy == nil || proxy.address != "proxy.test:3128" || proxy.headers.Get("Proxy-Authorization") != BasicAuthHeader(want[0], want[1]) {
 				t.Errorf("%s reads %q as %+v, %v", name, typed, proxy, err)
 			}
 		}

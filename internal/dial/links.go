@@ -9,22 +9,22 @@ import (
 	"strings"
 )
 
-// This file has the two ways in which a link goes through the proxy of the environment: as a node reads the
-// variables, and as most other programs do.
+// This file has two ways to choose a link's proxy from the environment: as a node reads the variables,
+// and as most other programs read them.
 
-// LinkProxy returns the proxy for a link's endpoint, or nil if the link is to go directly.
+// LinkProxy returns the proxy for a link's endpoint, or nil if the link should be dialled directly.
 func LinkProxy(ctx context.Context, endpoint *url.URL) (*Proxy, error) {
-	at, err := nodeProxyVariable(endpoint.Scheme).tunnelTo(endpoint)
+	at, err := nodeProxyVariable(endpoint.Scheme).proxyURLFor(endpoint)
 	if at == nil {
 		return nil, err
 	}
 	return linkProxyAt(ctx, at)
 }
 
-// NodeProxy is LinkProxy as a node has it. A node drops the login, makes no exception for loopback, and
-// knows fewer entries of NO_PROXY.
+// NodeProxy is like LinkProxy, but reads the environment as a node does. A node drops the proxy's
+// login, does not exempt loopback, and supports fewer forms of NO_PROXY entries.
 func NodeProxy(ctx context.Context, endpoint *url.URL) (*Proxy, error) {
-	if nodeExcepts(noProxy(), endpoint.Hostname()) {
+	if nodeBypassesProxy(noProxy(), endpoint.Hostname()) {
 		return nil, nil
 	}
 	at, err := nodeProxyVariable(endpoint.Scheme).parse(parseTunnelProxy)
@@ -35,10 +35,10 @@ func NodeProxy(ctx context.Context, endpoint *url.URL) (*Proxy, error) {
 	return linkProxyAt(ctx, at)
 }
 
-// NodeMisreadsProxy reports whether the environment names a proxy for links that a node would not use as it
-// is meant: one with a login, or with exceptions such as *.example.org and hub.example.org:443.
+// NodeMisreadsProxy reports whether a node would not use the environment's proxy as intended: the proxy
+// has a login, or NO_PROXY has entries such as *.example.org or hub.example.org:443.
 func NodeMisreadsProxy() bool {
-	at, _ := nodeProxyVariable("https").parse(parseTunnelProxy) // Nobody can use a proxy whose URL is wrong.
+	at, _ := nodeProxyVariable("https").parse(parseTunnelProxy) // An invalid URL counts as no proxy, since nobody can use it.
 	if at == nil {
 		return false
 	}
@@ -52,12 +52,13 @@ func NodeMisreadsProxy() bool {
 }
 
 func linkProxyAt(ctx context.Context, at *url.URL) (*Proxy, error) {
-	return new(ProxySettings).proxyAt(ctx, at, new([]string))
+	return new(ProxySettings).newProxy(ctx, at, new([]string))
 }
 
-// nodeExcepts reports whether a node finds a host in NO_PROXY. For an address only addresses and networks
-// count. For a name "*" does, and its domains with or without a leading dot.
-func nodeExcepts(noProxy, host string) bool {
+// nodeBypassesProxy reports whether a node would match a host against NO_PROXY. An IP address matches
+// only addresses and networks. A name matches "*", itself and its parent domains, with or without a
+// leading dot.
+func nodeBypassesProxy(noProxy, host string) bool {
 	address, err := netip.ParseAddr(host)
 	for entry := range strings.SplitSeq(noProxy, ",") {
 		entry = strings.TrimSpace(entry)
@@ -72,7 +73,7 @@ func nodeExcepts(noProxy, host string) bool {
 	return false
 }
 
-// ProxyRefusal is a proxy's answer to CONNECT that opens no tunnel.
+// ProxyRefusal is the error for a proxy's response to CONNECT that opens no tunnel.
 type ProxyRefusal struct {
 	Code   int
 	status string
@@ -80,5 +81,5 @@ type ProxyRefusal struct {
 
 func (r *ProxyRefusal) Error() string { return fmt.Sprintf("it answered %.100q", r.status) }
 
-// HasLogin reports whether the proxy is given a login.
+// HasLogin reports whether credentials are sent to the proxy.
 func (p *Proxy) HasLogin() bool { return p.headers.Get("Proxy-Authorization") != "" }

@@ -12,8 +12,8 @@ import (
 	"net/url"
 )
 
-// maxProxyAnswer bounds a proxy's answer to CONNECT, in bytes.
-const maxProxyAnswer = 64 << 10
+// maxProxyResponseBytes limits a proxy's response to CONNECT.
+const maxProxyResponseBytes = 64 << 10
 
 // ProxySettings is the proxy block of the client file. Without a URL the environment names
 // the proxy.
@@ -32,19 +32,19 @@ type Proxy struct {
 	headers http.Header
 }
 
-// For returns the proxy that the settings prescribe for an endpoint, nil if there is none.
-func (s *ProxySettings) For(ctx context.Context, to Endpoint, warnings *[]string) (*Proxy, error) {
+// ProxyFor returns the proxy that the settings require for an endpoint, or nil if there is none.
+func (s *ProxySettings) ProxyFor(ctx context.Context, to Endpoint, warnings *[]string) (*Proxy, error) {
 	if s == nil || IsUnix(to.Address) {
 		return nil, nil
 	}
-	at, err := s.locate(to)
+	at, err := s.proxyURLFor(to)
 	if at == nil {
 		return nil, err
 	}
-	return s.proxyAt(ctx, at, warnings)
+	return s.newProxy(ctx, at, warnings)
 }
 
-func (s *ProxySettings) proxyAt(ctx context.Context, at *url.URL, warnings *[]string) (_ *Proxy, err error) {
+func (s *ProxySettings) newProxy(ctx context.Context, at *url.URL, warnings *[]string) (_ *Proxy, err error) {
 	p, port := &Proxy{headers: http.Header{}}, "80"
 	if at.Scheme == "https" {
 		if p.tls, err = s.TLS.Config(ctx, warnings); err != nil {
@@ -54,7 +54,7 @@ func (s *ProxySettings) proxyAt(ctx context.Context, at *url.URL, warnings *[]st
 	}
 	p.address = net.JoinHostPort(at.Hostname(), cmp.Or(at.Port(), port))
 	if password, _ := at.User.Password(); at.User != nil || s.Username != "" {
-		p.headers.Set("Proxy-Authorization", Basic(cmp.Or(s.Username, at.User.Username()), cmp.Or(s.Password, password)))
+		p.headers.Set("Proxy-Authorization", BasicAuthHeader(cmp.Or(s.Username, at.User.Username()), cmp.Or(s.Password, password)))
 	}
 	for name, value := range s.Headers {
 		p.headers.Set(name, value)
@@ -62,9 +62,9 @@ func (s *ProxySettings) proxyAt(ctx context.Context, at *url.URL, warnings *[]st
 	return p, nil
 }
 
-func (s *ProxySettings) locate(to Endpoint) (*url.URL, error) {
+func (s *ProxySettings) proxyURLFor(to Endpoint) (*url.URL, error) {
 	if s.URL == "" {
-		return proxyVariable(to.url().Scheme).tunnelTo(to.url())
+		return proxyVariable(to.url().Scheme).proxyURLFor(to.url())
 	}
 	at, err := parseTunnelProxy(s.URL)
 	if err != nil {
@@ -73,7 +73,7 @@ func (s *ProxySettings) locate(to Endpoint) (*url.URL, error) {
 	return at, nil
 }
 
-// Dial asks the proxy for a tunnel to an address. It blocks until the context ends at most.
+// Dial opens a tunnel to an address with HTTP CONNECT. It gives up when the context ends.
 func (p *Proxy) Dial(ctx context.Context, address string) (net.Conn, error) {
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.address)
 	if err != nil {
@@ -85,7 +85,7 @@ func (p *Proxy) Dial(ctx context.Context, address string) (net.Conn, error) {
 		conn = tls.Client(raw, p.tls)
 	}
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: address}, Host: address, Header: p.headers}
-	received := bufio.NewReader(io.LimitReader(conn, maxProxyAnswer))
+	received := bufio.NewReader(io.LimitReader(conn, maxProxyResponseBytes))
 	var answer *http.Response
 	if err = request.Write(conn); err == nil {
 		answer, err = http.ReadResponse(received, request) //nolint:bodyclose // The body is the tunnel.
@@ -100,7 +100,8 @@ func (p *Proxy) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return tunnel{conn, io.MultiReader(io.LimitReader(received, int64(received.Buffered())), conn)}, nil
 }
 
-// tunnel is a connection whose first bytes may have come with the proxy's answer.
+// tunnel is a connection through a proxy. It first returns the bytes that were buffered while reading
+// the proxy's response.
 type tunnel struct {
 	net.Conn
 	received io.Reader

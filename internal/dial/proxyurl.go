@@ -9,18 +9,18 @@ import (
 	"strings"
 )
 
-// errProxyURL does not show the URL, which may hold a password.
+// errProxyURL is the error for an invalid proxy URL. It omits the URL, which may contain a password.
 var errProxyURL = errors.New("accepted are http://HOST:PORT and https://HOST:PORT, also with USER:PASSWORD@ before the host")
 
 var (
 	// proxyURL matches any text. Its groups are the scheme, the login with its @, and the rest.
-	proxyURL = regexp.MustCompile(`(?s)^(?:([A-Za-z][A-Za-z0-9+.-]*)://)?(.*@)?(.*)$`)
-	escape   = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
+	proxyURL      = regexp.MustCompile(`(?s)^(?:([A-Za-z][A-Za-z0-9+.-]*)://)?(.*@)?(.*)$`)
+	percentEscape = regexp.MustCompile(`%[0-9A-Fa-f]{2}`)
 )
 
 // parseProxy reads the URL of a proxy as people write it for curl. The scheme may be missing, and the
-// login need not be percent-encoded: CORP\site:50%@proxy:3128 has the user CORP\site and the password 50%.
-// url.Parse refuses such a login, so it gets only the rest.
+// login need not be percent-encoded: CORP\site:50%@proxy:3128 has the user CORP\site and the password
+// 50%. url.Parse rejects such a login, so it is given the URL without the login.
 func parseProxy(text string) (*url.URL, error) {
 	parts := proxyURL.FindStringSubmatch(strings.TrimSpace(text))
 	at, err := url.Parse(cmp.Or(parts[1], "http") + "://" + parts[3])
@@ -34,15 +34,15 @@ func parseProxy(text string) (*url.URL, error) {
 	return at, nil
 }
 
-// unescape leaves a percent sign that begins no escape.
+// unescape decodes percent escapes, and keeps any percent sign that starts no valid escape.
 func unescape(text string) string {
-	return escape.ReplaceAllStringFunc(text, func(found string) string {
-		code, _ := strconv.ParseUint(found[1:], 16, 8) // The pattern admits only such numbers.
+	return percentEscape.ReplaceAllStringFunc(text, func(found string) string {
+		code, _ := strconv.ParseUint(found[1:], 16, 8) // The pattern matches only two hex digits.
 		return string([]byte{byte(code)})
 	})
 }
 
-// parseTunnelProxy is parseProxy for a caller that speaks only HTTP CONNECT.
+// parseTunnelProxy is like parseProxy, but accepts only http and https proxies, which support CONNECT.
 func parseTunnelProxy(text string) (*url.URL, error) {
 	at, err := parseProxy(text)
 	if err == nil && at.Scheme != "http" && at.Scheme != "https" {

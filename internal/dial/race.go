@@ -15,40 +15,44 @@ import (
 )
 
 const (
-	// raceTimeout bounds a race. It also ends reportTime before its caller gives up, which may be another
-	// race, so that the error can name each route.
-	raceTimeout, reportTime = 12 * time.Second, 50 * time.Millisecond
-	// retryPause is the wait before a route is tried again, while another one is undecided.
-	retryPause = 500 * time.Millisecond
+	// raceTimeout limits a race of concurrent connection attempts. A race also ends reportMargin before
+	// the deadline of its caller, which may be another race, so that it still has time to return an
+	// error that names each alternative.
+	raceTimeout, reportMargin = 12 * time.Second, 50 * time.Millisecond
+	// retryInterval is the wait before a failed connection attempt is repeated, while another
+	// alternative is still pending.
+	retryInterval = 500 * time.Millisecond
 )
 
-// route is a way to some of the replicas.
-type route struct {
+// dialRoute is one of the alternatives that are tried concurrently to get a connection: an address, or
+// a direct or proxied path to some replicas.
+type dialRoute struct {
 	name    string
 	connect func(context.Context) (*grpc.ClientConn, error)
 }
 
-// outcome is the end of one attempt on the route with an index.
-type outcome struct {
-	index      int
+// attemptResult is the result of one connection attempt of a dialRoute.
+type attemptResult struct {
+	routeIndex int
 	connection *grpc.ClientConn
 	err        error
 }
 
-// race returns the first connection that is made. A route starts when the one before it has failed or
-// had its head start. The race is lost when each route has failed once.
-func race(ctx context.Context, routes []route, headStart time.Duration) (*grpc.ClientConn, string, error) {
+// race tries the routes concurrently, and returns the first connection and its route's name. Each route
+// starts when an earlier attempt has failed, or when the previous route has had its head start. The
+// race fails once every route has failed at least once.
+func race(ctx context.Context, routes []dialRoute, headStart time.Duration) (*grpc.ClientConn, string, error) {
 	if len(routes) == 1 {
 		connection, err := routes[0].connect(ctx)
 		return connection, routes[0].name, err
 	}
 	timeout := raceTimeout
 	if deadline, limited := ctx.Deadline(); limited {
-		timeout = min(timeout, time.Until(deadline)-reportTime)
+		timeout = min(timeout, time.Until(deadline)-reportMargin)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	outcomes, failures := make(chan outcome), make([]error, len(routes))
+	outcomes, failures := make(chan attemptResult), make([]error, len(routes))
 	for next := 0; ctx.Err() == nil && slices.Contains(failures, nil); next++ {
 		var startNext <-chan time.Time
 		if next < len(routes) {
@@ -58,10 +62,10 @@ func race(ctx context.Context, routes []route, headStart time.Duration) (*grpc.C
 		select {
 		case got := <-outcomes:
 			if got.err == nil {
-				return got.connection, routes[got.index].name, nil
+				return got.connection, routes[got.routeIndex].name, nil
 			}
 			if ctx.Err() == nil {
-				failures[got.index] = got.err
+				failures[got.routeIndex] = got.err
 			}
 		case <-startNext:
 		case <-ctx.Done():
@@ -74,19 +78,20 @@ func race(ctx context.Context, routes []route, headStart time.Duration) (*grpc.C
 	return nil, "", status.Error(codes.Unavailable, strings.Join(reasons, "; "))
 }
 
-// keepTrying goes on after a failure, so that a silent route does not delay the return to a replica
-// that has restarted.
-func (r route) keepTrying(ctx context.Context, index int, outcomes chan<- outcome) {
+// keepTrying repeats the connection attempt until it succeeds or the context ends, and sends each
+// result to outcomes. So another alternative that hangs does not delay reconnecting to a replica that
+// has restarted.
+func (r dialRoute) keepTrying(ctx context.Context, index int, outcomes chan<- attemptResult) {
 	for {
 		connection, err := r.connect(ctx)
 		select {
-		case outcomes <- outcome{index, connection, err}:
+		case outcomes <- attemptResult{index, connection, err}:
 		case <-ctx.Done():
 			if err == nil {
 				_ = connection.Close()
 			}
 		}
-		if err == nil || !sleep.For(ctx, retryPause) {
+		if err == nil || !sleep.For(ctx, retryInterval) {
 			return
 		}
 	}

@@ -24,7 +24,7 @@ func TestRace(t *testing.T) {
 	}{
 		"direct is slower":        {timing{delay: time.Second}, timing{}, "direct", time.Second},
 		"direct is refused":       {closed, timing{}, "proxy", 0},
-		"direct is dropped":       {silent, timing{}, "proxy", headStart},
+		"direct is dropped":       {silent, timing{}, "proxy", directHeadStart},
 		"direct is late":          {timing{delay: 5 * time.Second}, closed, "direct", 5 * time.Second},
 		"the replica restarts":    {timing{opens: time.Second}, silent, "direct", time.Second},
 		"both refuse":             {closed, closed, "direct: refused; proxy: refused", 0},
@@ -32,8 +32,8 @@ func TestRace(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			began := time.Now()
-			timed := func(name string, is timing) route {
-				return route{name, func(ctx context.Context) (*grpc.ClientConn, error) {
+			timed := func(name string, is timing) dialRoute {
+				return dialRoute{name, func(ctx context.Context) (*grpc.ClientConn, error) {
 					if time.Since(began) < is.opens {
 						return nil, errors.New("refused")
 					}
@@ -41,7 +41,7 @@ func TestRace(t *testing.T) {
 					return nil, ctx.Err()
 				}}
 			}
-			_, got, err := race(t.Context(), []route{timed("direct", c.direct), timed("proxy", c.proxy)}, headStart)
+			_, got, err := race(t.Context(), []dialRoute{timed("direct", c.direct), timed("proxy", c.proxy)}, directHeadStart)
 			if got += status.Convert(err).Message(); got != c.want || time.Since(began) != c.after {
 				t.Errorf("%s: %q after %v", name, got, time.Since(began))
 			}

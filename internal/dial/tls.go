@@ -24,32 +24,32 @@ type TLSSettings struct {
 	IncludeSystemCAPool *bool         `yaml:"include_system_ca_certs_pool"`
 }
 
-// CASource says where the CAs are.
+// CASource specifies where the CA certificates come from.
 type CASource struct {
 	Type string `yaml:"type"`
 	Path string `yaml:"path"`
 	Data string `yaml:"data"`
 }
 
-// KeyPairSource says where the client certificate and its key are.
+// KeyPairSource specifies where the client certificate and its key come from.
 type KeyPairSource struct {
 	Type string `yaml:"type"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
 }
 
-// Config reads the certificates. Errors name the setting and the file, and so do the warnings
-// that it adds about blocks which it has left out.
+// Config reads the certificates and returns the TLS configuration. It adds a warning for each source in
+// which a PEM block was skipped. Errors and warnings name the setting and the file.
 func (s TLSSettings) Config(ctx context.Context, warnings *[]string) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion:         tls.VersionTLS12,
 		InsecureSkipVerify: s.InsecureSkipVerify, //nolint:gosec // The operator has asked for it by name.
 	}
 	var err error
-	if config.RootCAs, err = s.roots(ctx, warnings); err != nil {
+	if config.RootCAs, err = s.rootCAs(ctx, warnings); err != nil {
 		return nil, err
 	}
-	certificate, err := s.certificate(ctx, warnings)
+	certificate, err := s.clientCertificate(ctx, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +59,8 @@ func (s TLSSettings) Config(ctx context.Context, warnings *[]string) (*tls.Confi
 	return config, nil
 }
 
-// roots returns nil for the system's certificate authorities alone.
-func (s TLSSettings) roots(ctx context.Context, warnings *[]string) (*x509.CertPool, error) {
+// rootCAs returns the pool of trusted CAs, or nil to trust only the system's CAs.
+func (s TLSSettings) rootCAs(ctx context.Context, warnings *[]string) (*x509.CertPool, error) {
 	source, where := s.CASource, "tls.ca_source"
 	if s.CAFile != "" {
 		source, where = CASource{Type: "file", Path: s.CAFile}, "tls.ca_file"
@@ -73,16 +73,16 @@ func (s TLSSettings) roots(ctx context.Context, warnings *[]string) (*x509.CertP
 	case "file":
 		authorities, err = input.ReadCertificates(ctx, source.Path)
 	case "pem":
-		authorities, err = input.Certificates([]byte(source.Data))
+		authorities, err = input.ParseCertificates([]byte(source.Data))
 	default:
 		return nil, fmt.Errorf("tls.ca_source.type %q: accepted are none, file and pem", source.Type)
 	}
-	if err := unlessSkipped(where, err, warnings); err != nil {
+	if err := errorOrWarning(where, err, warnings); err != nil {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
 	if s.IncludeSystemCAPool == nil || *s.IncludeSystemCAPool {
-		// A machine without a pool of its own still has the given authorities.
+		// If the system has no CA pool, the configured CAs are still used.
 		if system, err := x509.SystemCertPool(); err == nil {
 			pool = system
 		}
@@ -93,8 +93,8 @@ func (s TLSSettings) roots(ctx context.Context, warnings *[]string) (*x509.CertP
 	return pool, nil
 }
 
-// certificate returns nil if there is no client certificate.
-func (s TLSSettings) certificate(ctx context.Context, warnings *[]string) (*tls.Certificate, error) {
+// clientCertificate loads the client certificate. It returns nil if none is configured.
+func (s TLSSettings) clientCertificate(ctx context.Context, warnings *[]string) (*tls.Certificate, error) {
 	source := s.Source
 	if s.CertFile != "" || s.KeyFile != "" {
 		source = KeyPairSource{Type: "file", Cert: s.CertFile, Key: s.KeyFile}
@@ -109,18 +109,18 @@ func (s TLSSettings) certificate(ctx context.Context, warnings *[]string) (*tls.
 	case "file":
 		pair, err = input.ReadKeyPair(ctx, source.Cert, source.Key)
 	case "pem":
-		pair, err = input.KeyPair([]byte(source.Cert), []byte(source.Key))
+		pair, err = input.ParseKeyPair([]byte(source.Cert), []byte(source.Key))
 	default:
 		return nil, fmt.Errorf("tls.source.type %q: accepted are none, file and pem", source.Type)
 	}
-	return &pair, unlessSkipped("tls client certificate", err, warnings)
+	return &pair, errorOrWarning("tls client certificate", err, warnings)
 }
 
-// unlessSkipped names the setting in an error. One that only names a block which was left out
-// becomes a warning.
-func unlessSkipped(setting string, err error, warnings *[]string) error {
+// errorOrWarning prefixes an error with the setting's name. An error that only reports a skipped PEM
+// block is appended to warnings instead.
+func errorOrWarning(setting string, err error, warnings *[]string) error {
 	switch {
-	case input.Skipped(err):
+	case input.IsSkippedBlock(err):
 		*warnings = append(slices.Clip(*warnings), setting+": "+err.Error())
 	case err != nil:
 		return fmt.Errorf("%s: %w", setting, err)

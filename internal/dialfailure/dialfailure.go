@@ -5,17 +5,19 @@ import (
 	"strings"
 )
 
-// Kind is a way in which a dial fails. Its text is stored, so newer versions must still know it.
+// Kind is the cause of a failed dial. Its text is stored in the state, so newer versions must still recognize it.
 type Kind string
 
-// The leader can tell these kinds by itself. NoAnswer stands for any step up to the end of TLS.
+// Kinds of dial failure that the leader detects without a sidecar's help. NoAnswer covers any step up
+// to the end of the TLS handshake.
 const (
 	Unknown  Kind = ""
 	NoAnswer Kind = "nothing answers at this address"
 	Refused  Kind = "the port answers, but the connection is refused"
 )
 
-// Only a sidecar can tell these kinds. Older replicas read Silent and Closed as NoAnswer.
+// Kinds of dial failure that only a sidecar can detect. The texts of Silent and Closed begin with that
+// of NoAnswer, so older replicas read them as NoAnswer.
 const (
 	Lookup         Kind = "the lookup of its name fails"
 	Silent         Kind = NoAnswer + " before the timeout"
@@ -26,11 +28,12 @@ const (
 	ProxyUnset     Kind = "the sidecar dials for the node, has no proxy, and gets no connection"
 	NoProxyIgnored Kind = "the node asks the proxy for a host that is exempt from it"
 	Slow           Kind = "connecting takes longer than the node's timeout"
-	NodeAlone      Kind = "the node cannot connect, although its sidecar can"
+	OnlyNodeFails  Kind = "the node cannot connect, although its sidecar can"
 )
 
-// kinds has each kind ahead of those whose text is a part of its own.
-var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, NoProxyIgnored, Slow, NodeAlone, NoAnswer, Refused}
+// kinds lists the kinds in the order in which a message is searched for their texts. If the text of one
+// kind contains that of another, the longer text comes first.
+var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused}
 
 var advice = map[Kind]string{
 	NoAnswer:       "check the firewall and the external_endpoint",
@@ -44,18 +47,18 @@ var advice = map[Kind]string{
 	ProxyUnset:     "give the sidecar HTTPS_PROXY, unless the other end is down",
 	NoProxyIgnored: "name the host in the node's NO_PROXY, without * or a port",
 	Slow:           "the next dial gets more time",
-	NodeAlone:      "compare the proxy variables of the two",
+	OnlyNodeFails:  "compare the proxy variables of the two",
 }
 
-// Message returns the message of a link, with the node's own words. Lists, events and the log show
-// nothing else, so it has a short remedy too.
+// Message returns a link's message for this kind of failure, including the node's error. It also has a
+// short remedy, since lists, events and the log show only this message.
 func (k Kind) Message(nodeError string) string {
 	return fmt.Sprintf("%s: %s (the node says: %s)", k, advice[k], nodeError)
 }
 
-// In returns the kind of failure that a link's message names. The message of a link that is dialled
-// again quotes that of its last failure.
-func In(message string) Kind {
+// KindIn returns the kind of failure that a link's message names. While a link is being redialled, its
+// message quotes the last failure.
+func KindIn(message string) Kind {
 	for _, kind := range kinds {
 		if strings.Contains(message, string(kind)) {
 			return kind

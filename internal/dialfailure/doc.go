@@ -1,7 +1,7 @@
-// Package dialfailure has the words for the ways in which the dial of a link fails, and the wait after that.
+// Package dialfailure classifies why the dial of a link failed, and computes the wait before the next dial.
 //
-// A node has the same word for a closed port and for a certificate that it does not trust. The leader can
-// tell those apart, by the test dial that went before (protocol C7), and the node's sidecar adds the step
-// at which a dial of its own has failed. The leader stores the verdict as the link's message, and the
-// diagnosis on any replica reads it from there.
+// A node reports the same error for a closed port and for an untrusted certificate. The leader
+// distinguishes them by the preceding test dial (protocol C7), and the node's sidecar adds the step at
+// which its own dial failed. The leader stores the result as the link's message, from which the
+// diagnosis on any replica reads it.
 package dialfailure

@@ -5,10 +5,10 @@ import (
 	"strings"
 )
 
-// Failure is the step at which a sidecar's own dial has failed.
+// Failure describes the step at which a sidecar's own dial failed.
 type Failure struct {
 	Kind Kind
-	// Detail is what the sidecar has seen. It has no login of a proxy.
+	// Detail describes what the sidecar observed. It contains no proxy credentials.
 	Detail string
 	// Cause is the error that Detail describes. It may be nil.
 	Cause error
@@ -16,17 +16,18 @@ type Failure struct {
 
 func (f *Failure) Error() string { return fmt.Sprintf("%s: %s", f.Kind, f.Detail) }
 
-// sidecarFinds stands between a node's answer to a dial and what its sidecar has added. A leader that does
-// not know it shows the whole as the node's words.
-const sidecarFinds = "; its sidecar finds that "
+// sidecarSeparator separates a node's dial error from the failure that its sidecar appended. A leader
+// that does not know the separator shows the whole text as the node's error.
+const sidecarSeparator = "; its sidecar finds that "
 
-// AddTo returns a node's answer to a dial with the failure behind it.
-func (f *Failure) AddTo(nodeError string) string { return nodeError + sidecarFinds + f.Error() }
+// AppendTo returns a node's dial error with this failure appended.
+func (f *Failure) AppendTo(nodeError string) string { return nodeError + sidecarSeparator + f.Error() }
 
-// Explain returns the message of a link whose dial has failed. It names the step that the node's sidecar has
-// found, or else the kind that the caller knows.
-func Explain(answer string, known Kind) string {
-	nodeError, found, _ := strings.Cut(answer, sidecarFinds)
+// LinkMessage returns the status message of a link whose dial failed. answer is the node's error. The
+// message names the failure that the node's sidecar appended to that error or, if there is none, the
+// kind known.
+func LinkMessage(answer string, known Kind) string {
+	nodeError, found, _ := strings.Cut(answer, sidecarSeparator)
 	for _, kind := range kinds {
 		if detail, ok := strings.CutPrefix(found, string(kind)+": "); ok {
 			return fmt.Sprintf("%s: %s (the sidecar says: %s; the node says: %s)", kind, advice[kind], detail, nodeError)

@@ -1,3 +1,3 @@
-// Package expiry decides from when on operators are told that a certificate ends. Replicas apply it
-// to their certificates, and commands to that of their user.
+// Package expiry decides when to start warning operators that a certificate will expire. Replicas use
+// it for their own certificates, and commands for their user's certificate.
 package expiry

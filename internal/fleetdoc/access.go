@@ -11,7 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxAccessKeys bounds the keys that are named for one part.
+// maxAccessKeys limits the changed keys that AccessChanges lists for one part of the configuration.
 const maxAccessKeys = 10
 
 // accessParts are the parts of a fleet configuration that decide who reaches what.
@@ -25,17 +25,18 @@ var accessParts = []struct {
 	{"the authentication of nodes", func(to, from *slimcppb.FleetConfig) { to.RegistrationAuth = from.GetRegistrationAuth() }},
 }
 
-// AccessChanges has one text for each such part in which two states differ, as in
-// "the guard: guard.mode: enforce -> report". Segments that commands manage count as those of a file.
+// AccessChanges describes how two fleet configurations differ in who may reach what. It returns one
+// text for each part that differs, as in "the guard: guard.mode: enforce -> report". Segments that
+// operators manage by commands are compared like segments from a file.
 func AccessChanges(before, after *slimcppb.GetFleetConfigResponse) (texts []string) {
-	was, is := withCommandSegments(before), withCommandSegments(after)
+	was, is := effectiveFleetConfig(before), effectiveFleetConfig(after)
 	for _, part := range accessParts {
 		old, next := Defaults(), Defaults()
 		part.copy(old, was)
 		part.copy(next, is)
 		var lines []string
 		for _, change := range Compare(old, next) {
-			lines = append(lines, line(change, func(value string) string { return shorten.Text(value, maxSummaryValue, "…") }))
+			lines = append(lines, formatChange(change, func(value string) string { return shorten.Text(value, maxSummaryValueBytes, "…") }))
 		}
 		if more := len(lines) - maxAccessKeys; more > 0 {
 			lines = slices.Concat(lines[:maxAccessKeys], []string{fmt.Sprintf("and %d more", more)})
@@ -47,7 +48,9 @@ func AccessChanges(before, after *slimcppb.GetFleetConfigResponse) (texts []stri
 	return texts
 }
 
-func withCommandSegments(shown *slimcppb.GetFleetConfigResponse) *slimcppb.FleetConfig {
+// effectiveFleetConfig returns a copy of the active fleet configuration. If operators manage the
+// segments by commands, those segments are its topology.
+func effectiveFleetConfig(shown *slimcppb.GetFleetConfigResponse) *slimcppb.FleetConfig {
 	fleet := proto.CloneOf(orDefaults(shown.GetConfig()))
 	if segments := shown.GetCommandSegments(); len(segments) > 0 {
 		fleet.Topology = &slimcppb.Topology{Segments: segments}

@@ -19,20 +19,21 @@ import (
 )
 
 const (
-	// Action is what the audit list calls the change of a fleet configuration.
-	Action = "apply fleet configuration"
-	// maxSummary leaves room for the rest of a subject in the history, and maxSummaryValue
-	// for several keys in it. Both are in bytes.
-	maxSummary, maxSummaryValue = 1800, 120
-	summaryKey                  = " changed="
-	// maxWarned bounds the groups that get a warning each.
-	maxWarned = 20
+	// AuditAction is the name under which the audit log records a change of the fleet configuration.
+	AuditAction = "apply fleet configuration"
+	// maxSummaryBytes limits a Summary, so that the rest of the audit log entry still fits in the
+	// stored history. maxSummaryValueBytes limits each key and value, so that several changes fit in a
+	// Summary.
+	maxSummaryBytes, maxSummaryValueBytes = 1800, 120
+	summaryKey                            = " changed="
+	// maxWarnings limits how many groups or rules get a warning of their own.
+	maxWarnings = 20
 )
 
 // Defaults returns the fleet configuration of an empty file.
 func Defaults() *slimcppb.FleetConfig { return fleetconfig.FromSettings(config.Default()) }
 
-// orDefaults stands in for the empty document of a cluster that has none yet.
+// orDefaults returns the default fleet configuration if fleet is empty, as in a cluster that has none yet.
 func orDefaults(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	if proto.Size(fleet) == 0 {
 		return Defaults()
@@ -40,13 +41,14 @@ func orDefaults(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	return fleet
 }
 
-// Equal reports whether two fleet configurations say the same. A caller of the API may spell
-// one as no file does, and the file that shows it must not count as a change.
+// Equal reports whether two fleet configurations are equivalent, ignoring differences of form. A
+// configuration sent through the API may have a form that no file produces. Showing it as a file and
+// applying that file must not count as a change.
 func Equal(a, b *slimcppb.FleetConfig) bool {
-	return a != nil && b != nil && proto.Equal(asOfFile(a), asOfFile(b))
+	return a != nil && b != nil && proto.Equal(normalized(a), normalized(b))
 }
 
-func asOfFile(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
+func normalized(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	fleet = proto.CloneOf(fleet)
 	fleet.Topology = cmp.Or(fleet.Topology, &slimcppb.Topology{})
 	fleet.Graces = cmp.Or(fleet.Graces, &slimcppb.Graces{})
@@ -59,32 +61,32 @@ func asOfFile(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	return fleet
 }
 
-// leaves appends the keys that have a value, each named by its path. An element of a list is
-// named by its group, name or match and not by its place, so that one more is one change.
-func leaves(all []key, path string, keys []key) []key {
+// appendLeaves appends the keys that have a value, each named by its full path. A list element is named
+// by its group, name or match instead of its position, so that inserting an element is one change.
+func appendLeaves(all []configKey, path string, keys []configKey) []configKey {
 	seen := map[string]int{}
 	for _, k := range keys {
-		name := path + when(path != "", ".") + k.name
-		if k.item {
-			id := k.below[0].value
+		name := path + stringIf(path != "", ".") + k.name
+		if k.isListItem {
+			id := k.children[0].value
 			seen[id]++
-			name = path + "[" + id + when(seen[id] > 1, fmt.Sprintf(" #%d", seen[id])) + "]"
-			k.value, k.below = when(len(k.below) == 1, "{}"), k.below[1:]
+			name = path + "[" + id + stringIf(seen[id] > 1, fmt.Sprintf(" #%d", seen[id])) + "]"
+			k.value, k.children = stringIf(len(k.children) == 1, "{}"), k.children[1:]
 		}
 		if k.value != "" {
-			all = append(all, key{name: name, value: k.value, secret: k.secret})
+			all = append(all, configKey{name: name, value: k.value, secret: k.secret})
 		}
-		all = leaves(all, name, k.below)
+		all = appendLeaves(all, name, k.children)
 	}
 	return all
 }
 
-// Compare returns the keys that differ, in the order of the file. Secrets must be in their
-// stored form. Without an old configuration, the defaults count.
+// Compare returns the keys that differ, in the order of the file. Secrets must be in their stored form.
+// If before is empty, the defaults are used.
 func Compare(before, after *slimcppb.FleetConfig) []*slimcppb.KeyChange {
-	before, after = asOfFile(orDefaults(before)), asOfFile(after)
-	old, next := leaves(nil, "", keysOf(before)), leaves(nil, "", keysOf(after))
-	left := make(map[string]key, len(old))
+	before, after = normalized(orDefaults(before)), normalized(after)
+	old, next := appendLeaves(nil, "", fileSections(before)), appendLeaves(nil, "", fileSections(after))
+	left := make(map[string]configKey, len(old))
 	for _, k := range old {
 		left[k.name] = k
 	}
@@ -94,17 +96,17 @@ func Compare(before, after *slimcppb.FleetConfig) []*slimcppb.KeyChange {
 		delete(left, k.name)
 		switch {
 		case was.value != k.value:
-			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: was.shown(), NewValue: k.shown()})
+			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: was.displayValue(), NewValue: k.displayValue()})
 		case !proto.Equal(was.secret, k.secret):
-			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: was.shown(), NewValue: "(another secret)"})
+			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: was.displayValue(), NewValue: "(another secret)"})
 		}
 	}
 	for _, k := range old {
 		if _, gone := left[k.name]; gone {
-			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: k.shown()})
+			changes = append(changes, &slimcppb.KeyChange{Key: k.name, OldValue: k.displayValue()})
 		}
 	}
-	if len(changes) == 0 { // Only elements of lists can have changed places.
+	if len(changes) == 0 { // With equal keys and values, only the order of list elements can differ.
 		for i := range min(len(old), len(next)) {
 			if old[i].name != next[i].name {
 				return []*slimcppb.KeyChange{{Key: next[i].name, OldValue: "(after " + old[i].name + ")", NewValue: "(before it)"}}
@@ -114,7 +116,7 @@ func Compare(before, after *slimcppb.FleetConfig) []*slimcppb.KeyChange {
 	return changes
 }
 
-func (k key) shown() string {
+func (k configKey) displayValue() string {
 	switch {
 	case k.secret.GetOld() != nil:
 		return "(two secrets)"
@@ -124,25 +126,25 @@ func (k key) shown() string {
 	return k.value
 }
 
-// Line describes a change for people.
-func Line(change *slimcppb.KeyChange) string {
-	return line(change, func(value string) string { return value })
+// FormatChange returns a change as "KEY: OLD -> NEW".
+func FormatChange(change *slimcppb.KeyChange) string {
+	return formatChange(change, func(value string) string { return value })
 }
 
-func line(change *slimcppb.KeyChange, cut func(string) string) string {
+func formatChange(change *slimcppb.KeyChange, cut func(string) string) string {
 	const unset = "(not set)"
 	return cut(change.GetKey()) + ": " + cut(cmp.Or(change.GetOldValue(), unset)) + " -> " + cut(cmp.Or(change.GetNewValue(), unset))
 }
 
-// Summary returns the end of a subject in the audit list: changed="KEY: OLD -> NEW" for as many
-// keys as fit.
+// Summary formats changes for the end of an audit log entry's subject: changed="KEY: OLD -> NEW" for as
+// many keys as fit.
 func Summary(changes []*slimcppb.KeyChange) string {
 	var summary string
 	for i, change := range changes {
-		next := summaryKey + strconv.Quote(line(change, func(value string) string {
-			return shorten.Text(value, maxSummaryValue, "…")
+		next := summaryKey + strconv.Quote(formatChange(change, func(value string) string {
+			return shorten.Text(value, maxSummaryValueBytes, "…")
 		}))
-		if len(summary)+len(next) > maxSummary {
+		if len(summary)+len(next) > maxSummaryBytes {
 			return summary + summaryKey + strconv.Quote(fmt.Sprintf("and %d more", len(changes)-i))
 		}
 		summary += next
@@ -150,7 +152,8 @@ func Summary(changes []*slimcppb.KeyChange) string {
 	return summary
 }
 
-// CutSummary takes a subject that ends in a Summary apart.
+// CutSummary splits the subject of an audit log entry into the text before its Summary, and the changes
+// that the Summary lists.
 func CutSummary(subject string) (head string, lines []string) {
 	head, rest, found := strings.Cut(subject, summaryKey)
 	for found {
@@ -158,18 +161,18 @@ func CutSummary(subject string) (head string, lines []string) {
 		if err != nil {
 			return subject, nil
 		}
-		unquoted, _ := strconv.Unquote(value) // QuotedPrefix has checked it.
+		unquoted, _ := strconv.Unquote(value) // QuotedPrefix has validated the quoting.
 		lines = append(lines, unquoted)
 		rest, found = strings.CutPrefix(rest[len(value):], summaryKey)
 	}
 	return head, lines
 }
 
-// Warnings says what is probably not meant in a fleet configuration that is to become the
-// active one. rendered is what its template makes, if it has one.
+// Warnings returns the likely mistakes in a fleet configuration that is about to be activated. rendered
+// has the segments that its template generates, if it has a template.
 func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) []string {
-	warnings := MissedRules(view, wanted.GetNames())
-	active, next, defaults := sections(orDefaults(view.Fleet())), sections(wanted), sections(Defaults())
+	warnings := UnmatchedRuleWarnings(view, wanted.GetNames())
+	active, next, defaults := sectionTexts(orDefaults(view.Fleet())), sectionTexts(wanted), sectionTexts(Defaults())
 	for _, name := range slices.Sorted(maps.Keys(active)) {
 		if active[name] != defaults[name] && next[name] == defaults[name] {
 			warnings = append(warnings, name+" would fall back to its defaults: the file replaces the whole fleet configuration")
@@ -184,28 +187,29 @@ func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.R
 		known = append(known, group.Name)
 	}
 	for i, group := range slices.Sorted(maps.Keys(groups)) {
-		if i == maxWarned {
+		if i == maxWarnings {
 			return append(warnings, fmt.Sprintf("no node has %d more groups of the file", len(groups)-i))
 		}
-		candidates := nearest.Beside(group, known, func(other string) bool { return inFile[other] })
+		candidates := nearest.WithoutSameSeries(group, known, func(other string) bool { return inFile[other] })
 		warnings = append(warnings, fmt.Sprintf("no node has group %.253q%s", group, nearest.Hint(group, candidates)))
 	}
 	return warnings
 }
 
-// sections returns the text of each section. Registration is one of its own.
-func sections(fleet *slimcppb.FleetConfig) map[string]string {
+// sectionTexts maps each section's name to its YAML text. topology.registration_auth counts as a
+// separate section.
+func sectionTexts(fleet *slimcppb.FleetConfig) map[string]string {
 	texts := map[string]string{}
-	add := func(name string, k key) {
+	add := func(name string, k configKey) {
 		var b strings.Builder
-		for _, child := range k.below {
+		for _, child := range k.children {
 			if child.name != "registration_auth" {
 				child.write(&b, "", "")
 			}
 		}
 		texts[name] = b.String()
 	}
-	for _, k := range keysOf(fleet) {
+	for _, k := range fileSections(fleet) {
 		add(k.name, k)
 	}
 	add("topology.registration_auth", authKey(fleet))

@@ -1,4 +1,4 @@
-// Package fleetdoc puts a fleet configuration into the words of the configuration file: it
-// writes the file, and says which keys differ between two. Nothing that it returns holds a
-// secret, or anything derived from one.
+// Package fleetdoc renders a fleet configuration in the format of the configuration file, and lists the
+// keys in which two configurations differ. Nothing that it returns contains a secret, or anything
+// derived from a secret.
 package fleetdoc

@@ -150,9 +150,9 @@ func TestFileGivesTheSameFleetConfiguration(t *testing.T) {
 	g, used := generator{rand.New(rand.NewPCG(1, 2))}, map[protoreflect.FullName]bool{}
 	for range 1000 {
 		fleet := g.fleet()
-		text := file(&slimcppb.GetFleetConfigResponse{Config: fleet, CommandSegments: g.topology().GetSegments(), CommandSecrets: g.some(anyNames)})
+		text := renderFile(&slimcppb.GetFleetConfigResponse{Config: fleet, CommandSegments: g.topology().GetSegments(), CommandSecrets: g.some(anyNames)})
 		read := parse(t, text)
-		if !proto.Equal(read, WithMarkers(fleet)) {
+		if !proto.Equal(read, WithSecretsMasked(fleet)) {
 			t.Fatalf("%v\nis written as\n%s\nand read as %v", fleet, text, read)
 		}
 		if strings.Contains(text, secretText) || strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
@@ -197,8 +197,8 @@ func TestEveryFieldThatDiffersIsAKey(t *testing.T) {
 func TestKeysAreThoseOfTheDocument(t *testing.T) {
 	written := map[string]bool{"topology.links": true} // The generator may give each topology several segments.
 	for seed := range uint64(200) {
-		for _, section := range keysOf(generator{rand.New(rand.NewPCG(seed, 0))}.fleet()) {
-			for _, k := range section.below {
+		for _, section := range fileSections(generator{rand.New(rand.NewPCG(seed, 0))}.fleet()) {
+			for _, k := range section.children {
 				written[section.name+"."+k.name] = true
 			}
 		}

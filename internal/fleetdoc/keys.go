@@ -14,50 +14,50 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// key is a key of the file, with a value or with keys below it. One with neither is left out.
-type key struct {
-	name  string // as YAML
-	value string // as YAML on one line
-	below []key
-	// item: it is an element of a list, which the value of its first key names.
-	item bool
-	// lines is how the value is written in a file, if it reads better on several lines.
-	lines string
-	// secret is compared, and never written.
+// configKey is a key of the configuration file, with a value or with child keys. A key with neither is omitted.
+type configKey struct {
+	name     string // as YAML
+	value    string // as YAML on one line
+	children []configKey
+	// isListItem is true for an element of a list. The value of its first child identifies it.
+	isListItem bool
+	// blockValue is the value as a multi-line YAML block, if it reads better that way.
+	blockValue string
+	// secret is a group's secret. It is only compared, never written.
 	secret *slimcppb.GroupSecret
 }
 
-func scalar(name, value string) key { return key{name: name, value: value} }
+func scalar(name, value string) configKey { return configKey{name: name, value: value} }
 
-func section(name string, below ...key) key {
-	return key{name: name, below: slices.DeleteFunc(below, func(k key) bool { return k.value == "" && len(k.below) == 0 })}
+func section(name string, below ...configKey) configKey {
+	return configKey{name: name, children: slices.DeleteFunc(below, func(k configKey) bool { return k.value == "" && len(k.children) == 0 })}
 }
 
-func item(below ...key) key {
-	return key{item: true, below: section("", below...).below}
+func item(below ...configKey) configKey {
+	return configKey{isListItem: true, children: section("", below...).children}
 }
 
-// keysOf returns the sections of the file from which config reads a fleet configuration.
-func keysOf(fleet *slimcppb.FleetConfig) []key {
+// fileSections converts a fleet configuration into the top-level sections of a configuration file.
+func fileSections(fleet *slimcppb.FleetConfig) []configKey {
 	graces, limits := fleet.GetGraces(), fleet.GetLimits()
-	limit := func(name string, n uint32) key { return scalar(name, when(n > 0, fmt.Sprint(n))) }
+	limit := func(name string, n uint32) configKey { return scalar(name, stringIf(n > 0, fmt.Sprint(n))) }
 	return section("",
 		section("topology", segmentsKey(fleet.GetTopology().GetSegments()), templateKey(fleet.GetTopology().GetSegmentsTemplate()), authKey(fleet)),
 		namesKey(fleet.GetNames()),
 		guardKey(fleet.GetGuard()),
 		section("enforce_node_connection", append(connectionKeys(fleet.GetEnforcedConnection()), groupsKey(fleet.GetGroupConnections()))...),
 		section("sessions",
-			duration("failover_grace", graces.GetFailoverMs()), duration("departure_grace", graces.GetDepartureMs()),
-			duration("replica_grace", graces.GetReplicaMs()), duration("detached_grace", graces.GetDetachedMs()), holdKey(graces),
-			duration("node_retention", graces.GetNodeRetentionMs()), duration("tombstone_retention", graces.GetTombstoneMs())),
+			durationKey("failover_grace", graces.GetFailoverMs()), durationKey("departure_grace", graces.GetDepartureMs()),
+			durationKey("replica_grace", graces.GetReplicaMs()), durationKey("detached_grace", graces.GetDetachedMs()), holdTimeKey(graces),
+			durationKey("node_retention", graces.GetNodeRetentionMs()), durationKey("tombstone_retention", graces.GetTombstoneMs())),
 		section("limits",
 			limit("groups", limits.GetGroups()), limit("links", limits.GetLinks()),
 			limit("sessions_per_group", limits.GetSessionsPerGroup()), limit("sessions_per_node", limits.GetSessionsPerNode()),
 			limit("names_per_node", limits.GetNamesPerNode()), limit("names_per_group", limits.GetNamesPerGroup())),
-	).below
+	).children
 }
 
-// Keys returns those keys of config.KeyNames that belong to the fleet configuration.
+// Keys returns the subset of config.KeyNames that belongs to the fleet configuration.
 func Keys() []string {
 	limits := []string{"groups", "links", "sessions_per_group", "sessions_per_node", "names_per_node", "names_per_group"}
 	return slices.DeleteFunc(config.KeyNames(), func(key string) bool {
@@ -73,108 +73,113 @@ func Keys() []string {
 	})
 }
 
-// holdKey leaves the default out, so that the document also suits a cluster before schema 6.
-func holdKey(graces *slimcppb.Graces) key {
+// holdTimeKey returns the key sessions.hold, the time for which a node may be cut off. It omits the
+// default, so that the file also works on a cluster before schema 6.
+func holdTimeKey(graces *slimcppb.Graces) configKey {
 	if graces == nil || graces.HoldMs == nil {
 		return scalar("hold", "")
 	}
-	return duration("hold", graces.GetHoldMs())
+	return durationKey("hold", graces.GetHoldMs())
 }
 
-func segmentsKey(segments []*slimcppb.Segment) key {
+func segmentsKey(segments []*slimcppb.Segment) configKey {
 	if len(segments) == 1 && segments[0].GetName() == config.DefaultSegment && len(segments[0].GetLinks()) > 0 {
 		return linksKey(segments[0])
 	}
-	all := key{name: "segments"}
+	all := configKey{name: "segments"}
 	for _, segment := range segments {
-		all.below = append(all.below, item(scalar("name", text(segment.GetName())), linksKey(segment)))
+		all.children = append(all.children, item(scalar("name", yamlValue(segment.GetName())), linksKey(segment)))
 	}
 	return all
 }
 
-func linksKey(segment *slimcppb.Segment) key {
-	links := scalar("links", when(len(segment.GetLinks()) == 0, "[]"))
+func linksKey(segment *slimcppb.Segment) configKey {
+	links := scalar("links", stringIf(len(segment.GetLinks()) == 0, "[]"))
 	for _, link := range segment.GetLinks() {
-		links.below = append(links.below, item(scalar("group", text(link.GetGroup())), scalar("neighbors", list(link.GetNeighbors()))))
+		links.children = append(links.children, item(scalar("group", yamlValue(link.GetGroup())), scalar("neighbors", flowList(link.GetNeighbors()))))
 	}
 	return links
 }
 
-// literalBlock matches the texts that a block keeps as they are, and that hide nothing.
-var literalBlock = regexp.MustCompile(`^[!-~]([ -~]*[!-~])?(\n+[ -~]*[!-~])*\n?$`)
+// safeForLiteralBlock matches the texts that a YAML literal block preserves exactly, and that have no
+// invisible characters.
+var safeForLiteralBlock = regexp.MustCompile(`^[!-~]([ -~]*[!-~])?(\n+[ -~]*[!-~])*\n?$`)
 
-func templateKey(template string) key {
-	k := scalar("segments-template", when(template != "", text(template)))
-	if literalBlock.MatchString(template) {
-		body, ended := strings.CutSuffix(escaped(template), "\n")
-		k.lines = "|" + when(!ended, "-") + "\n" + body
+func templateKey(template string) configKey {
+	k := scalar("segments-template", stringIf(template != "", yamlValue(template)))
+	if safeForLiteralBlock.MatchString(template) {
+		body, ended := strings.CutSuffix(escapeReferences(template), "\n")
+		k.blockValue = "|" + stringIf(!ended, "-") + "\n" + body
 	}
 	return k
 }
 
-func authKey(fleet *slimcppb.FleetConfig) key {
-	secrets := key{name: "secrets"}
+func authKey(fleet *slimcppb.FleetConfig) configKey {
+	secrets := configKey{name: "secrets"}
 	for _, secret := range fleet.GetSecrets() {
 		value := config.Keep
 		if secret.GetOld() != nil {
-			value = list([]string{config.Keep, config.Keep})
+			value = flowList([]string{config.Keep, config.Keep})
 		}
-		secrets.below = append(secrets.below, key{name: quoted(secret.GetGroup()), value: value, secret: secret})
+		secrets.children = append(secrets.children, configKey{name: quoteIfNeeded(secret.GetGroup()), value: value, secret: secret})
 	}
 	kind := fleet.GetRegistrationAuth()
-	return section("registration_auth", scalar("type", text(kind)), scalar("socket_path", when(kind == fsm.SPIREAuth, config.Keep)), secrets)
+	return section("registration_auth", scalar("type", yamlValue(kind)), scalar("socket_path", stringIf(kind == fsm.SPIREAuth, config.Keep)), secrets)
 }
 
-func namesKey(names *slimcppb.NameRules) key {
-	groups := func(name string, l *slimcppb.GroupList) key { return scalar(name, when(l != nil, list(l.GetGroups()))) }
-	rules := key{name: "rules"}
-	for _, rule := range names.GetRules() {
-		rules.below = append(rules.below, item(scalar("match", text(rule.GetMatch())),
-			groups("announce", rule.GetAnnounce()), groups("export", rule.GetExport()), scalar("prefer", when(rule.GetNearest(), "nearest"))))
+func namesKey(names *slimcppb.NameRules) configKey {
+	groups := func(name string, l *slimcppb.GroupList) configKey {
+		return scalar(name, stringIf(l != nil, flowList(l.GetGroups())))
 	}
-	return section("names", scalar("mode", when(names.GetReport(), "report")), rules)
+	rules := configKey{name: "rules"}
+	for _, rule := range names.GetRules() {
+		rules.children = append(rules.children, item(scalar("match", yamlValue(rule.GetMatch())),
+			groups("announce", rule.GetAnnounce()), groups("export", rule.GetExport()), scalar("prefer", stringIf(rule.GetNearest(), "nearest"))))
+	}
+	return section("names", scalar("mode", stringIf(names.GetReport(), "report")), rules)
 }
 
-func guardKey(guard *slimcppb.Guard) key {
+func guardKey(guard *slimcppb.Guard) configKey {
 	if guard == nil {
 		return section("guard")
 	}
-	return section("guard", scalar("trusted", list(guard.GetTrusted())), scalar("mode", cmp.Or(when(guard.GetReport(), "report"), "enforce")))
+	return section("guard", scalar("trusted", flowList(guard.GetTrusted())), scalar("mode", cmp.Or(stringIf(guard.GetReport(), "report"), "enforce")))
 }
 
-func groupsKey(all []*slimcppb.GroupConnection) key {
-	groups := key{name: "groups"}
+func groupsKey(all []*slimcppb.GroupConnection) configKey {
+	groups := configKey{name: "groups"}
 	for _, own := range all {
-		groups.below = append(groups.below, section(quoted(own.GetGroup()), connectionKeys(own.GetSettings())...))
+		groups.children = append(groups.children, section(quoteIfNeeded(own.GetGroup()), connectionKeys(own.GetSettings())...))
 	}
 	return groups
 }
 
-func connectionKeys(c *slimcppb.EnforcedConnection) []key {
+func connectionKeys(c *slimcppb.EnforcedConnection) []configKey {
 	if c == nil {
 		return nil
 	}
-	keepalive := scalar("keepalive", when(c.GetNoKeepalive(), "off"))
+	keepalive := scalar("keepalive", stringIf(c.GetNoKeepalive(), "off"))
 	if k := c.GetKeepalive(); k != nil && !c.GetNoKeepalive() {
-		keepalive = section("keepalive", duration("tcp_keepalive", k.GetTcpKeepaliveMs()), duration("http2_keepalive", k.GetHttp2KeepaliveMs()),
-			duration("timeout", k.GetTimeoutMs()), scalar("keep_alive_while_idle", strconv.FormatBool(k.GetKeepAliveWhileIdle())))
+		keepalive = section("keepalive", durationKey("tcp_keepalive", k.GetTcpKeepaliveMs()), durationKey("http2_keepalive", k.GetHttp2KeepaliveMs()),
+			durationKey("timeout", k.GetTimeoutMs()), scalar("keep_alive_while_idle", strconv.FormatBool(k.GetKeepAliveWhileIdle())))
 	}
-	return []key{
-		scalar("timeout", when(c.TimeoutMs != nil, fmt.Sprint(c.GetTimeoutMs()))),
-		scalar("backoff", when(c.BackoffMs != nil, fmt.Sprint(c.GetBackoffMs()))),
-		keepalive, scalar("test_dials", when(c.GetNoTestDials(), "false")),
+	return []configKey{
+		scalar("timeout", stringIf(c.TimeoutMs != nil, fmt.Sprint(c.GetTimeoutMs()))),
+		scalar("backoff", stringIf(c.BackoffMs != nil, fmt.Sprint(c.GetBackoffMs()))),
+		keepalive, scalar("test_dials", stringIf(c.GetNoTestDials(), "false")),
 	}
 }
 
-func when(condition bool, value string) string {
+func stringIf(condition bool, value string) string {
 	if condition {
 		return value
 	}
 	return ""
 }
 
-// duration uses the largest unit that leaves no fraction, since a file has none.
-func duration(name string, ms uint64) key {
+// durationKey returns a key with a duration, in the largest unit that needs no fraction, since the
+// file's syntax for durations has no fractions.
+func durationKey(name string, ms uint64) configKey {
 	for _, unit := range []struct {
 		name string
 		ms   uint64
@@ -186,29 +191,31 @@ func duration(name string, ms uint64) key {
 	return scalar(name, fmt.Sprint(ms)+"ms")
 }
 
-func list(values []string) string {
+func flowList(values []string) string {
 	words := make([]string, len(values))
 	for i, value := range values {
-		words[i] = text(value)
+		words[i] = yamlValue(value)
 	}
 	return "[" + strings.Join(words, ", ") + "]"
 }
 
-// text writes a value. References are replaced in values only, so a key is just quoted.
-func text(value string) string { return quoted(escaped(value)) }
+// yamlValue formats a string as a YAML value, with "${" escaped. Keys need only quoting, since
+// references are replaced only in values.
+func yamlValue(value string) string { return quoteIfNeeded(escapeReferences(value)) }
 
-func escaped(value string) string { return strings.ReplaceAll(value, "${", "$${") }
+func escapeReferences(value string) string { return strings.ReplaceAll(value, "${", "$${") }
 
 var (
-	word = regexp.MustCompile(`^[A-Za-z][\w./-]*$`)
-	// reserved includes the booleans of YAML 1.1, which other tools read.
-	reserved = regexp.MustCompile(`^(?i:true|false|null|yes|no|on|off|y|n)$`)
+	plainWord = regexp.MustCompile(`^[A-Za-z][\w./-]*$`)
+	// reservedWord matches the words that YAML would not read as strings. It includes the booleans of
+	// YAML 1.1, which other tools use.
+	reservedWord = regexp.MustCompile(`^(?i:true|false|null|yes|no|on|off|y|n)$`)
 )
 
-// quoted leaves only plain words bare. Go's escapes are also YAML's, and keep control
-// characters off the screen and line breaks out of comments.
-func quoted(value string) string {
-	if word.MatchString(value) && !reserved.MatchString(value) {
+// quoteIfNeeded quotes every string except a plain word. Go's escapes are valid in YAML, and keep
+// control characters off the screen and line breaks out of comments.
+func quoteIfNeeded(value string) string {
+	if plainWord.MatchString(value) && !reservedWord.MatchString(value) {
 		return value
 	}
 	return strconv.Quote(value)

@@ -17,11 +17,11 @@ import (
 // foreignWildcard matches the patterns of NATS, MQTT, SQL, URL templates, shells and regular expressions.
 var foreignWildcard = regexp.MustCompile(`[>#+%?|,{\[(^]|^(\.\.\.|_|:\w+|\$\d+)$`)
 
-// MissedRules names the rules that match no announced name, but nearly match one that no other rule
-// protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger. So does
-// one with the wildcards of another system.
-func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) {
-	set, _ := namerules.Compile(rules, func(string) error { return nil }) // Others report the problems.
+// UnmatchedRuleWarnings warns about rules that match no announced name, but nearly match a name that no
+// other rule protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger.
+// It also warns about rules that use another system's wildcards, which fail open too.
+func UnmatchedRuleWarnings(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) {
+	set, _ := namerules.Compile(rules, func(string) error { return nil }) // Invalid rules are reported elsewhere.
 	if set == nil {
 		return nil
 	}
@@ -39,7 +39,7 @@ func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) 
 	byShape, tried := map[[3]bool]map[string]string{}, 0
 	for _, rule := range rules.GetRules() {
 		match, parts := rule.GetMatch(), strings.Split(rule.GetMatch(), "/")
-		if used[match] || len(parts) != 3 || len(warnings) == maxWarned {
+		if used[match] || len(parts) != 3 || len(warnings) == maxWarnings {
 			continue
 		}
 		if at := slices.IndexFunc(parts, foreignWildcard.MatchString); at >= 0 {
@@ -52,7 +52,7 @@ func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) 
 		}
 		own := patternOf([3]string(parts), shape)
 		meant := byShape[shape][strings.ToLower(own)]
-		if tried++; meant == "" && tried <= maxWarned { // The search for a typing error reads all names.
+		if tried++; meant == "" && tried <= maxWarnings { // Limit the searches for typos, since each reads all names.
 			meant = nearest.Match(own, slices.Values(slices.Sorted(maps.Values(byShape[shape]))))
 		}
 		if meant != "" && meant != own {
@@ -62,7 +62,8 @@ func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) 
 	return warnings
 }
 
-// patternsOf returns the patterns of one shape that would match some names, by their lower case.
+// patternsOf turns each name into a pattern, by replacing with "*" the components for which wild is
+// true. It maps the lower-case form of each pattern to the pattern.
 func patternsOf(names map[[3]string]bool, wild [3]bool) map[string]string {
 	patterns := map[string]string{}
 	for name := range names {

@@ -10,10 +10,10 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Show returns the active fleet configuration with a marker for each secret, and what
-// commands manage beside it.
+// Show returns the active fleet configuration with its secrets masked. It also lists what operators
+// manage by commands outside that configuration: segments, and the groups that have secrets.
 func Show(view *fsm.View) *slimcppb.GetFleetConfigResponse {
-	shown := &slimcppb.GetFleetConfigResponse{Config: WithMarkers(view.Fleet()), Index: view.FleetRevision()}
+	shown := &slimcppb.GetFleetConfigResponse{Config: WithSecretsMasked(view.Fleet()), Index: view.FleetRevision()}
 	if !view.ConfigManaged() {
 		shown.CommandSegments = commandSegments(view)
 	}
@@ -22,7 +22,7 @@ func Show(view *fsm.View) *slimcppb.GetFleetConfigResponse {
 			shown.CommandSecrets = append(shown.CommandSecrets, secret.Group)
 		}
 	}
-	shown.File = file(shown)
+	shown.File = renderFile(shown)
 	return shown
 }
 
@@ -44,8 +44,8 @@ func commandSegments(view *fsm.View) (segments []*slimcppb.Segment) {
 	return segments
 }
 
-// WithMarkers returns a copy in which each secret is one to keep.
-func WithMarkers(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
+// WithSecretsMasked returns a copy in which each secret is replaced by the marker "keep".
+func WithSecretsMasked(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	fleet = proto.CloneOf(fleet)
 	for i, secret := range fleet.GetSecrets() {
 		fleet.Secrets[i] = &slimcppb.GroupSecret{Group: secret.GetGroup(), Keep: true}
@@ -56,9 +56,9 @@ func WithMarkers(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	return fleet
 }
 
-// WithStandIns returns a copy that can be checked without the state: each secret to keep
-// has some valid value.
-func WithStandIns(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
+// WithDummySecrets returns a copy in which each "keep" marker is replaced by a valid dummy secret, so
+// that it can be validated without the state.
+func WithDummySecrets(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	fleet = proto.CloneOf(fleet)
 	for _, secret := range fleet.GetSecrets() {
 		for ; secret != nil; secret = secret.GetOld() {
@@ -70,20 +70,21 @@ func WithStandIns(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	return fleet
 }
 
-// file has no index and no time in it, so that it changes in git only when the settings do.
-func file(shown *slimcppb.GetFleetConfigResponse) string {
+// renderFile returns the fleet configuration as YAML. It includes no log index and no time, so that the
+// file changes in git only when the settings change.
+func renderFile(shown *slimcppb.GetFleetConfigResponse) string {
 	var b strings.Builder
 	b.WriteString("# The fleet configuration, for \"slim-cp topology apply\".\n")
 	if len(shown.GetConfig().GetSecrets()) > 0 {
 		b.WriteString("# \"keep\" stands for the secret that a group has.\n")
 	}
-	for _, top := range keysOf(shown.GetConfig()) {
+	for _, top := range fileSections(shown.GetConfig()) {
 		top.write(&b, "", "")
 		if top.name != "topology" {
 			continue
 		}
 		if groups := shown.GetCommandSecrets(); len(groups) > 0 {
-			b.WriteString("  # \"group add\" has set the secrets of " + list(groups) + ".\n")
+			b.WriteString("  # \"group add\" has set the secrets of " + flowList(groups) + ".\n")
 		}
 		if segments := shown.GetCommandSegments(); len(segments) > 0 {
 			b.WriteString("  # Commands manage the topology. Uncomment what follows to let this file manage it.\n")
@@ -93,22 +94,23 @@ func file(shown *slimcppb.GetFleetConfigResponse) string {
 	return b.String()
 }
 
-// write begins the first line with one text, and the others with another.
-func (k key) write(b *strings.Builder, first, indent string) {
-	if k.item {
+// write writes the key and its children as YAML. The first line is prefixed with first, and the other
+// lines are indented relative to indent.
+func (k configKey) write(b *strings.Builder, first, indent string) {
+	if k.isListItem {
 		first += "- "
-		for _, child := range k.below {
+		for _, child := range k.children {
 			child.write(b, first, indent+"  ")
 			first = indent + "  "
 		}
 		return
 	}
 	indent += "  "
-	for line := range strings.SplitSeq(k.name+": "+cmp.Or(k.lines, k.value), "\n") {
+	for line := range strings.SplitSeq(k.name+": "+cmp.Or(k.blockValue, k.value), "\n") {
 		b.WriteString(strings.TrimRight(first+line, " ") + "\n")
 		first = indent
 	}
-	for _, child := range k.below {
+	for _, child := range k.children {
 		child.write(b, indent, indent)
 	}
 }

@@ -1,2 +1,2 @@
-// Package gitignore keeps generated secrets out of git, also in a folder that has a .gitignore of the user's.
+// Package gitignore keeps generated secrets out of git, even in a folder where the user already has a .gitignore.
 package gitignore

@@ -5,12 +5,12 @@ import (
 	"strings"
 )
 
-// Name is that of the file.
-const Name = ".gitignore"
+// FileName is the name of git's ignore file.
+const FileName = ".gitignore"
 
-// Addition returns what has to be appended to the content of a .gitignore so that it has all patterns, under a
-// comment. It returns "" if nothing has.
-func Addition(present []byte, comment string, patterns []string) string {
+// TextToAppend returns the text that adds the missing patterns to a .gitignore, under a comment. It
+// returns "" if no pattern is missing.
+func TextToAppend(present []byte, comment string, patterns []string) string {
 	lines := strings.Split(strings.ReplaceAll(string(present), "\r\n", "\n"), "\n")
 	missing := slices.DeleteFunc(slices.Clone(patterns), func(pattern string) bool { return slices.Contains(lines, pattern) })
 	if len(missing) == 0 {
@@ -18,7 +18,7 @@ func Addition(present []byte, comment string, patterns []string) string {
 	}
 	text := "# " + comment + "\n" + strings.Join(missing, "\n") + "\n"
 	if len(present) > 0 {
-		text = "\n" + text // The last line may lack its end.
+		text = "\n" + text // The existing content may lack a final newline.
 	}
 	return text
 }

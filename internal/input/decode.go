@@ -16,12 +16,12 @@ import (
 	"github.com/slim-cp/slim-cp/internal/shorten"
 )
 
-// maxProblems bounds the errors about a file of settings, and the warnings.
+// maxProblems limits the number of errors reported for a settings file, and separately the number of warnings.
 const maxProblems = 100
 
-// Problem is what there is to say about a key of a file.
+// Problem is an error or a warning about a key of a file.
 type Problem struct {
-	Line      int // It is 0 if no line is known.
+	Line      int // 0 if the line is unknown
 	Key, Text string
 }
 
@@ -33,55 +33,57 @@ func (p Problem) Error() string {
 	return (&LineError{p.Line, text}).Error()
 }
 
-// Commas is a text with commas between its items. A file may give it as a list too.
-type Commas string
+// CommaList is a comma-separated string. A file may also write it as a YAML list.
+type CommaList string
 
 // UnmarshalYAML implements yaml.Unmarshaler.
-func (c *Commas) UnmarshalYAML(node *yaml.Node) error {
+func (c *CommaList) UnmarshalYAML(node *yaml.Node) error {
 	if node.Kind != yaml.SequenceNode {
 		return node.Decode((*string)(c))
 	}
 	var items []string
 	err := node.Decode(&items)
-	*c = Commas(strings.Join(items, ","))
+	*c = CommaList(strings.Join(items, ","))
 	return err
 }
 
-// Format says how a file of settings is read into a struct with yaml tags.
+// Format configures how a settings file is decoded into a struct with yaml tags.
 type Format struct {
 	Syntax Syntax
-	// IgnoreUnknown is for a file that other programs read too. Elsewhere a misspelt key could turn TLS off.
+	// IgnoreUnknown is true if unknown keys are accepted, as in a file that other programs also read.
+	// Otherwise they are errors, since a misspelt key could turn TLS off.
 	IgnoreUnknown bool
 }
 
-// Read is Decode for a file. It returns the first error. That and the warnings name the file.
+// Read reads a file and decodes it. It returns only the first error. The error and the warnings name the file.
 func (f Format) Read(ctx context.Context, path string, to any) (warnings []string, err error) {
 	content, err := Read(ctx, path, Settings)
 	if err != nil {
 		return nil, err
 	}
-	failures, doubts := f.Decode(ctx, content, to)
+	failures, found := f.Decode(ctx, content, to)
 	if len(failures) > 0 {
 		return nil, fmt.Errorf("%s: %w", path, failures[0])
 	}
-	for _, doubt := range doubts {
-		warnings = append(warnings, path+": "+doubt.Error())
+	for _, warning := range found {
+		warnings = append(warnings, path+": "+warning.Error())
 	}
 	return warnings, nil
 }
 
-// Decode fills a struct, with what the references stand for now. An empty file leaves it as it is.
+// Decode decodes YAML into a struct, and replaces references by their current content. An empty file
+// leaves the struct unchanged.
 func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, warnings []Problem) {
-	root, err := YAML(content, Settings)
+	root, err := ParseYAML(content, Settings)
 	if wrong, ok := errors.AsType[*LineError](err); ok {
 		return []Problem{{Line: wrong.Line, Text: wrong.Text}}, nil
 	}
 	if root == nil {
 		return nil, nil
 	}
-	resolver := Resolver{Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: into(&failures), Warn: into(&warnings)}
+	resolver := Resolver{Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: appendProblemsTo(&failures), Warn: appendProblemsTo(&warnings)}
 	root, _ = resolver.Resolve(root)
-	shape{Format: f, fail: resolver.Fail}.check(root, reflect.TypeOf(to), "")
+	shapeChecker{Format: f, fail: resolver.Fail}.check(root, reflect.TypeOf(to), "")
 	if len(failures) > 0 {
 		return failures, warnings
 	}
@@ -91,7 +93,7 @@ func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, w
 	return failures, warnings
 }
 
-func into(list *[]Problem) Report {
+func appendProblemsTo(list *[]Problem) ReportFunc {
 	return func(line int, key, text string) {
 		if len(*list) < maxProblems {
 			*list = append(*list, Problem{line, key, text})
@@ -99,18 +101,18 @@ func into(list *[]Problem) Report {
 	}
 }
 
-// shape compares a tree with a type before the library decodes it. The library's errors name Go's
-// types and no key, they show values, and there is one for each pair of equal keys.
-type shape struct {
+// shapeChecker checks a YAML tree against a Go type before the YAML library decodes it. The library's
+// own errors name Go types instead of keys, reveal values, and repeat for each pair of duplicate keys.
+type shapeChecker struct {
 	Format
-	fail Report
+	fail ReportFunc
 }
 
-func (s shape) check(node *yaml.Node, of reflect.Type, path string) {
+func (s shapeChecker) check(node *yaml.Node, of reflect.Type, path string) {
 	if of.Kind() == reflect.Pointer {
 		of = of.Elem()
 	}
-	if of == reflect.TypeFor[Commas]() && node.Kind == yaml.SequenceNode {
+	if of == reflect.TypeFor[CommaList]() && node.Kind == yaml.SequenceNode {
 		of = reflect.TypeFor[[]string]()
 	}
 	kind, accepted := kindFor(of)
@@ -130,15 +132,16 @@ func (s shape) check(node *yaml.Node, of reflect.Type, path string) {
 	}
 }
 
-func (s shape) checkMap(node *yaml.Node, of reflect.Type, path string) {
+func (s shapeChecker) checkMap(node *yaml.Node, of reflect.Type, path string) {
 	known, lines := fieldsOf(of), map[string][]int{}
 	for pair := range slices.Chunk(node.Content, 2) {
 		key, value := pair[0], pair[1]
 		lines[key.Value] = append(lines[key.Value], key.Line)
-		// Below a key that takes anything, long paths would cost the square of the depth.
-		below := KeyPath(shorten.Text(path, maxShownKey, "…"), key.Value)
+		// Shorten the path: below a key that accepts any value, full paths would cost time quadratic in
+		// the depth.
+		below := KeyPath(shorten.Text(path, maxShownKeyBytes, "…"), key.Value)
 		switch seen := lines[key.Value]; {
-		case len(seen) > 2: // It is reported.
+		case len(seen) > 2: // The duplicate was already reported.
 		case key.Kind != yaml.ScalarNode:
 			s.fail(key.Line, path, "a key that is no word")
 		case len(seen) == 2:

@@ -8,11 +8,11 @@ import (
 )
 
 type sample struct {
-	Text  string         `yaml:"text"`
-	List  input.Commas   `yaml:"list"`
-	Flag  bool           `yaml:"flag"`
-	Inner *sample        `yaml:"inner"`
-	Any   map[string]any `yaml:"any"`
+	Text  string          `yaml:"text"`
+	List  input.CommaList `yaml:"list"`
+	Flag  bool            `yaml:"flag"`
+	Inner *sample         `yaml:"inner"`
+	Any   map[string]any  `yaml:"any"`
 }
 
 func TestDecodeReads(t *testing.T) {

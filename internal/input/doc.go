@@ -1,9 +1,9 @@
-// Package input reads the files and the durations that people give to the programs.
+// Package input reads the files and the durations that users give to the programs.
 //
-// Every file has a limit by its Kind, and may be a pipe or, as "-", standard input. Text is
-// taken as editors save it: with a byte order mark, in UTF-16, with any line ends. What
-// cannot be read gets a message with its line and the likely cause.
+// A file's Kind limits its size. Any file may be a pipe, or "-" for standard input. Text is accepted as
+// editors save it: with a byte order mark, in UTF-16, with any line endings. An error about a file's
+// content names the line and the likely cause.
 //
-// Files in YAML share one parser and one Resolver of aliases and references. A Format decodes the
-// small ones into structs.
+// All YAML files share one parser, and one Resolver for aliases and references. A Format decodes small
+// YAML files into structs.
 package input

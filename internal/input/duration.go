@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// durationUnits are upstream's; a year is 365.2422 days.
+// durationUnits are the units of upstream's duration syntax. A year is 365.2422 days.
 var durationUnits = map[string]time.Duration{
 	"ns": time.Nanosecond,
 	"us": time.Microsecond,
@@ -20,9 +20,9 @@ var durationUnits = map[string]time.Duration{
 	"y":  31_556_926 * time.Second,
 }
 
-// Duration reads upstream's form: one or more groups of digits and a unit. White space does
-// not count. It is false for anything else, and for more than 292 years.
-func Duration(text string) (total time.Duration, ok bool) {
+// ParseDuration parses a duration in upstream's syntax: one or more groups of digits, each with a unit.
+// White space is ignored. It returns false for any other text, and for more than 292 years.
+func ParseDuration(text string) (total time.Duration, ok bool) {
 	const numerals = "0123456789"
 	text = strings.Join(strings.Fields(text), "")
 	for {

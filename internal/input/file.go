@@ -17,90 +17,92 @@ import (
 // Stdin is the path that stands for standard input.
 const Stdin = "-"
 
-// pipeWait bounds the wait for the end of a pipe, unless the context has a deadline.
-const pipeWait = time.Minute
+// pipeTimeout limits the wait for a pipe to be closed, unless the context has a deadline.
+const pipeTimeout = time.Minute
 
-// foundWait is pipeWait for a file that nobody has named. A pipe in its place is most likely a mistake.
-const foundWait = 2 * time.Second
+// foundPipeTimeout replaces pipeTimeout for a file that the user did not name. A pipe at such a path is
+// most likely a mistake.
+const foundPipeTimeout = 2 * time.Second
 
-// Kind is what a file holds, and how much of it. docs/limits.md lists the limits.
+// Kind is a type of file, with its size limits. docs/limits.md lists the limits.
 type Kind struct {
-	name    string
-	bytes   int64
-	entries int // of YAML, which cost far more than their text
+	name       string
+	maxBytes   int64
+	maxEntries int // YAML entries, which cost far more once parsed than as text
 }
 
 // The kinds of files.
 var (
-	Configuration = Kind{name: "a configuration file", bytes: 16 << 20, entries: 500_000}
-	Reference     = Kind{name: "the file of a reference", bytes: 16 << 20}
-	Settings      = Kind{name: "a client's settings", bytes: 1 << 20, entries: 20_000}
-	Keys          = Kind{name: "a file of certificates or keys", bytes: 16 << 20}
-	Secret        = Kind{name: "a secret", bytes: 64 << 10}
-	Token         = Kind{name: "a token", bytes: 64 << 10}
-	Snapshot      = Kind{name: "a snapshot", bytes: 4 << 30}
+	Configuration = Kind{name: "a configuration file", maxBytes: 16 << 20, maxEntries: 500_000}
+	Reference     = Kind{name: "the file of a reference", maxBytes: 16 << 20}
+	Settings      = Kind{name: "a client's settings", maxBytes: 1 << 20, maxEntries: 20_000}
+	Keys          = Kind{name: "a file of certificates or keys", maxBytes: 16 << 20}
+	Secret        = Kind{name: "a secret", maxBytes: 64 << 10}
+	Token         = Kind{name: "a token", maxBytes: 64 << 10}
+	Snapshot      = Kind{name: "a snapshot", maxBytes: 4 << 30}
 )
 
-// streams are the pipes that were opened. A pipe gives its content only once, while
-// certificates are read again and again, and a command may connect twice.
-type streams struct {
+// pipeCache keeps the content of every pipe that was opened. A pipe can be read only once, but
+// certificates are reread repeatedly, and a command may connect twice.
+type pipeCache struct {
 	stdin  io.Reader
 	mu     sync.Mutex
-	opened []*stream
+	opened []*cachedPipe
 }
 
-// stream is a pipe that is being read, or was.
-type stream struct {
-	info    fs.FileInfo // nil: a standard input that is no file
-	kind    Kind
-	began   time.Time
-	done    chan struct{} // closed when content and err are set
-	content []byte
-	err     error
+// cachedPipe is a pipe that is being read, or has been read.
+type cachedPipe struct {
+	info     fs.FileInfo // nil for a standard input that is not a file
+	kind     Kind
+	openedAt time.Time
+	done     chan struct{} // closed when content and err are set
+	content  []byte
+	err      error
 }
 
-var ofProcess = &streams{stdin: os.Stdin}
+var processPipes = &pipeCache{stdin: os.Stdin}
 
-type streamsKey struct{}
+type pipeCacheKey struct{}
 
 // WithStdin returns a context in which "-" stands for a reader.
 func WithStdin(ctx context.Context, stdin io.Reader) context.Context {
 	if stdin == io.Reader(os.Stdin) {
 		return ctx
 	}
-	return context.WithValue(ctx, streamsKey{}, &streams{stdin: stdin})
+	return context.WithValue(ctx, pipeCacheKey{}, &pipeCache{stdin: stdin})
 }
 
 type overlayKey struct{}
 
-// overlay lets the files of one folder stand in for those of another.
-type overlay struct{ covered, folder string }
+// overlay redirects reads from one directory to another.
+type overlay struct{ originalDir, replacementDir string }
 
-// WithOverlay returns a context in which a file below covered is read from folder, if that has it.
+// WithOverlay returns a context in which a file below the directory covered is read from the directory
+// folder instead, if it exists there.
 func WithOverlay(ctx context.Context, covered, folder string) context.Context {
 	return context.WithValue(ctx, overlayKey{}, overlay{covered, folder})
 }
 
-func overlaid(ctx context.Context, path string) string {
+func applyOverlay(ctx context.Context, path string) string {
 	if o, ok := ctx.Value(overlayKey{}).(overlay); ok {
-		if name, below := strings.CutPrefix(path, o.covered+"/"); below {
-			if _, err := os.Stat(filepath.Join(o.folder, name)); err == nil {
-				return filepath.Join(o.folder, name)
+		if name, below := strings.CutPrefix(path, o.originalDir+"/"); below {
+			if _, err := os.Stat(filepath.Join(o.replacementDir, name)); err == nil {
+				return filepath.Join(o.replacementDir, name)
 			}
 		}
 	}
 	return path
 }
 
-// Read returns the bytes of a file as they are. It blocks for a pipe until that or the
-// context ends. A pipe is opened once: later calls return the same bytes. The error is a
+// Read returns the unmodified bytes of a file. For a pipe it blocks until the pipe is closed or the
+// context ends. A pipe is opened once, and later calls return the same bytes. The error is a
 // *fs.PathError.
 func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
-	all, ok := ctx.Value(streamsKey{}).(*streams)
+	all, ok := ctx.Value(pipeCacheKey{}).(*pipeCache)
 	if !ok {
-		all = ofProcess
+		all = processPipes
 	}
-	path = overlaid(ctx, path)
+	path = applyOverlay(ctx, path)
 	var info fs.FileInfo
 	var err error
 	if path != Stdin {
@@ -111,52 +113,52 @@ func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	var content []byte
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(path, "~"):
-		err = fmt.Errorf("%w (only a shell expands ~: write the whole path)", cause(err))
+		err = fmt.Errorf("%w (only a shell expands ~: write the whole path)", withoutPath(err))
 	case err != nil:
-	case info != nil && info.Mode().IsRegular() && info.Size() > kind.bytes:
-		err = kind.tooLarge()
+	case info != nil && info.Mode().IsRegular() && info.Size() > kind.maxBytes:
+		err = kind.tooLargeError()
 	case path != Stdin && (info.Mode().IsRegular() || info.IsDir()):
 		content, err = readFile(path, kind)
 	default:
 		content, err = all.open(path, info, kind).wait(ctx, kind)
 	}
 	if err != nil {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: cause(err)}
+		return nil, &fs.PathError{Op: "open", Path: path, Err: withoutPath(err)}
 	}
 	return content, nil
 }
 
-// ReadFound is Read for a file that a program looks for in a folder by itself. Unless the context has a
-// deadline, it waits only briefly for a pipe.
+// ReadFound is like Read, for a file that the program looks for in a folder without the user naming it.
+// Unless the context has a deadline, it waits only briefly for a pipe.
 func ReadFound(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, foundWait)
+		ctx, cancel = context.WithTimeout(ctx, foundPipeTimeout)
 		defer cancel()
 	}
 	content, err := Read(ctx, path, kind)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return nil, &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("it is no regular file, and %w", cause(err))}
+		return nil, &fs.PathError{Op: "open", Path: path, Err: fmt.Errorf("it is no regular file, and %w", withoutPath(err))}
 	}
 	return content, err
 }
 
-// ReadText is Read followed by Text.
+// ReadText is Read followed by ToUTF8.
 func ReadText(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	content, err := Read(ctx, path, kind)
-	return Text(content), err
+	return ToUTF8(content), err
 }
 
-// cause leaves out the path of an error, so that it is named only once.
-func cause(err error) error {
+// withoutPath unwraps a *fs.PathError, so that a message names the path only once.
+func withoutPath(err error) error {
 	if failed, ok := errors.AsType[*fs.PathError](err); ok {
 		return failed.Err
 	}
 	return err
 }
 
-func (k Kind) tooLarge() error {
-	size, unit := k.bytes>>10, "KiB"
+func (k Kind) tooLargeError() error {
+	size, unit := k.maxBytes>>10, "KiB"
 	for _, larger := range []string{"MiB", "GiB"} {
 		if size >= 1<<10 {
 			size, unit = size>>10, larger
@@ -170,21 +172,21 @@ func readFile(path string, kind Kind) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // Nothing was written.
+	defer file.Close() // The file is only read, so an error of Close does not matter.
 	return readAll(file, kind)
 }
 
 func readAll(from io.Reader, kind Kind) ([]byte, error) {
-	content, err := io.ReadAll(io.LimitReader(from, kind.bytes+1))
-	if int64(len(content)) > kind.bytes {
-		return nil, kind.tooLarge()
+	content, err := io.ReadAll(io.LimitReader(from, kind.maxBytes+1))
+	if int64(len(content)) > kind.maxBytes {
+		return nil, kind.tooLargeError()
 	}
 	return content, err
 }
 
-// open begins to read a pipe, unless that was begun. Neither opening nor reading a pipe can
-// be interrupted, so a goroutine does it, which is left behind if nobody writes.
-func (s *streams) open(path string, info fs.FileInfo, kind Kind) *stream {
+// open starts reading a pipe, unless it is already cached. Opening and reading a pipe cannot be
+// interrupted, so a goroutine does both. That goroutine leaks if nobody writes to the pipe.
+func (s *pipeCache) open(path string, info fs.FileInfo, kind Kind) *cachedPipe {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, each := range s.opened {
@@ -192,7 +194,7 @@ func (s *streams) open(path string, info fs.FileInfo, kind Kind) *stream {
 			return each
 		}
 	}
-	pipe := &stream{info: info, kind: kind, began: time.Now(), done: make(chan struct{})}
+	pipe := &cachedPipe{info: info, kind: kind, openedAt: time.Now(), done: make(chan struct{})}
 	s.opened = append(s.opened, pipe)
 	go func() {
 		defer close(pipe.done)
@@ -205,11 +207,11 @@ func (s *streams) open(path string, info fs.FileInfo, kind Kind) *stream {
 	return pipe
 }
 
-func (s *stream) wait(ctx context.Context, kind Kind) ([]byte, error) {
-	device := s.info != nil && s.info.Mode()&fs.ModeCharDevice != 0 // A person may be typing.
+func (s *cachedPipe) wait(ctx context.Context, kind Kind) ([]byte, error) {
+	device := s.info != nil && s.info.Mode()&fs.ModeCharDevice != 0 // A device gets no pipeTimeout, since a person may be typing.
 	if _, limited := ctx.Deadline(); !limited && !device {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithDeadline(ctx, s.began.Add(pipeWait))
+		ctx, cancel = context.WithDeadline(ctx, s.openedAt.Add(pipeTimeout))
 		defer cancel()
 	}
 	select {

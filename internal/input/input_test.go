@@ -29,19 +29,19 @@ func inUTF16(order binary.AppendByteOrder, text string) (wide []byte) {
 func TestTextConvertsOnlyText(t *testing.T) {
 	const text = "name: münchen 🚀\r\n"
 	var utf32 []byte
-	for _, r := range input.Mark + text {
+	for _, r := range input.BOM + text {
 		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
 	}
 	for _, saved := range [][]byte{
-		[]byte(text), []byte(input.Mark + text), utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text),
-		inUTF16(binary.LittleEndian, input.Mark+text), inUTF16(binary.BigEndian, input.Mark+text),
+		[]byte(text), []byte(input.BOM + text), utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text),
+		inUTF16(binary.LittleEndian, input.BOM+text), inUTF16(binary.BigEndian, input.BOM+text),
 	} {
-		if got := input.Text(saved); string(got) != text {
+		if got := input.ToUTF8(saved); string(got) != text {
 			t.Errorf("%q: %q", saved, got)
 		}
 	}
 	for _, other := range []string{"M\xfcnchen!", "\xff\xfe\x01\x00", "\xff\xfe\x00\xd8a\x00", "\xff\xfea", "\x00\x00\x00\x00", "\x9c\x41\x00\x77"} {
-		if got := input.Text([]byte(other)); string(got) != other {
+		if got := input.ToUTF8([]byte(other)); string(got) != other {
 			t.Errorf("%q became %q", other, got)
 		}
 	}
@@ -113,14 +113,14 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 	}
 	one := string(content)
 	for name, two := range map[string]string{
-		"marks":        input.Mark + one + input.Mark + one,
-		"UTF-16":       string(inUTF16(binary.LittleEndian, input.Mark+one+one)),
+		"marks":        input.BOM + one + input.BOM + one,
+		"UTF-16":       string(inUTF16(binary.LittleEndian, input.BOM+one+one)),
 		"no line end":  strings.TrimSpace(one) + one,
 		"indented":     strings.ReplaceAll("\n"+one+one, "\n", "\r\n \u00a0"),
 		"returns only": strings.ReplaceAll(one+one, "\n", "\r"),
 		"comments":     "# M\xfcnchen\n" + one + "subject=x\n" + one,
 	} {
-		if got, err := input.Certificates([]byte(two)); len(got) != 2 || err != nil {
+		if got, err := input.ParseCertificates([]byte(two)); len(got) != 2 || err != nil {
 			t.Errorf("%s: %d, %v", name, len(got), err)
 		}
 	}
@@ -133,7 +133,7 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 		"trusted":      strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
 	} {
 		for _, behind := range []string{"", one} {
-			if _, err := input.Certificates([]byte(one + bad + behind)); !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", len(lines)+1)) {
+			if _, err := input.ParseCertificates([]byte(one + bad + behind)); !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", len(lines)+1)) {
 				t.Errorf("%s: %v", name, err)
 			}
 		}
@@ -146,11 +146,11 @@ func FuzzSavedFiles(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, content []byte) {
 		before := bytes.Clone(content)
-		_, _ = input.KeyPair(content, content)
-		if _, err := input.YAML(content, input.Settings); err != nil && !errors.As(err, new(*input.LineError)) {
+		_, _ = input.ParseKeyPair(content, content)
+		if _, err := input.ParseYAML(content, input.Settings); err != nil && !errors.As(err, new(*input.LineError)) {
 			t.Errorf("%T", err)
 		}
-		if !bytes.Equal(input.Spellings(content, 1)[0], before) {
+		if !bytes.Equal(input.SecretVariants(content, 1)[0], before) {
 			t.Error("a secret is not accepted as it is")
 		}
 	})

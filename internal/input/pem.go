@@ -23,28 +23,28 @@ type Block struct {
 	Line int
 }
 
-// skippedError names a block that cannot be read, beside others that can.
+// skippedError reports an unreadable PEM block in a file whose other blocks are usable.
 type skippedError struct{ error }
 
 func (e skippedError) Unwrap() error { return e.error }
 
-// Skipped reports whether an error only names a block that was left out. The result that came
-// with it can be used, and the error is then a warning.
-func Skipped(err error) bool { return errors.As(err, new(skippedError)) }
+// IsSkippedBlock reports whether an error only means that a PEM block was skipped. The result returned
+// with such an error is usable, and the error is a warning.
+func IsSkippedBlock(err error) bool { return errors.As(err, new(skippedError)) }
 
-// PEM returns all blocks of a file. They may be indented, and joined from files with a mark
-// or without a last line end. The error names the first damaged block, which pem.Decode
-// would skip in silence; the others are returned with it.
-func PEM(content []byte) ([]Block, error) {
+// ParsePEM returns all blocks of a PEM file. Blocks may be indented, or concatenated from files with a
+// byte order mark or without a final newline. The error names the first damaged block, which pem.Decode
+// would skip silently. The intact blocks are returned even then.
+func ParsePEM(content []byte) ([]Block, error) {
 	text := strings.Map(func(r rune) rune {
 		switch {
-		case !invisible(r):
+		case !isInvisible(r):
 			return r
 		case unicode.IsSpace(r):
 			return ' '
 		}
 		return -1
-	}, withLineFeeds(Text(content)))
+	}, withLineFeeds(ToUTF8(content)))
 	var blocks []Block
 	var open strings.Builder
 	number, began := 0, 0
@@ -86,10 +86,10 @@ func PEM(content []byte) ([]Block, error) {
 	return blocks, err
 }
 
-// Certificates returns those of a PEM file, at least one. Keys and other blocks may stand
-// between them. The error may be one that Skipped reports.
-func Certificates(content []byte) ([]*x509.Certificate, error) {
-	blocks, damage := PEM(content)
+// ParseCertificates returns the certificates in a PEM file, and fails if there are none. It ignores
+// keys and other blocks. If IsSkippedBlock is true for the error, the result is usable.
+func ParseCertificates(content []byte) ([]*x509.Certificate, error) {
+	blocks, damage := ParsePEM(content)
 	var all []*x509.Certificate
 	for _, block := range blocks {
 		switch block.Type {
@@ -116,13 +116,13 @@ func Certificates(content []byte) ([]*x509.Certificate, error) {
 	return nil, errors.New("no PEM certificate in it")
 }
 
-// ReadCertificates is Read followed by Certificates. The error names the file.
+// ReadCertificates is Read followed by ParseCertificates. The error names the file.
 func ReadCertificates(ctx context.Context, path string) ([]*x509.Certificate, error) {
 	content, err := Read(ctx, path, Keys)
 	if err != nil {
 		return nil, err
 	}
-	all, err := Certificates(content)
+	all, err := ParseCertificates(content)
 	if err != nil {
 		err = fmt.Errorf("%s: %w", path, err)
 	}
@@ -138,13 +138,13 @@ func Pool(certificates []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// KeyPair returns a chain of certificates with its key, both in PEM. The error may be one that
-// Skipped reports.
-func KeyPair(chain, key []byte) (tls.Certificate, error) {
-	certificates, err := Certificates(chain)
-	blocks, damage := PEM(key)
+// ParseKeyPair parses a certificate chain and its private key, both in PEM. If IsSkippedBlock is true
+// for the error, the result is usable.
+func ParseKeyPair(chain, key []byte) (tls.Certificate, error) {
+	certificates, err := ParseCertificates(chain)
+	blocks, damage := ParsePEM(key)
 	switch {
-	case err != nil: // Without a key that fits, it is no Skipped one any more.
+	case err != nil: // Do not wrap err, or a failure would pass IsSkippedBlock even if the key does not match.
 		damage = errors.New("the certificate: " + err.Error())
 	case damage != nil:
 		damage = fmt.Errorf("the key: %w", damage)
@@ -170,7 +170,7 @@ func KeyPair(chain, key []byte) (tls.Certificate, error) {
 	return pair, err
 }
 
-// ReadKeyPair is KeyPair for two files, which may be the same.
+// ReadKeyPair is like ParseKeyPair, but reads the chain and the key from files. Both may be in the same file.
 func ReadKeyPair(ctx context.Context, chainFile, keyFile string) (pair tls.Certificate, err error) {
 	var key []byte
 	chain, err := Read(ctx, chainFile, Keys)
@@ -178,7 +178,7 @@ func ReadKeyPair(ctx context.Context, chainFile, keyFile string) (pair tls.Certi
 		key, err = Read(ctx, keyFile, Keys)
 	}
 	if err == nil {
-		pair, err = KeyPair(chain, key)
+		pair, err = ParseKeyPair(chain, key)
 	}
 	if err != nil {
 		err = fmt.Errorf("certificate %s with key %s: %w", chainFile, keyFile, err)

@@ -16,77 +16,78 @@ import (
 )
 
 const (
-	// maxAliased bounds how many nodes aliases (*name) may add to a file: a few
+	// maxAliasedNodes bounds how many nodes aliases (*name) may add to a file: a few
 	// lines of aliases of aliases would otherwise fill the memory.
-	maxAliased = 100_000
-	// maxAdded bounds the text that aliases and references add to a file.
-	maxAdded = 64 << 20
-	// maxDoubts bounds the warnings about the characters of a file.
-	maxDoubts = 1000
-	// maxShownKey bounds a key in a message, in bytes.
-	maxShownKey = 256
+	maxAliasedNodes = 100_000
+	// maxExpandedBytes limits the text that aliases and references add to a file.
+	maxExpandedBytes = 64 << 20
+	// maxCharWarnings limits the warnings about suspicious characters in a file.
+	maxCharWarnings = 1000
+	// maxShownKeyBytes limits the length of a key in a message.
+	maxShownKeyBytes = 256
 )
 
-// Syntax says where a value has references.
+// Syntax selects where in a YAML value references such as ${env:NAME} are recognized.
 type Syntax int
 
 const (
-	// Everywhere takes each ${ for a reference, and $${ for a literal ${.
+	// Everywhere treats each ${ as a reference, and $${ as a literal ${.
 	Everywhere Syntax = iota
-	// WhereNamed is like Everywhere in a value that has ${env: or ${file:, and else like WholeValues.
-	// So a password with ${ in it needs no escape.
+	// WhereNamed recognizes references anywhere in a value that contains ${env: or ${file:. In any
+	// other value, a reference must be the whole value. So a password that contains ${ needs no escape.
 	WhereNamed
-	// WholeValues takes only a whole value for a reference, as upstream does.
+	// WholeValues recognizes a reference only if it is the whole value, as upstream does.
 	WholeValues
-	// Nowhere is for a file with shell commands.
+	// Nowhere recognizes no references. It suits a file that contains shell commands.
 	Nowhere
 )
 
-// Resolver replaces the aliases of a YAML tree by what they stand for, and the references in its
+// Resolver replaces the aliases in a YAML tree by their anchored nodes, and the references in its
 // values by their content.
 type Resolver struct {
 	Syntax  Syntax
 	Sources map[string]Source
-	// Verbatim, if it is set, names the keys whose files are taken as nodes read them, with their line ends.
+	// Verbatim, if set, reports whether a key's value is read as a node would read its file: a
+	// reference that is the whole value then keeps its final line ending.
 	Verbatim   func(key string) bool
-	Fail, Warn Report
+	Fail, Warn ReportFunc
 }
 
-// Resolve returns a copy of a tree. For the values in which it has replaced a reference, it also
-// returns what the file says, since messages must show no secret.
-func (r Resolver) Resolve(root *yaml.Node) (resolved *yaml.Node, spelled map[*yaml.Node]string) {
-	run := resolution{Resolver: r, spelled: map[*yaml.Node]string{}, open: map[*yaml.Node]bool{}}
-	return run.copy(root, false), run.spelled
+// Resolve returns a copy of a tree with aliases and references replaced. It also returns the original
+// text of each value that had a reference, so that messages can show that text instead of a secret.
+func (r Resolver) Resolve(root *yaml.Node) (resolved *yaml.Node, originalText map[*yaml.Node]string) {
+	run := resolution{Resolver: r, originalText: map[*yaml.Node]string{}, openAnchors: map[*yaml.Node]bool{}}
+	return run.copy(root, false), run.originalText
 }
 
 // resolution is one run of a Resolver.
 type resolution struct {
 	Resolver
-	spelled map[*yaml.Node]string
+	originalText map[*yaml.Node]string
 
-	// steps lead to the node that is being copied. A path is made of them only for a message,
-	// since a path for every node would cost the square of the depth.
-	steps   []step
-	open    map[*yaml.Node]bool // anchors that are being copied
-	aliased int                 // nodes copied for aliases so far
-	added   int                 // bytes that aliases and references stood for so far
-	doubts  int                 // warnings so far
-	full    bool                // aliased or added has reached its bound
+	// steps is the path to the node that is being copied. It is formatted only for a message, since
+	// formatting it for every node would cost time quadratic in the depth.
+	steps         []pathStep
+	openAnchors   map[*yaml.Node]bool // anchors that are being copied
+	aliasedNodes  int                 // nodes copied for aliases so far
+	expandedBytes int                 // added by aliases and references so far
+	warningCount  int                 // about suspicious characters, so far
+	limitReached  bool                // true once aliasedNodes or expandedBytes has reached its limit
 }
 
-// Report takes what there is to say about a key.
-type Report func(line int, key, text string)
+// ReportFunc receives an error or a warning about a key.
+type ReportFunc func(line int, key, text string)
 
-// step is a key of a map or, without one, a place in a list.
-type step struct {
-	key  *yaml.Node
-	item int
+// pathStep is one element of a key path: a map key or, if key is nil, an index in a list.
+type pathStep struct {
+	key   *yaml.Node
+	index int
 }
 
-// Source returns what a reference of one kind stands for.
+// Source resolves one kind of reference, such as env or file, to its content.
 type Source func(argument string) (string, error)
 
-// SystemSources are the environment and the file system.
+// SystemSources returns the sources for ${env:NAME} and ${file:PATH} references.
 func SystemSources(ctx context.Context) map[string]Source {
 	return map[string]Source{"env": readEnvironment, "file": func(path string) (string, error) {
 		content, err := Read(ctx, path, Reference)
@@ -102,9 +103,9 @@ func readEnvironment(name string) (string, error) {
 	return content, nil
 }
 
-// KeyPath names a key below a path, for messages.
+// KeyPath appends a key to a dotted path, for messages.
 func KeyPath(path, key string) string {
-	key = shorten.Text(key, maxShownKey, "…")
+	key = shorten.Text(key, maxShownKeyBytes, "…")
 	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }) {
 		key = strconv.Quote(key)
 	}
@@ -114,16 +115,16 @@ func KeyPath(path, key string) string {
 	return path + "." + key
 }
 
-// ItemPath names an item of a list, for messages.
+// ItemPath appends a list index to a path, for messages.
 func ItemPath(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
 
-// path names the node that is being copied.
+// path returns the key path of the node that is being copied.
 func (r *resolution) path() string {
-	const deepest = 12 // No known key lies deeper.
+	const deepest = 12 // The path is cut at this depth, below which there is no known key.
 	path := ""
 	for _, step := range r.steps[:min(len(r.steps), deepest)] {
 		if step.key == nil {
-			path = ItemPath(path, step.item)
+			path = ItemPath(path, step.index)
 		} else {
 			path = KeyPath(path, step.key.Value)
 		}
@@ -133,79 +134,80 @@ func (r *resolution) path() string {
 
 func (r *resolution) copy(node *yaml.Node, aliased bool) *yaml.Node {
 	if aliased {
-		if r.aliased++; !r.add(node, len(node.Value)) {
-			return empty(node)
+		if r.aliasedNodes++; !r.countExpansion(node, len(node.Value)) {
+			return nullNodeAt(node)
 		}
 	}
 	switch {
 	case node.Kind == yaml.AliasNode:
-		return r.follow(node)
+		return r.followAlias(node)
 	case node.Kind == yaml.ScalarNode:
-		r.doubt(node, aliased)
-		return r.scalar(node)
+		r.warnAboutChars(node, aliased)
+		return r.resolveScalar(node)
 	case node.Anchor != "":
-		r.open[node] = true
-		defer delete(r.open, node)
+		r.openAnchors[node] = true
+		defer delete(r.openAnchors, node)
 	}
 	result := *node
 	result.Content = slices.Clone(node.Content)
 	for i, child := range node.Content {
-		next := step{item: i}
+		next := pathStep{index: i}
 		if node.Kind == yaml.MappingNode {
 			next.key = node.Content[i-i%2]
 		}
 		r.steps = append(r.steps, next)
 		if child != next.key {
 			result.Content[i] = r.copy(child, aliased)
-		} else if r.doubt(child, aliased); aliased { // A key is taken as it is.
-			r.add(child, len(child.Value))
+		} else if r.warnAboutChars(child, aliased); aliased { // References in keys are not replaced.
+			r.countExpansion(child, len(child.Value))
 		}
 		r.steps = r.steps[:len(r.steps)-1]
 	}
 	return &result
 }
 
-// doubt warns about a key or value where it is written, and not at each alias.
-func (r *resolution) doubt(node *yaml.Node, aliased bool) {
-	if aliased || r.doubts >= maxDoubts {
+// warnAboutChars warns about suspicious characters in a key or value. It warns only where the node is
+// written, not at each alias.
+func (r *resolution) warnAboutChars(node *yaml.Node, aliased bool) {
+	if aliased || r.warningCount >= maxCharWarnings {
 		return
 	}
-	if text := Doubt(node); text != "" {
-		r.doubts++
+	if text := CharWarning(node); text != "" {
+		r.warningCount++
 		r.Warn(node.Line, r.path(), text)
 	}
 }
 
-// add counts text that is not in the file, and reports whether there is room for it.
-func (r *resolution) add(node *yaml.Node, bytes int) bool {
-	if r.added += bytes; r.added > maxAdded && !r.full {
-		r.full = true
-		r.Fail(node.Line, r.path(), fmt.Sprintf("aliases and references stand for more than %d MiB", maxAdded>>20))
+// countExpansion counts the bytes that an alias or a reference adds. It returns false once a limit is reached.
+func (r *resolution) countExpansion(node *yaml.Node, bytes int) bool {
+	if r.expandedBytes += bytes; r.expandedBytes > maxExpandedBytes && !r.limitReached {
+		r.limitReached = true
+		r.Fail(node.Line, r.path(), fmt.Sprintf("aliases and references stand for more than %d MiB", maxExpandedBytes>>20))
 	}
-	return !r.full
+	return !r.limitReached
 }
 
-func (r *resolution) follow(node *yaml.Node) *yaml.Node {
+func (r *resolution) followAlias(node *yaml.Node) *yaml.Node {
 	switch {
-	case r.full:
-		return empty(node)
-	case r.aliased >= maxAliased:
-		r.full = true
-		r.Fail(node.Line, r.path(), fmt.Sprintf("aliases stand for more than %d values", maxAliased))
-		return empty(node)
-	case r.open[node.Alias]:
+	case r.limitReached:
+		return nullNodeAt(node)
+	case r.aliasedNodes >= maxAliasedNodes:
+		r.limitReached = true
+		r.Fail(node.Line, r.path(), fmt.Sprintf("aliases stand for more than %d values", maxAliasedNodes))
+		return nullNodeAt(node)
+	case r.openAnchors[node.Alias]:
 		r.Fail(node.Line, r.path(), fmt.Sprintf("alias *%s stands inside its own anchor", node.Value))
-		return empty(node)
+		return nullNodeAt(node)
 	}
 	return r.copy(node.Alias, true)
 }
 
-func empty(node *yaml.Node) *yaml.Node {
+func nullNodeAt(node *yaml.Node) *yaml.Node {
 	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null", Line: node.Line, Column: node.Column}
 }
 
-func (r *resolution) scalar(node *yaml.Node) *yaml.Node {
-	if r.full || node.ShortTag() != "!!str" || !strings.Contains(node.Value, "${") {
+func (r *resolution) resolveScalar(node *yaml.Node) *yaml.Node {
+	if r.limitReached || node.ShortTag() != "!!str" || !strings.Contains(node.Value, "${") {
 		return node
 	}
 	result := *node
@@ -214,21 +216,21 @@ func (r *resolution) scalar(node *yaml.Node) *yaml.Node {
 	switch {
 	case r.Syntax == Nowhere, r.Syntax == WholeValues && !whole:
 		return node
-	case r.Syntax == WholeValues, r.Syntax == WhereNamed && whole && named <= 1: // The path may have braces.
-		result.Value, _ = r.content(node, r.path(), node.Value[2:len(node.Value)-1], true)
+	case r.Syntax == WholeValues, r.Syntax == WhereNamed && whole && named <= 1: // One reference is the whole value, so its file path may contain braces.
+		result.Value, _ = r.referenceContent(node, r.path(), node.Value[2:len(node.Value)-1], true)
 	case r.Syntax == WhereNamed && named == 0:
 		r.Warn(node.Line, r.path(), "a ${ that is read as a part of the text: references are ${env:NAME} and ${file:PATH}")
 		return node
 	default:
-		result.Value = r.replace(node, r.path())
+		result.Value = r.replaceReferences(node, r.path())
 	}
-	r.spelled[&result] = node.Value
+	r.originalText[&result] = node.Value
 	return &result
 }
 
-// replace returns a value with its references replaced. What a reference stands
-// for is not searched for references again.
-func (r *resolution) replace(node *yaml.Node, path string) string {
+// replaceReferences returns a value with its references replaced. The substituted content is not
+// searched for further references.
+func (r *resolution) replaceReferences(node *yaml.Node, path string) string {
 	var b strings.Builder
 	for rest := node.Value; ; {
 		before, after, found := strings.Cut(rest, "${")
@@ -246,7 +248,7 @@ func (r *resolution) replace(node *yaml.Node, path string) string {
 			r.Fail(node.Line, path, `a reference without its }: accepted: ${env:NAME}, ${file:PATH}, or $${ for a literal ${`)
 			return ""
 		}
-		content, ok := r.content(node, path, reference, before == "" && tail == "" && b.Len() == 0)
+		content, ok := r.referenceContent(node, path, reference, before == "" && tail == "" && b.Len() == 0)
 		if !ok {
 			return ""
 		}
@@ -255,21 +257,22 @@ func (r *resolution) replace(node *yaml.Node, path string) string {
 	}
 }
 
-// content returns what a reference stands for, without what an editor has added to its file.
-func (r *resolution) content(node *yaml.Node, path, reference string, whole bool) (string, bool) {
+// referenceContent returns the content of a reference, without a byte order mark and final line
+// endings. It keeps both if the reference is the whole value of a Verbatim key.
+func (r *resolution) referenceContent(node *yaml.Node, path, reference string, whole bool) (string, bool) {
 	content, ok := r.lookup(node.Line, path, reference)
-	if !ok || !r.add(node, len(content)) {
+	if !ok || !r.countExpansion(node, len(content)) {
 		return "", false
 	}
 	if whole && r.Verbatim != nil && r.Verbatim(path) {
-		if strings.HasPrefix(content, Mark) {
+		if strings.HasPrefix(content, BOM) {
 			return content, true
 		}
-		return string(Text([]byte(content))), true
+		return string(ToUTF8([]byte(content))), true
 	}
-	content = Bare(string(Text([]byte(content))))
-	if doubt := DoubtAboutValue(content); doubt != "" && strings.HasPrefix(reference, "file:") {
-		r.Warn(node.Line, path, fmt.Sprintf("reference %q: the file %s", "${"+reference+"}", doubt))
+	content = TrimBOMAndNewline(string(ToUTF8([]byte(content))))
+	if warning := WhitespaceWarning(content); warning != "" && strings.HasPrefix(reference, "file:") {
+		r.Warn(node.Line, path, fmt.Sprintf("reference %q: the file %s", "${"+reference+"}", warning))
 	}
 	return content, true
 }

@@ -10,27 +10,27 @@ import (
 	"unicode/utf8"
 )
 
-// Mark is the byte order mark in UTF-8.
-const Mark = "\ufeff"
+// BOM is the byte order mark in UTF-8.
+const BOM = "\ufeff"
 
-// Text returns content in UTF-8 without a byte order mark. What is not text in UTF-16 or
-// UTF-32 is not converted.
-func Text(content []byte) []byte {
+// ToUTF8 converts text in UTF-16 or UTF-32 to UTF-8, and removes a leading byte order mark. It does not
+// convert any other content.
+func ToUTF8(content []byte) []byte {
 	if bytes.IndexByte(content, 0) >= 0 || !utf8.Valid(content) {
 		for _, width := range []int{4, 2} {
 			for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-				if text, ok := widened(content, width, order); ok {
-					return bytes.TrimLeft(text, Mark)
+				if text, ok := decodeWide(content, width, order); ok {
+					return bytes.TrimLeft(text, BOM)
 				}
 			}
 		}
 	}
-	return bytes.TrimLeft(content, Mark)
+	return bytes.TrimLeft(content, BOM)
 }
 
-// widened decodes text in units of so many bytes. It must begin with a mark, or with two
-// characters of ASCII, and have no control characters.
-func widened(content []byte, width int, order binary.ByteOrder) (text []byte, ok bool) {
+// decodeWide decodes UTF-16 or UTF-32, in code units of width bytes. The text must begin with a byte
+// order mark or two ASCII characters, and have no control characters except white space.
+func decodeWide(content []byte, width int, order binary.ByteOrder) (text []byte, ok bool) {
 	if len(content)%width != 0 {
 		return nil, false
 	}
@@ -40,7 +40,7 @@ func widened(content []byte, width int, order binary.ByteOrder) (text []byte, ok
 		}
 		return rune(order.Uint32(content[at:])) //nolint:gosec // An invalid rune is refused below.
 	}
-	marked := unit(0) == '\ufeff'
+	hasBOM := unit(0) == '\ufeff'
 	for at := 0; at < len(content); at += width {
 		r := unit(at)
 		if width == 2 && utf16.IsSurrogate(r) && at+width < len(content) {
@@ -49,7 +49,7 @@ func widened(content []byte, width int, order binary.ByteOrder) (text []byte, ok
 				return nil, false
 			}
 		}
-		if !utf8.ValidRune(r) || unicode.IsControl(r) && !unicode.IsSpace(r) || !marked && at < 2*width && r > unicode.MaxASCII {
+		if !utf8.ValidRune(r) || unicode.IsControl(r) && !unicode.IsSpace(r) || !hasBOM && at < 2*width && r > unicode.MaxASCII {
 			return nil, false
 		}
 		text = utf8.AppendRune(text, r)
@@ -57,21 +57,25 @@ func widened(content []byte, width int, order binary.ByteOrder) (text []byte, ok
 	return text, true
 }
 
-// Bare returns a secret without what an editor adds: a mark, and the end of the line.
-func Bare(secret string) string { return strings.TrimRight(strings.TrimLeft(secret, Mark), "\r\n") }
+// TrimBOMAndNewline returns a secret without what an editor may add: a leading byte order mark and
+// trailing line endings.
+func TrimBOMAndNewline(secret string) string {
+	return strings.TrimRight(strings.TrimLeft(secret, BOM), "\r\n")
+}
 
-// Spellings returns a secret as it is, and then as others may have read it from their own
-// files: nodes take every byte of a file, and most programs drop what Bare drops. A secret
-// that is shorter than least without those bytes has no other spelling.
-func Spellings(secret []byte, least int) [][]byte {
+// SecretVariants returns a secret as given, followed by its variants with and without a byte order mark
+// and a final line ending. Other programs may have read any of them from their files: nodes use every
+// byte of a file, while most programs trim it. A secret shorter than minLen after trimming has no
+// variants.
+func SecretVariants(secret []byte, minLen int) [][]byte {
 	all := [][]byte{secret}
-	bare := Bare(string(Text(secret)))
-	if len(bare) < least {
+	bare := TrimBOMAndNewline(string(ToUTF8(secret)))
+	if len(bare) < minLen {
 		return all
 	}
-	for _, mark := range []string{"", Mark} {
+	for _, bom := range []string{"", BOM} {
 		for _, end := range []string{"", "\n", "\r\n"} {
-			if other := slices.Concat([]byte(mark), []byte(bare), []byte(end)); !bytes.Equal(other, secret) {
+			if other := slices.Concat([]byte(bom), []byte(bare), []byte(end)); !bytes.Equal(other, secret) {
 				all = append(all, other)
 			}
 		}
@@ -79,13 +83,13 @@ func Spellings(secret []byte, least int) [][]byte {
 	return all
 }
 
-// invisible reports whether a character shows as a space, or not at all, and is no space
-// for a parser.
-func invisible(r rune) bool {
+// isInvisible reports whether a non-ASCII character is displayed as a space or not at all. A parser
+// does not treat such a character as a space.
+func isInvisible(r rune) bool {
 	return r > unicode.MaxASCII && (unicode.IsSpace(r) || unicode.Is(unicode.Cf, r))
 }
 
-// withLineFeeds ends every line with a line feed alone.
+// withLineFeeds converts all line endings to "\n".
 func withLineFeeds(text []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))
 }

@@ -17,13 +17,13 @@ import (
 const (
 	// maxDepth bounds how deep maps and lists are nested. Real files need ten levels.
 	maxDepth = 200
-	// curlyQuotes are what word processors make of quotes.
+	// curlyQuotes are the typographic quotes that word processors substitute for plain quotes.
 	curlyQuotes = "“”„‟‘’‚‛«»"
 )
 
-// LineError says what is wrong with a line of a file. Its text shows no value.
+// LineError is an error at a line of a file. Its text contains no value from the file.
 type LineError struct {
-	Line int // from 1; 0 if it is about no line
+	Line int // 1-based; 0 if the error belongs to no line
 	Text string
 }
 
@@ -34,13 +34,13 @@ func (e *LineError) Error() string {
 	return fmt.Sprintf("line %d: %s", e.Line, e.Text)
 }
 
-// version12 is the directive that the library refuses, although it reads such files.
+// version12 matches the directive %YAML 1.2, which the YAML library rejects although it can parse such files.
 var version12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML[ \t]+1\.)2\b`)
 
-// YAML returns the root of the one document in a file, nil if there is none. The error is a
+// ParseYAML returns the root of the single document in a file, or nil if there is none. The error is a
 // *LineError.
-func YAML(content []byte, kind Kind) (*yaml.Node, error) {
-	text := version12.ReplaceAllString(withLineFeeds(Text(content)), "${1}1")
+func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
+	text := version12.ReplaceAllString(withLineFeeds(ToUTF8(content)), "${1}1")
 	if err := checkCharacters(text); err != nil {
 		return nil, err
 	}
@@ -48,20 +48,21 @@ func YAML(content []byte, kind Kind) (*yaml.Node, error) {
 	for _, separator := range []string{"\n", "\u0085", "\u2028", "\u2029", ",", "[", "{"} {
 		entries += strings.Count(text, separator)
 	}
-	// Only the first dash of a line is paid for by that line.
-	if entries+strings.Count(text, "- -")+strings.Count(text, "? ") > kind.entries {
-		return nil, &LineError{Text: fmt.Sprintf("more than %d lines and entries, the limit for %s", kind.entries, kind.name)}
+	// Estimate the entries before parsing. The count above has one for each line, so add those that can
+	// share a line: nested list items ("- -") and explicit keys ("? ").
+	if entries+strings.Count(text, "- -")+strings.Count(text, "? ") > kind.maxEntries {
+		return nil, &LineError{Text: fmt.Sprintf("more than %d lines and entries, the limit for %s", kind.maxEntries, kind.name)}
 	}
-	root, err := Document(strings.NewReader(text))
+	root, err := SingleDocument(strings.NewReader(text))
 	if _, ours := errors.AsType[*LineError](err); err != nil && !ours {
-		return nil, explain(err, text)
+		return nil, withSyntaxHint(err, text)
 	}
 	return root, err
 }
 
-// Document returns the root of the one document in a stream of YAML, nil if there is none.
-// Empty documents do not count: tools write "---" before and behind theirs.
-func Document(from io.Reader) (root *yaml.Node, err error) {
+// SingleDocument returns the root of the only document in a YAML stream, or nil if there is none. Empty
+// documents are ignored, since tools write "---" before and after their output.
+func SingleDocument(from io.Reader) (root *yaml.Node, err error) {
 	for stream := yaml.NewDecoder(from); ; {
 		var document yaml.Node
 		switch err := stream.Decode(&document); {
@@ -75,7 +76,7 @@ func Document(from io.Reader) (root *yaml.Node, err error) {
 			return nil, &LineError{document.Line, "a second document: accepted: one document in a file"}
 		}
 		root = document.Content[0]
-		if line := tooDeep(root, maxDepth); line != 0 {
+		if line := firstLineTooDeep(root, maxDepth); line != 0 {
 			return nil, &LineError{line, fmt.Sprintf("nested more than %d levels deep: accepted: fewer levels", maxDepth)}
 		}
 		root.HeadComment = strings.TrimSpace(document.HeadComment + "\n\n" + root.HeadComment)
@@ -83,20 +84,21 @@ func Document(from io.Reader) (root *yaml.Node, err error) {
 	}
 }
 
-// tooDeep returns the line of the first node below so many levels, 0 if there is none.
-func tooDeep(node *yaml.Node, levels int) int {
+// firstLineTooDeep returns the line of the first node that is nested deeper than levels, or 0 if there is none.
+func firstLineTooDeep(node *yaml.Node, levels int) int {
 	if levels < 0 {
 		return node.Line
 	}
 	for _, child := range node.Content {
-		if line := tooDeep(child, levels-1); line != 0 {
+		if line := firstLineTooDeep(child, levels-1); line != 0 {
 			return line
 		}
 	}
 	return 0
 }
 
-// checkCharacters finds what the library refuses without naming a line.
+// checkCharacters reports invalid UTF-8 and control characters with their line. The YAML library
+// rejects them without naming a line.
 func checkCharacters(text string) error {
 	line := 1
 	for at, r := range text {
@@ -113,11 +115,11 @@ func checkCharacters(text string) error {
 }
 
 var (
-	// libraryError is the only form in which the library tells a line.
+	// libraryError parses the YAML library's error text, which is the only source of the line number.
 	libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
-	// causes are the usual reasons why a line is not YAML.
-	causes = []struct {
+	// syntaxHints are the usual reasons why a line is not valid YAML.
+	syntaxHints = []struct {
 		pattern *regexp.Regexp
 		hint    string
 	}{
@@ -132,14 +134,14 @@ var (
 	}
 )
 
-// explain adds the likely cause to an error of the library. The line that it names may be one
-// before or behind the fault, and in its first line it names none.
-func explain(err error, text string) error {
+// withSyntaxHint adds the likely cause to an error of the YAML library. It also searches nearby lines,
+// since the library may name a line before or after the fault, and names none for the first line.
+func withSyntaxHint(err error, text string) error {
 	parts := libraryError.FindStringSubmatch(err.Error())
-	named, _ := strconv.Atoi(parts[1]) // It is 0 without a line.
+	named, _ := strconv.Atoi(parts[1]) // 0 if the error names no line
 	lines := strings.Split(text, "\n")
 	for _, line := range []int{named, named + 1, named - 1, named + 2} {
-		for _, cause := range causes {
+		for _, cause := range syntaxHints {
 			if line >= 1 && line <= len(lines) && cause.pattern.MatchString(withoutComment(lines[line-1])) {
 				return &LineError{line, fmt.Sprintf("not YAML: %s; the line has %s", parts[2], cause.hint)}
 			}
@@ -153,13 +155,14 @@ func withoutComment(line string) string {
 	return strings.TrimPrefix(line, " ")
 }
 
-// Doubt says why a key or a value is probably not meant as it is read, "" if it is.
-func Doubt(node *yaml.Node) string {
+// CharWarning returns a warning if a key or a value has characters that are probably unintended, such
+// as curly quotes or invisible characters. Otherwise it returns "".
+func CharWarning(node *yaml.Node) string {
 	first, _ := utf8.DecodeRuneInString(node.Value)
 	if node.Kind == yaml.ScalarNode && node.Style == 0 && strings.ContainsRune(curlyQuotes, first) {
 		return `curly quotes, which are read as a part of the text: write " or '`
 	}
-	if at := strings.IndexFunc(node.Value, invisible); at >= 0 {
+	if at := strings.IndexFunc(node.Value, isInvisible); at >= 0 {
 		r, _ := utf8.DecodeRuneInString(node.Value[at:])
 		return fmt.Sprintf("the invisible character %U, which is read as a part of the text: type the line again", r)
 	}
@@ -169,8 +172,9 @@ func Doubt(node *yaml.Node) string {
 	return ""
 }
 
-// DoubtAboutValue says why the content of a file is probably not meant as a value, "" if it is.
-func DoubtAboutValue(bare string) string {
+// WhitespaceWarning returns a warning if a value that was read from a file is blank, or is one line
+// with white space around it. Otherwise it returns "".
+func WhitespaceWarning(bare string) string {
 	switch trimmed := strings.TrimSpace(bare); {
 	case trimmed == "":
 		return "is empty"
@@ -180,16 +184,16 @@ func DoubtAboutValue(bare string) string {
 	return ""
 }
 
-// Doubts returns those about a node and all below it.
-func Doubts(node *yaml.Node) (all []error) {
+// CharWarnings returns the CharWarning of a node and of all its descendants.
+func CharWarnings(node *yaml.Node) (all []error) {
 	if node == nil {
 		return nil
 	}
-	if doubt := Doubt(node); doubt != "" {
-		all = append(all, &LineError{node.Line, doubt})
+	if warning := CharWarning(node); warning != "" {
+		all = append(all, &LineError{node.Line, warning})
 	}
 	for _, child := range node.Content {
-		all = append(all, Doubts(child)...)
+		all = append(all, CharWarnings(child)...)
 	}
 	return all
 }

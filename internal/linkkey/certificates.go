@@ -21,9 +21,9 @@ const maxHostBytes = 253
 
 var hostName = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?)*$`)
 
-// Host returns the host of an external endpoint as certificates spell it. It reports false if no
-// certificate can name that host.
-func Host(endpoint string) (string, bool) {
+// CertificateHost returns the host of an external endpoint, normalized for use in a certificate. It
+// returns false if no certificate can contain that host.
+func CertificateHost(endpoint string) (string, bool) {
 	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
 		endpoint = rest
 	}
@@ -53,9 +53,10 @@ func (k *Key) Certificate(host string) (tls.Certificate, error) {
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: k.private}, nil
 }
 
-// Anchor returns a CA certificate, in DER, by which a node trusts a public key for some hosts alone.
-// It has the subject and the key of the neighbour's own certificate, so that one verifies as issued by
-// it. Nodes do not check who has signed a CA that they are given, so this site's key signs it.
+// Anchor returns a trust anchor: a CA certificate, in DER, that makes a node trust a neighbour's public
+// key for the given hosts only. It has the subject and the key of the neighbour's self-signed
+// certificate, which therefore verifies as issued by it. Nodes do not check the signature of a
+// configured CA, so this site's key signs it.
 func (k *Key) Anchor(public []byte, hosts []string) ([]byte, error) {
 	key, err := ecdsa.ParseUncompressedPublicKey(elliptic.P256(), public)
 	if err != nil {
@@ -63,7 +64,8 @@ func (k *Key) Anchor(public []byte, hosts []string) ([]byte, error) {
 	}
 	anchor := template(public)
 	anchor.IsCA = true
-	// A kind of name without a constraint would be free, so each kind has one that nobody can dial.
+	// X.509 name constraints leave a type of name unrestricted if they list none of that type. So
+	// always permit one DNS name and one IP address that nobody can dial.
 	for _, host := range append([]string{"invalid", "255.255.255.255"}, hosts...) {
 		if address, err := netip.ParseAddr(host); err == nil {
 			exactly := net.CIDRMask(address.BitLen(), address.BitLen())
@@ -75,12 +77,13 @@ func (k *Key) Anchor(public []byte, hosts []string) ([]byte, error) {
 	return x509.CreateCertificate(rand.Reader, anchor, anchor, key, k.private)
 }
 
-// IsAnchor reports whether Anchor has made a certificate.
+// IsAnchor reports whether a certificate was created by Key.Anchor.
 func IsAnchor(certificate *x509.Certificate) bool {
-	return certificate.IsCA && certificate.Subject.CommonName == subject(PublicOf(certificate))
+	return certificate.IsCA && certificate.Subject.CommonName == subject(PublicKeyOf(certificate))
 }
 
-// subject names the key and not the group, since every stranger can see a hub's certificate.
+// subject returns a certificate's common name, the hash of its key. It does not name the group, since
+// any unauthenticated client can see a hub's certificate.
 func subject(public []byte) string { return fmt.Sprintf("%x", sha256.Sum256(public)) }
 
 func template(public []byte) *x509.Certificate {

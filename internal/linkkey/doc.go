@@ -1,7 +1,7 @@
-// Package linkkey derives the key with which a group proves itself on links, and makes the
+// Package linkkey derives the key with which a group authenticates on links, and creates the
 // certificates that carry it (protocol H6).
 //
-// The key follows from the group's secret, so the replicas and all sidecars of the group compute the
-// same one. There is no CA: a site trusts the public keys that the cluster names to it. The
-// certificates exist only because TLS asks for them, and they never expire.
+// The key is derived from the group's secret, so the replicas and all sidecars of the group compute the
+// same key. There is no CA: a site trusts the public keys that the cluster sends it. The certificates
+// exist only because TLS requires them, and they never expire.
 package linkkey

@@ -14,7 +14,7 @@ import (
 
 const (
 	scalarBytes = 32
-	// maxCandidates bounds a derivation. One candidate in 2^32 is not a valid key.
+	// maxCandidates limits the attempts to derive a key. One candidate in 2^32 is not a valid P-256 key.
 	maxCandidates = 8
 )
 
@@ -28,7 +28,7 @@ type Key struct {
 // the result. It does not depend on the cluster's id, which a rebuild changes. Nor does it depend on how
 // the secret was saved: the cluster may have it with a file's last newline, and the sidecar without.
 func Derive(group string, secret []byte) (*Key, error) {
-	secret = []byte(input.Bare(string(input.Text(secret))))
+	secret = []byte(input.TrimBOMAndNewline(string(input.ToUTF8(secret))))
 	for candidate := range maxCandidates {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("slim-cp link key 1/%d/%s", candidate, group), scalarBytes)
 		if err != nil {
@@ -45,8 +45,8 @@ func Derive(group string, secret []byte) (*Key, error) {
 // Public returns the public key, as an uncompressed point of P-256.
 func (k *Key) Public() []byte { return k.public }
 
-// PublicOf returns the key of a certificate as Public does, or nil for a key of another kind.
-func PublicOf(certificate *x509.Certificate) []byte {
+// PublicKeyOf returns a certificate's public key in the format of Key.Public, or nil if it is not a P-256 key.
+func PublicKeyOf(certificate *x509.Certificate) []byte {
 	key, ok := certificate.PublicKey.(*ecdsa.PublicKey)
 	if !ok || key.Curve != elliptic.P256() {
 		return nil

@@ -79,7 +79,7 @@ func TestHost(t *testing.T) {
 		"192.0.2.1:1": "192.0.2.1", "": "", ":1": "", ".org:1": "", "*.org:1": "", "a..b:1": "", "ü.org:1": "",
 		strings.Repeat("a.", 130) + "org:1": "",
 	} {
-		if got, ok := linkkey.Host(endpoint); ok != (want != "") || ok && got != want {
+		if got, ok := linkkey.CertificateHost(endpoint); ok != (want != "") || ok && got != want {
 			t.Errorf("%q: got %q, %v, want %q", endpoint, got, ok, want)
 		}
 	}

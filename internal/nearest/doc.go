@@ -1,2 +1,2 @@
-// Package nearest finds what somebody may have meant by a name that is not known.
+// Package nearest suggests the known name that a user probably meant by an unknown name.
 package nearest

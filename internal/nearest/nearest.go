@@ -7,26 +7,26 @@ import (
 )
 
 const (
-	// maxCompared bounds the bytes in which two texts may differ and still be compared.
-	maxCompared = 64
-	// maxWork bounds the pairs of bytes that one search compares: some 50 ms.
+	// maxComparedBytes is the longest differing part of two texts for which the edit distance is computed.
+	maxComparedBytes = 64
+	// maxWork limits the pairs of bytes that one search compares, to about 50 ms of work.
 	maxWork = 20_000_000
 )
 
-// Match returns the first of the candidates that are nearest to a text, or "" if none is near.
-// Case does not count, and "node-1" is near to "berlin/node-1".
+// Match returns the candidate with the smallest edit distance from a text, or "" if none is close. The
+// first of equally close candidates wins. Case is ignored, and "node-1" matches "berlin/node-1".
 func Match(text string, candidates iter.Seq[string]) (best string) {
 	text = strings.ToLower(text)
-	least, work := (len(text)+1)/3+1, 0 // up to a third may differ
+	least, work := (len(text)+1)/3+1, 0 // up to a third of the text may differ
 	for candidate := range candidates {
 		folded := strings.ToLower(candidate)
-		a, b := differing(text, folded)
+		a, b := trimCommonAffixes(text, folded)
 		distance := least
 		switch {
 		case candidate == "":
 		case a == b, strings.HasSuffix(folded, "/"+text):
 			return candidate
-		case max(len(a)-len(b), len(b)-len(a)) < least && max(len(a), len(b)) <= maxCompared && work < maxWork:
+		case max(len(a)-len(b), len(b)-len(a)) < least && max(len(a), len(b)) <= maxComparedBytes && work < maxWork:
 			distance, work = Distance(a, b), work+len(a)*len(b)
 		}
 		if distance < least {
@@ -36,7 +36,7 @@ func Match(text string, candidates iter.Seq[string]) (best string) {
 	return best
 }
 
-// Hint returns Match as the end of a message, or "".
+// Hint returns "; did you mean X?" for the result of Match, or "" if nothing matches.
 func Hint(text string, candidates iter.Seq[string]) string {
 	if match := Match(text, candidates); match != "" {
 		return "; did you mean " + match + "?"
@@ -44,7 +44,7 @@ func Hint(text string, candidates iter.Seq[string]) string {
 	return ""
 }
 
-// Names yields the name of each item, as Match and Hint take their candidates.
+// Names yields the name of each item, as candidates for Match and Hint.
 func Names[T any](items iter.Seq[T], name func(T) string) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for item := range items {
@@ -55,8 +55,8 @@ func Names[T any](items iter.Seq[T], name func(T) string) iter.Seq[string] {
 	}
 }
 
-// differing returns two texts without their common beginning and end.
-func differing(a, b string) (string, string) {
+// trimCommonAffixes returns two texts without their common prefix and suffix.
+func trimCommonAffixes(a, b string) (string, string) {
 	for a != "" && b != "" && a[0] == b[0] {
 		a, b = a[1:], b[1:]
 	}
@@ -66,8 +66,8 @@ func differing(a, b string) (string, string) {
 	return a, b
 }
 
-// Distance counts the characters to insert, delete, replace or swap with their
-// neighbour to make one text of another.
+// Distance returns the edit distance between two texts: the number of insertions, deletions,
+// replacements and swaps of adjacent bytes that turn one into the other.
 func Distance(a, b string) int {
 	var beforeLast []int
 	last := make([]int, len(b)+1)
@@ -92,18 +92,18 @@ func Distance(a, b string) int {
 	return last[len(b)]
 }
 
-// counter matches the end of a name that counts the members of a series: a number, or a letter behind a separator.
-var counter = regexp.MustCompile(`(?:[-_.]?[0-9]+|[-_.][a-zA-Z])$`)
+// counterSuffix matches the suffix that numbers the names of a series: a number, or a separator and a letter.
+var counterSuffix = regexp.MustCompile(`(?:[-_.]?[0-9]+|[-_.][a-zA-Z])$`)
 
-// sameSeries reports whether two names differ only in a counter at their end, as hub-a and hub-b, or
-// site and site-2. Somebody who writes both has misspelt neither.
+// sameSeries reports whether two names differ only in a counter at their end, like hub-a and hub-b, or
+// site and site-2. A user who writes both has misspelt neither.
 func sameSeries(a, b string) bool {
-	return !strings.EqualFold(a, b) && counter.ReplaceAllString(a, "") == counter.ReplaceAllString(b, "")
+	return !strings.EqualFold(a, b) && counterSuffix.ReplaceAllString(a, "") == counterSuffix.ReplaceAllString(b, "")
 }
 
-// Beside yields the candidates for a text that was written beside other names. It leaves out each
-// candidate that was written too, and is of the text's series.
-func Beside(text string, candidates []string, written func(string) bool) iter.Seq[string] {
+// WithoutSameSeries filters the candidates for a "did you mean" hint. It skips a candidate that differs
+// from text only in a final counter, like hub-a and hub-b, if the user has also written that candidate.
+func WithoutSameSeries(text string, candidates []string, written func(string) bool) iter.Seq[string] {
 	return func(yield func(string) bool) {
 		for _, candidate := range candidates {
 			if written(candidate) && sameSeries(text, candidate) {

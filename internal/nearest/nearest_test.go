@@ -29,7 +29,7 @@ func TestNextNameOfASeriesIsNoMisspelling(t *testing.T) {
 		"hub-b": "", "site2": "", "berlin-2": "",
 		"berlni": "berlin", "Hub-A": "hub-a", "hub-A": "hub-a", "stie1": "site1", "zone-b": "zone-a",
 	} {
-		if got := Match(text, Beside(text, known, func(name string) bool { return slices.Contains(written, name) })); got != want {
+		if got := Match(text, WithoutSameSeries(text, known, func(name string) bool { return slices.Contains(written, name) })); got != want {
 			t.Errorf("%s is taken for %q, want %q", text, got, want)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 // that a site's certificate would have the role admin. A file that cannot be read gives no warning.
 func SharedAuthorities(ctx context.Context, file string, settings *config.Config) (warnings []config.Problem) {
 	read := func(path, text string) []*x509.Certificate {
-		certificates, _ := input.Certificates([]byte(text))
+		certificates, _ := input.ParseCertificates([]byte(text))
 		if path != "" {
 			certificates, _ = input.ReadCertificates(ctx, path)
 		}

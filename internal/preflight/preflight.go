@@ -71,7 +71,7 @@ func Check(file string, settings *config.Config) []config.Problem {
 
 func (c *checker) addProblem(key string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": "), Warning: input.Skipped(err)})
+		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": "), Warning: input.IsSkippedBlock(err)})
 	}
 }
 
@@ -103,7 +103,7 @@ func (c *checker) checkTLS(key string, settings config.ServerTLS) {
 		return
 	}
 	if source := settings.Source; source.Type == config.SourcePEM {
-		_, err := input.KeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
+		_, err := input.ParseKeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
 		c.addProblem(key+".source", err)
 	}
 	c.checkSPIRESocket(key+".source", settings.Source.SPIRE.SocketPath)
@@ -112,7 +112,7 @@ func (c *checker) checkTLS(key string, settings config.ServerTLS) {
 
 func (c *checker) checkCASource(key string, source config.CASource) {
 	if source.Type == config.SourcePEM {
-		_, err := input.Certificates([]byte(source.PEM))
+		_, err := input.ParseCertificates([]byte(source.PEM))
 		c.addProblem(key, err)
 	}
 	c.checkSPIRE(key, source.SPIRE)
@@ -144,7 +144,7 @@ func (c *checker) checkSPIRESocket(key, address string) {
 
 // checkFleetConfig validates the fleet configuration, and checks that it fits into one command of the Raft log.
 func (c *checker) checkFleetConfig(settings *config.Config) {
-	fleet := fleetdoc.WithStandIns(fleetconfig.FromSettings(settings))
+	fleet := fleetdoc.WithDummySecrets(fleetconfig.FromSettings(settings))
 	for _, problem := range fsm.FleetProblems(fleet) {
 		c.addProblem("topology", fmt.Errorf("%s", problem))
 	}

@@ -8,21 +8,22 @@ import (
 )
 
 const (
-	// maxConfigBytes has room for a bundle of all public CAs, twice.
+	// maxConfigBytes limits a connection's configuration. A bundle of all public CAs fits twice.
 	maxConfigBytes = 1 << 20
-	// maxDepth is well above the four levels of a node's own keys.
+	// maxDepth limits the nesting of a configuration. A node's own keys have four levels.
 	maxDepth = 32
 )
 
 var errTooDeep = errors.New("the configuration is nested too deeply")
 
-// Config returns the JSON of a connection's configuration with only its harmless values. Keys keep their
-// order and values their types, so a program that has read it still can. A masked string becomes Mask,
-// a number 0 and a boolean false. Null and the empty string stay, since they show that nothing is set.
+// Config returns the JSON of a connection's configuration with only its harmless values. Keys keep
+// their order and values their types, so programs that parse the configuration keep working. A masked
+// string becomes Mask, a number 0 and a boolean false. Null and the empty string stay, since they show
+// that nothing is set.
 //
 //	{"auth":{"type":"basic","password":"x"}}  →  {"auth":{"type":"basic","password":"(redacted)"}}
 //
-// What cannot be read as a JSON object within bounds becomes an empty one.
+// Input that is not a JSON object, or exceeds the limits, becomes "{}".
 func Config(config string) string {
 	if config == "" || config == "{}" {
 		return config
@@ -30,24 +31,24 @@ func Config(config string) string {
 	if len(config) > maxConfigBytes || !strings.HasPrefix(strings.TrimSpace(config), "{") {
 		return "{}"
 	}
-	c := copier{in: json.NewDecoder(strings.NewReader(config))}
-	c.in.UseNumber() // "For ever" is 2^64-1 attempts, which a float would round.
+	c := redactingCopier{in: json.NewDecoder(strings.NewReader(config))}
+	c.in.UseNumber() // Unlimited retries are written as 2^64-1 attempts, which a float would round.
 	c.encoder = json.NewEncoder(&c.out)
 	c.encoder.SetEscapeHTML(false)
-	if err := c.value(clientSettings, 0); err != nil {
+	if err := c.copyValue(clientSettings, 0); err != nil {
 		return "{}"
 	}
 	return c.out.String()
 }
 
-// copier copies one JSON value token by token.
-type copier struct {
+// redactingCopier copies one JSON value token by token, and masks what its rules do not keep.
+type redactingCopier struct {
 	in      *json.Decoder
 	out     bytes.Buffer
 	encoder *json.Encoder // writes to out
 }
 
-func (c *copier) value(r rule, depth int) error {
+func (c *redactingCopier) copyValue(r rule, depth int) error {
 	if depth > maxDepth {
 		return errTooDeep
 	}
@@ -57,15 +58,15 @@ func (c *copier) value(r rule, depth int) error {
 	}
 	switch token {
 	case json.Delim('{'):
-		return c.items('{', '}', func() error { return c.member(r, depth) })
+		return c.copyItems('{', '}', func() error { return c.copyMember(r, depth) })
 	case json.Delim('['):
-		return c.items('[', ']', func() error { return c.value(r, depth+1) })
+		return c.copyItems('[', ']', func() error { return c.copyValue(r, depth+1) })
 	}
 	return c.write(r.apply(token))
 }
 
-// items copies the rest of an object or a list whose opening mark was read.
-func (c *copier) items(opening, closing byte, item func() error) error {
+// copyItems copies the rest of an object or a list whose opening bracket was read.
+func (c *redactingCopier) copyItems(opening, closing byte, item func() error) error {
 	c.out.WriteByte(opening)
 	for first := true; c.in.More(); first = false {
 		if !first {
@@ -80,21 +81,21 @@ func (c *copier) items(opening, closing byte, item func() error) error {
 	return err
 }
 
-// member copies a key of an object and its value.
-func (c *copier) member(parent rule, depth int) error {
+// copyMember copies a key of an object and its value.
+func (c *redactingCopier) copyMember(parent rule, depth int) error {
 	token, err := c.in.Token()
 	if err != nil {
 		return err
 	}
-	key, _ := token.(string) // The decoder allows nothing else here.
+	key, _ := token.(string) // An object's key is always a string.
 	if err := c.write(key); err != nil {
 		return err
 	}
 	c.out.WriteByte(':')
-	return c.value(parent.keys[key], depth+1)
+	return c.copyValue(parent.children[key], depth+1)
 }
 
-func (c *copier) write(scalar any) error {
+func (c *redactingCopier) write(scalar any) error {
 	if err := c.encoder.Encode(scalar); err != nil {
 		return err
 	}
@@ -102,7 +103,7 @@ func (c *copier) write(scalar any) error {
 	return nil
 }
 
-// apply returns what is passed on of a string, a number, a boolean or null.
+// apply returns a JSON scalar as the rule allows it: unchanged, without a URL's credentials, or masked.
 func (r rule) apply(scalar any) any {
 	text, isText := scalar.(string)
 	switch {

@@ -1,4 +1,4 @@
-// Package redact takes the credentials out of what a node says of itself, before that is stored,
+// Package redact removes credentials from the data that a node reports, before that data is stored,
 // logged or passed on to a caller.
 //
 // A node lists each connection with the whole configuration by which it has dialled: passwords,

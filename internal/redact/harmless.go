@@ -2,63 +2,68 @@ package redact
 
 import "maps"
 
-// rule says what is passed on of a value in a node's configuration. The zero rule masks all of it. The
-// items of a list have the list's rule.
+// rule specifies which parts of a value in a node's configuration are kept. The zero rule masks
+// everything. The items of a list use the list's rule.
 type rule struct {
-	// keep says that a string, number or boolean is harmless here, and isURL that a string is an address.
+	// keep is true if a scalar at this key is harmless. isURL is true if a string is a URL, whose
+	// credentials are removed.
 	keep, isURL bool
-	// keys has the rules for an object. A key that it lacks has the zero rule.
-	keys keys
+	// children has the rules for an object's keys. A key that is not listed gets the zero rule.
+	children rulesByKey
 }
 
-type keys map[string]rule
+type rulesByKey map[string]rule
 
 var (
 	kept    = rule{keep: true}
 	keptURL = rule{keep: true, isURL: true}
 )
 
-// object makes the rule of an object that has harmless values, and keys with rules of their own.
-func object(own keys, harmless ...string) rule {
-	all := keys{}
+// objectRule returns the rule for a JSON object. It keeps the values of the keys listed in harmless.
+// own gives the rules for further keys.
+func objectRule(own rulesByKey, harmless ...string) rule {
+	all := rulesByKey{}
 	for _, key := range harmless {
 		all[key] = kept
 	}
 	maps.Copy(all, own)
-	return rule{keys: all}
+	return rule{children: all}
 }
 
-// spire is the rule of the objects that can name a SPIRE agent, with the keys of their other types.
-func spire(own keys, harmless ...string) rule {
-	return object(own, append(harmless, "type", "socket_path", "target_spiffe_id", "jwt_audiences", "trust_domains")...)
+// spireRule is like objectRule, but also keeps "type" and the keys that configure a SPIRE agent.
+func spireRule(own rulesByKey, harmless ...string) rule {
+	return objectRule(own, append(harmless, "type", "socket_path", "target_spiffe_id", "jwt_audiences", "trust_domains")...)
 }
 
-// tlsSettings masks "cert" and "key" of a source even if they are paths. They hold the PEM itself if the
-// source has another type, and one PEM file often has both the certificate and its key.
-var tlsSettings = object(keys{
-	"source":          spire(nil),
-	"ca_source":       spire(nil, "path"),
-	"reload_interval": object(nil, "secs", "nanos"),
+// tlsSettings is the rule for a tls block. It masks "cert" and "key" of a source even if they are
+// paths. With another source type they contain the PEM itself, and one PEM file often has both the
+// certificate and its key.
+var tlsSettings = objectRule(rulesByKey{
+	"source":          spireRule(nil),
+	"ca_source":       spireRule(nil, "path"),
+	"reload_interval": objectRule(nil, "secs", "nanos"),
 }, "insecure", "insecure_skip_verify", "include_system_ca_certs_pool", "tls_version")
 
-// authSettings masks user names too, since some services take a token in their place.
-var authSettings = spire(keys{
+// authSettings is the rule for an auth block. It also masks user names, since some services take a
+// token as the user name.
+var authSettings = spireRule(rulesByKey{
 	"issuer_url": keptURL,
-	"claims":     object(keys{"issuer": keptURL}, "audience", "subject"),
-	"key":        object(nil, "type", "algorithm", "format"),
+	"claims":     objectRule(rulesByKey{"issuer": keptURL}, "audience", "subject"),
+	"key":        objectRule(nil, "type", "algorithm", "format"),
 }, "duration", "audience", "scope", "timeout", "jwks_ttl", "claim_cache_ttl", "subject_binding")
 
-// clientSettings is the rule of a whole configuration. A key counts only in its place: "endpoint" is
-// harmless here, and masked below "headers" or "metadata".
-var clientSettings = object(keys{
+// clientSettings is the rule for a whole configuration. Rules apply by path: "endpoint" is kept at the
+// top level, but masked below "headers" or "metadata".
+var clientSettings = objectRule(rulesByKey{
 	"endpoint":  keptURL,
 	"origin":    keptURL,
 	"tls":       tlsSettings,
 	"auth":      authSettings,
-	"proxy":     object(keys{"url": keptURL, "tls": tlsSettings}),
-	"keepalive": object(nil, "tcp_keepalive", "http2_keepalive", "timeout", "keep_alive_while_idle"),
-	// In the form that a full state has, the backoff is a number, and auth_method a word or an object.
-	"backoff":     {keep: true, keys: object(nil, "type", "base", "factor", "max_delay", "interval", "max_attempts", "jitter").keys},
-	"auth_method": {keep: true, keys: keys{"spire": object(nil, "trust_domain")}},
+	"proxy":     objectRule(rulesByKey{"url": keptURL, "tls": tlsSettings}),
+	"keepalive": objectRule(nil, "tcp_keepalive", "http2_keepalive", "timeout", "keep_alive_while_idle"),
+	// In a full state that the control plane sends, backoff is a number, and auth_method is a word or
+	// an object. So both keys also keep a scalar.
+	"backoff":     {keep: true, children: objectRule(nil, "type", "base", "factor", "max_delay", "interval", "max_attempts", "jitter").children},
+	"auth_method": {keep: true, children: rulesByKey{"spire": objectRule(nil, "trust_domain")}},
 }, "link_id", "connection_type", "server_name", "compression", "rate_limit", "connect_timeout", "request_timeout",
 	"buffer_size", "require_header_mac", "tls_required", "timeout")

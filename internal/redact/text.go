@@ -5,16 +5,16 @@ import (
 	"strings"
 )
 
-// Mask stands in place of a text that was taken out.
+// Mask replaces a text that was removed.
 const Mask = "(redacted)"
 
 var (
 	scheme = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9+.-]*://`)
-	// address matches a word of a text that is a URL, or has a login in front of a host.
+	// address matches a word that is a URL, or that has a login in front of a host.
 	address = regexp.MustCompile("[A-Za-z][A-Za-z0-9+.-]*://[^\\s\"`]*|[^\\s\"`]+@[^\\s\"`]*")
-	// quotation matches from where a text begins to quote a structure or a key, to its end. The node
-	// may have cut the text short, so a closing mark cannot be relied on.
-	quotation = regexp.MustCompile(`(?s)(\{|-----BEGIN ).*`)
+	// quotedStructure matches from the first "{" or PEM header to the end of the text. The node may
+	// have truncated the text, so there may be no closing delimiter.
+	quotedStructure = regexp.MustCompile(`(?s)(\{|-----BEGIN ).*`)
 )
 
 // URL returns an address without its login, query and fragment. The scheme may be missing.
@@ -42,7 +42,7 @@ func URL(text string) string {
 // key that it quotes.
 func Text(text string) string {
 	if !strings.ContainsAny(text, "@?#{") && !strings.Contains(text, "-----") {
-		return text // A node may refuse thousands of routes at once, so the usual words cost little.
+		return text // Fast path, since a node may reject thousands of routes at once.
 	}
-	return address.ReplaceAllStringFunc(quotation.ReplaceAllLiteralString(text, Mask), URL)
+	return address.ReplaceAllStringFunc(quotedStructure.ReplaceAllLiteralString(text, Mask), URL)
 }

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// NamesLoopback reports whether the host of a request, with or without a port, is a
-// loopback address or localhost. Only old clients name none; browsers always do.
-func NamesLoopback(host string) bool {
+// IsLoopbackHost reports whether a request's Host header, with or without a port, is a loopback address
+// or localhost. An empty host counts too: only old clients omit it, and browsers never do.
+func IsLoopbackHost(host string) bool {
 	if host == "" {
 		return true
 	}
@@ -24,10 +24,10 @@ func NamesLoopback(host string) bool {
 	return err == nil && address.Unmap().IsLoopback()
 }
 
-// FromOtherSite reports whether a browser made the request for a page of another site.
-// Others than browsers do not send these headers.
+// FromOtherSite reports whether a browser made the request for a page of another web site. Other
+// clients do not send the headers that it checks.
 func FromOtherSite(header http.Header) bool {
-	if header.Get("Origin") != "" { // a GET of the console itself has none
+	if header.Get("Origin") != "" { // the console's own GET requests have no Origin
 		return true
 	}
 	site := header.Get("Sec-Fetch-Site")

@@ -1,2 +1,2 @@
-// Package selfsigned makes a private authority with its certificates, for programs on one machine.
+// Package selfsigned creates a private CA and certificates signed by it, for programs on one machine.
 package selfsigned

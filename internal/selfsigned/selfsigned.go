@@ -17,7 +17,8 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/durable"
 )
 
-// AuthorityFile is written last, so a directory that has it is complete.
+// AuthorityFile is the file name of the CA's certificate. It is written last, so a directory that has
+// it is complete.
 const AuthorityFile = "ca.pem"
 
 // Leaf describes a certificate, whose files are NAME.pem and NAME.key. It is valid for its name, for
@@ -29,9 +30,10 @@ type Leaf struct {
 	KeyMode fs.FileMode
 }
 
-// Write makes the files in a directory, unless that has them. The certificates get the given mode.
-// The authority's key is never stored, so nobody can make another certificate. All are valid at any
-// time: nothing renews them, and a clock may be wrong.
+// Write creates a CA and the leaf certificates in a directory, unless they already exist. The
+// certificate files get the given mode. The CA's key is never stored, so nobody can issue another
+// certificate. All certificates are valid at any time, since nothing renews them and a clock may be
+// wrong.
 func Write(dir, authorityName string, mode fs.FileMode, leaves ...Leaf) error {
 	if _, err := os.Stat(filepath.Join(dir, AuthorityFile)); !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -25,7 +25,7 @@ var privatePatterns = []string{
 // KeepOutOfGit adds the missing privatePatterns to the .gitignore in Dir. It keeps the user's own
 // lines, so the file never counts as edited. If it has created the file, undo removes it.
 func (s Site) KeepOutOfGit() (undo func(), err error) {
-	path := filepath.Join(s.Dir, gitignore.Name)
+	path := filepath.Join(s.Dir, gitignore.FileName)
 	present, err := input.ReadFound(context.Background(), path, input.Configuration)
 	undo = func() {}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -33,7 +33,7 @@ func (s Site) KeepOutOfGit() (undo func(), err error) {
 	} else if err != nil {
 		return undo, fmt.Errorf("keep the secret out of git: %w", err)
 	}
-	text := gitignore.Addition(present, "The secret and the keys of a SLIM site.", privatePatterns)
+	text := gitignore.TextToAppend(present, "The secret and the keys of a SLIM site.", privatePatterns)
 	if text == "" {
 		return undo, nil
 	}

@@ -48,7 +48,7 @@ func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err err
 			last.Address, address = s.Via+" as "+common.ServerName, s.Via
 		}
 		var connection *grpc.ClientConn
-		connection, last.Route, err = dial.Cluster{Addresses: []string{address}, Common: common}.Connect(ctx, s.connectOptions(ctx, i)...)
+		connection, last.Route, err = dial.Cluster{Addresses: []string{address}, Template: common}.Connect(ctx, s.connectOptions(ctx, i)...)
 		if err == nil {
 			last.Answer, err = slimcppb.NewSiteServiceClient(connection).Redeem(ctx, &slimcppb.RedeemRequest{Code: code, Secret: s.Secret})
 			_ = connection.Close()

@@ -1,2 +1,2 @@
-// Package sleep waits for a time, but no longer than a context lasts.
+// Package sleep has waits and periodic loops that stop when a context ends.
 package sleep

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// For waits for a time; false if the context ended first.
+// For waits for the given duration. It returns false if the context ends first.
 func For(ctx context.Context, pause time.Duration) bool {
 	select {
 	case <-time.After(pause):
@@ -16,10 +16,12 @@ func For(ctx context.Context, pause time.Duration) bool {
 }
 
 // Every calls a function at an interval until the context ends.
-func Every(ctx context.Context, interval time.Duration, do func()) { EveryAnd(ctx, interval, nil, do) }
+func Every(ctx context.Context, interval time.Duration, do func()) {
+	EveryOrOnWake(ctx, interval, nil, do)
+}
 
-// EveryAnd is Every with a call also for each token of a channel.
-func EveryAnd(ctx context.Context, interval time.Duration, tokens <-chan struct{}, do func()) {
+// EveryOrOnWake is like Every, but also calls the function for each value received from tokens.
+func EveryOrOnWake(ctx context.Context, interval time.Duration, tokens <-chan struct{}, do func()) {
 	for ticks := time.Tick(interval); ; do() {
 		select {
 		case <-ctx.Done():
@@ -30,7 +32,7 @@ func EveryAnd(ctx context.Context, interval time.Duration, tokens <-chan struct{
 	}
 }
 
-// Wake leaves a token in a channel that holds one. It never waits.
+// Wake signals a channel with a buffer of one, unless a signal is already pending. It never blocks.
 func Wake(sleeper chan<- struct{}) {
 	select {
 	case sleeper <- struct{}{}:

@@ -7,17 +7,17 @@ import (
 	"time"
 )
 
-// timeout bounds one message.
+// timeout limits connecting to systemd's socket, and writing one message.
 const timeout = time.Second
 
-// Listens reports whether systemd waits for messages of this process.
-func Listens() bool { return socket() != "" }
+// NotifyEnabled reports whether systemd expects notifications from this process.
+func NotifyEnabled() bool { return socket() != "" }
 
 func socket() string { return os.Getenv("NOTIFY_SOCKET") }
 
 // Notify sends one message, if systemd listens. It connects each time, since systemd may have restarted.
 func Notify(message string) error {
-	if !Listens() {
+	if !NotifyEnabled() {
 		return nil
 	}
 	conn, err := net.DialTimeout("unixgram", socket(), timeout)

@@ -14,12 +14,12 @@ import (
 	"github.com/yuin/goldmark/util"
 )
 
-// chapterLevel is that of the page's main headings.
+// chapterLevel is the Markdown level of the page's main headings.
 const chapterLevel = 2
 
 var (
-	// formerName matches the line before a heading that keeps an older anchor alive.
-	formerName = regexp.MustCompile(`^<a id="([^"]+)"></a>\s*$`)
+	// legacyAnchor matches an HTML anchor before a heading, which keeps old links working.
+	legacyAnchor = regexp.MustCompile(`^<a id="([^"]+)"></a>\s*$`)
 	// notInAnchor matches the characters of a heading that GitHub and MkDocs leave out of its anchor.
 	notInAnchor = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 )
@@ -29,7 +29,7 @@ func parse(source []byte) []Section {
 	document := goldmark.New(goldmark.WithExtensions(extension.Table)).Parser().Parse(text.NewReader(source))
 	var all []Section
 	var chapter string
-	var formerNames []string // of the next heading
+	var formerNames []string // legacy anchors of the next heading
 	for block := document.FirstChild(); block != nil; block = block.NextSibling() {
 		if heading, ok := block.(*ast.Heading); ok {
 			title := textOf(childrenOf(heading, source))
@@ -37,9 +37,9 @@ func parse(source []byte) []Section {
 				chapter = title
 			}
 			name := strings.ReplaceAll(notInAnchor.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
-			all = append(all, Section{Name: name, Title: title, Chapter: chapter, formerNames: formerNames})
+			all = append(all, Section{Name: name, Title: title, Chapter: chapter, legacyAnchors: formerNames})
 			formerNames = nil
-		} else if anchor := formerName.FindSubmatch(block.Lines().Value(source)); anchor != nil {
+		} else if anchor := legacyAnchor.FindSubmatch(block.Lines().Value(source)); anchor != nil {
 			formerNames = append(formerNames, string(anchor[1]))
 		} else if len(all) > 0 {
 			last := &all[len(all)-1]
@@ -49,8 +49,8 @@ func parse(source []byte) []Section {
 	return slices.DeleteFunc(all, func(section Section) bool { return len(section.Content) == 0 })
 }
 
-// convert returns the elements of a node. Of a kind that has no tag here, only the children remain.
-// So HTML, which has none, is dropped.
+// convert turns a Markdown node into elements. A node of a kind without a tag here is replaced by its
+// children. Raw HTML has no children, so it is dropped.
 func convert(node ast.Node, source []byte) []Element {
 	children := childrenOf(node, source)
 	tagged := func(tag string) []Element { return []Element{{Tag: tag, Children: children}} }
@@ -119,12 +119,12 @@ func link(destination string, children []Element) Element {
 	case strings.Contains(destination, "://"):
 		element.File = destination
 	default:
-		element.File = path.Join(path.Dir(page), destination)
+		element.File = path.Join(path.Dir(pagePath), destination)
 	}
 	return element
 }
 
-// textOf returns the words of some elements, without any sign of their tags.
+// textOf returns the plain text of the elements, without markup.
 func textOf(elements []Element) string {
 	var words strings.Builder
 	for _, element := range elements {

@@ -26,7 +26,7 @@ func TestMarkdownBecomesElements(t *testing.T) {
 }
 
 func TestSectionIsFoundByItsNameItsFormerNameAndTheHelpOfAFinding(t *testing.T) {
-	for _, name := range []string{"a-link-fails-or-is-down", "a-link-fails", page + "#a-link-fails"} {
+	for _, name := range []string{"a-link-fails-or-is-down", "a-link-fails", pagePath + "#a-link-fails"} {
 		if section, _ := Find(name); section.Title != "A link fails or is down" || section.Chapter != "Nodes and messages" {
 			t.Errorf("%s leads to %q in %q", name, section.Title, section.Chapter)
 		}

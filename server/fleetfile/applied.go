@@ -20,7 +20,7 @@ func (p *Publisher) effectiveConfig(view *fsm.View, file *slimcppb.FleetConfig) 
 	if fsm.FileTopology(file) || view.FleetRevision() == 0 || p.activeCameFromFile(view, file) {
 		return file
 	}
-	whole, own := fleetdoc.WithMarkers(view.Fleet()), file.ProtoReflect()
+	whole, own := fleetdoc.WithSecretsMasked(view.Fleet()), file.ProtoReflect()
 	defaults := fleetdoc.Defaults().ProtoReflect()
 	for i, fields := 0, own.Descriptor().Fields(); i < fields.Len(); i++ {
 		if field := fields.Get(i); own.Has(field) && !own.Get(field).Equal(defaults.Get(field)) {

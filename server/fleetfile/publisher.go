@@ -290,7 +290,7 @@ func (p *Publisher) propose(ctx context.Context, view *fsm.View, command *slimcp
 	proposal.Schema, _ = fsm.FleetSchema(command.GetConfig())
 	if fleet := command.GetConfig(); fleet != nil {
 		proposal.Caller = &slimcppb.Caller{
-			Identity: command.GetReplicaId(), Proof: "replica", Action: fleetdoc.Action,
+			Identity: command.GetReplicaId(), Proof: "replica", Action: fleetdoc.AuditAction,
 			Subject: fmt.Sprintf("segments=%d registration_auth=%s secrets=%d on=%s%s",
 				len(fleet.GetTopology().GetSegments()), fleet.GetRegistrationAuth(), len(fleet.GetSecrets()), occasion,
 				fleetdoc.Summary(fleetdoc.Compare(view.Fleet(), fleet))),

@@ -51,7 +51,7 @@ func (l Login) AuthorizationHeader(ctx context.Context, issued *TokenCache) (str
 		}
 		return "", nil
 	case "basic":
-		return dial.Basic(l.Username, l.Password), nil
+		return dial.BasicAuthHeader(l.Username, l.Password), nil
 	case "static_jwt":
 		token, err = readToken(ctx, l.TokenFile)
 	case "jwt":
@@ -96,7 +96,7 @@ type Signer struct {
 }
 
 func (s Signer) sign(ctx context.Context) (string, error) {
-	life, ok := input.Duration(cmp.Or(s.Duration, "1h"))
+	life, ok := input.ParseDuration(cmp.Or(s.Duration, "1h"))
 	if !ok {
 		return "", fmt.Errorf("duration %q: accepted are texts like 15m or 1h", s.Duration)
 	}
@@ -128,9 +128,9 @@ func (s Signer) privateKey(ctx context.Context) (key any, err error) {
 		err := json.Unmarshal(content, &web)
 		return web, err
 	case strings.HasPrefix(s.Key.Algorithm, "HS"):
-		return []byte(input.Bare(string(content))), nil
+		return []byte(input.TrimBOMAndNewline(string(content))), nil
 	}
-	blocks, _ := input.PEM(content) // The error is ignored: without a usable block, the function returns an error that names the accepted formats.
+	blocks, _ := input.ParsePEM(content) // The error is ignored: without a usable block, the function returns an error that names the accepted formats.
 	for _, block := range blocks {
 		if key, err := x509.ParsePKCS8PrivateKey(block.Bytes); err == nil {
 			return key, nil

@@ -230,7 +230,7 @@ func (g *Gate) tlsConfig() *tls.Config {
 // groupOfClient returns the group that the client's key belongs to. The caller holds g.mu.
 func (g *Gate) groupOfClient(state tls.ConnectionState) (string, error) {
 	if len(state.PeerCertificates) > 0 {
-		key := linkkey.PublicOf(state.PeerCertificates[0])
+		key := linkkey.PublicKeyOf(state.PeerCertificates[0])
 		if group, ok := g.groupOfKey[string(key)]; ok && key != nil {
 			return group, nil
 		}
@@ -256,7 +256,7 @@ func (g *Gate) admit(conn net.Conn, state tls.ConnectionState) (string, error) {
 	if open >= maxGroupConnections {
 		return "", errTooManyConnections
 	}
-	g.connections[conn] = Neighbour{group, string(linkkey.PublicOf(state.PeerCertificates[0]))}
+	g.connections[conn] = Neighbour{group, string(linkkey.PublicKeyOf(state.PeerCertificates[0]))}
 	return group, nil
 }
 

@@ -103,7 +103,7 @@ func (f *tlsFiles) readCAs(ctx context.Context) error {
 		return nil
 	}
 	cas, err := input.ReadCertificates(ctx, f.caFile)
-	if err != nil && !input.Skipped(err) { // An unreadable PEM block was already logged at startup.
+	if err != nil && !input.IsSkippedBlock(err) { // An unreadable PEM block was already logged at startup.
 		return fmt.Errorf("links.ca_file: %w", err)
 	}
 	f.extraCAsPEM = nil

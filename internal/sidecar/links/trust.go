@@ -104,7 +104,7 @@ func (t *Trust) DeriveIdentity(ctx context.Context, node *controllerpb.RegisterN
 	t.canWriteKey(key) // This records a failure to write the key file, for the report that goes with the registration.
 	identity, host := &Identity{group: node.GetDomainName(), key: key}, ""
 	for _, listener := range node.GetConnectionDetails() {
-		external, valid := linkkey.Host(listener.GetExternalEndpoint())
+		external, valid := linkkey.CertificateHost(listener.GetExternalEndpoint())
 		if valid && listener.GetTlsRequired() && t.options.forwardsTo(listener.GetEndpoint()) {
 			identity.Listener, host = listener, external
 		}

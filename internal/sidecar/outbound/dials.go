@@ -152,7 +152,7 @@ func (d *Dials) AnnotateAck(ack *controllerpb.ConfigurationCommandAck) {
 			dialled.diagnosis = &diagnosis{}
 			d.startProbe(dialled)
 		case dialled.diagnosis.lastResult != nil:
-			status.ErrorMsg = dialled.diagnosis.lastResult.explainFailure(dialled.timeout).AddTo(status.GetErrorMsg())
+			status.ErrorMsg = dialled.diagnosis.lastResult.explainFailure(dialled.timeout).AppendTo(status.GetErrorMsg())
 		}
 	}
 }

@@ -68,7 +68,7 @@ func startProxy(t *testing.T) string {
 		defer conn.Close()
 		switch request, err := http.ReadRequest(bufio.NewReader(conn)); {
 		case err != nil:
-		case request.Header.Get("Proxy-Authorization") != dial.Basic("site", password):
+		case request.Header.Get("Proxy-Authorization") != dial.BasicAuthHeader("site", password):
 			refuse(conn, http.StatusProxyAuthRequired)
 		case request.Host != hub:
 			refuse(conn, http.StatusForbidden)
@@ -164,10 +164,10 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 		{endpoint: "https://" + hub, nodeError: "Connection failed: grpc error"},
 		{endpoint: "https://" + hub, nodeError: unreachable},
 		{endpoint: reached, nodeError: unreachable},
-		{endpoint: reached, nodeError: unreachable, want: dialfailure.NodeAlone},
+		{endpoint: reached, nodeError: unreachable, want: dialfailure.OnlyNodeFails},
 	} {
 		got := d.dialled(dialOf(step.endpoint, step.fullState), step.nodeError)
-		if dialfailure.In(got) != step.want || !strings.HasPrefix(got, step.nodeError) {
+		if dialfailure.KindIn(got) != step.want || !strings.HasPrefix(got, step.nodeError) {
 			t.Errorf("dial %d: the answer is %q, want %q", i, got, step.want)
 		}
 	}
@@ -175,7 +175,7 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 
 func TestProbeThatOutlastsTheNodesTimeoutShowsASlowWay(t *testing.T) {
 	slow := probeResult{took: 5 * time.Second}
-	if first, later := slow.explainFailure(2*time.Second), slow.explainFailure(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.NodeAlone {
+	if first, later := slow.explainFailure(2*time.Second), slow.explainFailure(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.OnlyNodeFails {
 		t.Errorf("got %q and %q", first, later)
 	}
 }
@@ -249,8 +249,8 @@ func TestTunnelWithoutAProxyIsNamed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := newDials(t, c.tunnel, c.proxy, c.noProxy)
 			d.dialled(dialOf("https://"+c.address, false), unreachable)
-			message := dialfailure.Explain(d.dialled(dialOf("https://"+c.address, false), unreachable), dialfailure.NoAnswer)
-			if dialfailure.In(message) != c.want {
+			message := dialfailure.LinkMessage(d.dialled(dialOf("https://"+c.address, false), unreachable), dialfailure.NoAnswer)
+			if dialfailure.KindIn(message) != c.want {
 				t.Errorf("the link's message is %q, want %q", message, c.want)
 			}
 		})

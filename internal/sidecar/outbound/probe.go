@@ -85,7 +85,7 @@ func (d *Dials) connect(ctx context.Context, endpoint *url.URL) (net.Conn, *dial
 // likely the proxy variables were set only for the node.
 func (d *Dials) classifyUnsetProxy(failure *dialfailure.Failure, endpoint *url.URL) *dialfailure.Failure {
 	gotNoConnection := failure != nil && failure.Kind != dialfailure.Handshake
-	if !gotNoConnection || !d.options.TunnelsDials || dial.NamesProxy(endpoint.Scheme) {
+	if !gotNoConnection || !d.options.TunnelsDials || dial.HasProxyEnv(endpoint.Scheme) {
 		return failure
 	}
 	return &dialfailure.Failure{Kind: dialfailure.ProxyUnset, Detail: failure.Detail, Cause: failure.Cause}
@@ -161,5 +161,5 @@ func (e probeResult) explainFailure(timeout time.Duration) *dialfailure.Failure 
 	case timeout > 0 && e.took > timeout*3/4: // Blame the timeout from three quarters of it on, since the connect time varies between dials.
 		return &dialfailure.Failure{Kind: dialfailure.Slow, Detail: fmt.Sprintf("%s, lookup included, and the node had %v", connects, timeout)}
 	}
-	return &dialfailure.Failure{Kind: dialfailure.NodeAlone, Detail: connects}
+	return &dialfailure.Failure{Kind: dialfailure.OnlyNodeFails, Detail: connects}
 }

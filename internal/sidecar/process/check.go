@@ -40,7 +40,7 @@ func (f configFile) missingSettings() (problems []input.Problem) {
 // check validates the settings and reads the files that they name, but contacts no service.
 func (f configFile) check(ctx context.Context) (failures, warnings []input.Problem) {
 	report := func(key string, err error) {
-		if input.Skipped(err) {
+		if input.IsSkippedBlock(err) {
 			warnings = append(warnings, input.Problem{Key: key, Text: err.Error()})
 		} else if err != nil {
 			failures = append(failures, input.Problem{Key: key, Text: err.Error()})

@@ -24,7 +24,7 @@ type configFile struct {
 	LogLevel   string `yaml:"log_level"`
 	LogFormat  string `yaml:"log_format"`
 	Controller struct {
-		Endpoint   input.Commas        `yaml:"endpoint"`
+		Endpoint   input.CommaList     `yaml:"endpoint"`
 		TLS        sidecarTLS          `yaml:"tls"`
 		Auth       credential.Login    `yaml:"auth"`
 		Proxy      *dial.ProxySettings `yaml:"proxy"`
@@ -54,7 +54,7 @@ type sidecarTLS struct {
 
 // IsSidecarFile reports whether text is meant as a sidecar's configuration, rather than a replica's.
 func IsSidecarFile(text []byte) bool {
-	root, _ := input.YAML(text, input.Settings) // A syntax error is ignored here, since loading the file as either kind reports it alike.
+	root, _ := input.ParseYAML(text, input.Settings) // A syntax error is ignored here, since loading the file as either kind reports it alike.
 	if root == nil || root.Kind != yaml.MappingNode {
 		return false
 	}
@@ -135,8 +135,8 @@ func (f configFile) dialSettings(ctx context.Context, fetchSPIRE bool) (cluster 
 			return cluster, nil, err
 		}
 	}
-	if _, err := c.Proxy.For(ctx, common, &warnings); err != nil {
+	if _, err := c.Proxy.ProxyFor(ctx, common, &warnings); err != nil {
 		return cluster, nil, err
 	}
-	return dial.Cluster{Addresses: addresses, Common: common, Proxy: c.Proxy}, warnings, nil
+	return dial.Cluster{Addresses: addresses, Template: common, Proxy: c.Proxy}, warnings, nil
 }

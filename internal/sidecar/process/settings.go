@@ -33,7 +33,7 @@ type Flags struct {
 func (g Flags) decode(ctx context.Context, text []byte) (f configFile, failures, warnings []input.Problem) {
 	failures, warnings = input.Format{Syntax: input.WhereNamed}.Decode(ctx, text, &f)
 	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseCertificateDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
-	f.Controller.Endpoint = cmp.Or(input.Commas(g.Server), f.Controller.Endpoint)
+	f.Controller.Endpoint = cmp.Or(input.CommaList(g.Server), f.Controller.Endpoint)
 	f.Tunnel = f.Tunnel || g.Tunnel
 	f.LogLevel, f.LogFormat = cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, failures, warnings
@@ -95,7 +95,7 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 	if own := netip.MustParseAddrPort(f.Listen).Addr(); dial.NodeWouldUseProxy(own) {
 		logger.Info("the environment names a proxy: the node reaches its sidecar only if its NO_PROXY has " + own.String())
 	}
-	if f.Tunnel && !dial.NamesProxy("https") {
+	if f.Tunnel && !dial.HasProxyEnv("https") {
 		logger.Warn("tunnel is on, and the sidecar's environment names no proxy: the node's links go directly")
 	}
 	return &Settings{flags: flags, configText: text, configAtStart: f, logger: logger, tokens: credential.NewTokenCache(logger)}, nil
@@ -141,11 +141,11 @@ func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*gr
 	if err != nil {
 		return nil, fmt.Errorf("controller: %w", err)
 	}
-	if cluster.Common.Authorization, err = f.Controller.Auth.AuthorizationHeader(ctx, s.tokens); err != nil {
+	if cluster.Template.Authorization, err = f.Controller.Auth.AuthorizationHeader(ctx, s.tokens); err != nil {
 		return nil, fmt.Errorf("controller.auth: %w", err)
 	}
-	cluster.Further = s.replicaCache.addresses(string(f.Controller.Endpoint))
-	cluster.Equal = s.lastConnNotRegistered.Load()
+	cluster.ExtraAddresses = s.replicaCache.addresses(string(f.Controller.Endpoint))
+	cluster.ShuffleAll = s.lastConnNotRegistered.Load()
 	cluster.LastRoute, _ = s.lastNetworkPath.Load().(string)
 	connection, route, err := cluster.Connect(ctx, options...)
 	if err != nil {

@@ -150,7 +150,7 @@ func (e *listSnapshot) hosts(group string) (hosts []string) {
 	for id := range e.view.Members(group) {
 		node, _ := e.view.Node(id)
 		if detail, _ := node.ExternalDetail(); detail.MTLS && node.State == fsm.NodePresent {
-			if host, ok := linkkey.Host(detail.ExternalEndpoint); ok {
+			if host, ok := linkkey.CertificateHost(detail.ExternalEndpoint); ok {
 				hosts = append(hosts, host)
 			}
 		}

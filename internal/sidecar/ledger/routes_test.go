@@ -79,7 +79,7 @@ func TestARecallTellsUnconfirmedAndRefusedRoutes(t *testing.T) {
 	}
 }
 
-// A newer node may list something that ReadChunk does not understand.
+// A newer node may list something that ReadRouteListChunk does not understand.
 func TestAListWithAnUnreadChunkIsNotBelieved(t *testing.T) {
 	r := &rig{Ledger: ledger.New(), t: t}
 	id := r.askForList()

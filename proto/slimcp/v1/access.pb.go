@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/access.proto
 
-// What a caller may ask about itself.
+// The service with which a caller looks up its own identity and role.
 
 package slimcppb
 
@@ -63,7 +63,7 @@ type WhoAmIResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`   // empty: anonymous
 	Role          string                 `protobuf:"bytes,2,opt,name=role,proto3" json:"role,omitempty"`   // none, reader, operator or admin
-	Proof         string                 `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"` // as in the audit list
+	Proof         string                 `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"` // the authentication method, as in the audit history
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/access.proto
 
-// What a caller may ask about itself.
+// The service with which a caller looks up its own identity and role.
 
 package slimcppb
 

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/cluster.proto
 
-// The operators' service beside upstream's: what only slim-cp can tell.
+// The operators' service for the features of slim-cp that upstream's service lacks.
 
 package slimcppb
 
@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Reason is for programs what a line of text is for people. Texts may change; these stay.
+// Reason is the machine-readable code of a finding. Texts may change, but these codes are stable.
 type Reason int32
 
 const (
@@ -298,7 +298,7 @@ type Impact int32
 
 const (
 	Impact_IMPACT_NONE    Impact = 0
-	Impact_IMPACT_UNKNOWN Impact = 1 // It cannot be verified that they arrive.
+	Impact_IMPACT_UNKNOWN Impact = 1 // It cannot be verified that messages arrive.
 	Impact_IMPACT_LOSS    Impact = 2
 )
 
@@ -350,7 +350,7 @@ const (
 	ReplicaRole_REPLICA_ROLE_LEADER      ReplicaRole = 1
 	ReplicaRole_REPLICA_ROLE_VOTER       ReplicaRole = 2
 	ReplicaRole_REPLICA_ROLE_NON_VOTER   ReplicaRole = 3
-	// An operator keeps it from voting.
+	// An operator keeps the replica from voting.
 	ReplicaRole_REPLICA_ROLE_DEMOTED ReplicaRole = 4
 	// Use REPLICA_ROLE_DEMOTED.
 	//
@@ -463,7 +463,8 @@ type ExplainRouteRequest struct {
 	// instance is explained.
 	Name  string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // or the id of one of its nodes, GROUP/NODE
-	// The name of an application in that group, in the form of name. The way back to it is explained too.
+	// The name of an application in that group, in the same form as name. The return path to it is
+	// explained too.
 	Caller        string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -520,11 +521,11 @@ func (x *ExplainRouteRequest) GetCaller() string {
 	return ""
 }
 
-// Way is one path of a name's messages.
+// Way is one path of a name's messages, as a list of groups.
 type Way struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Groups        []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
-	HopsWork      []bool                 `protobuf:"varint,2,rep,packed,name=hops_work,json=hopsWork,proto3" json:"hops_work,omitempty"` // one for each two groups that follow each other
+	HopsWork      []bool                 `protobuf:"varint,2,rep,packed,name=hops_work,json=hopsWork,proto3" json:"hops_work,omitempty"` // whether each hop, from one group to the next, works
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -575,20 +576,20 @@ func (x *Way) GetHopsWork() []bool {
 
 type Explanation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Everything that is asked about works.
+	// True if the explained link or route works.
 	Works bool `protobuf:"varint,1,opt,name=works,proto3" json:"works,omitempty"`
-	// In plain words, one fact a line.
+	// The explanation in plain words, one fact per line.
 	Lines []string `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
-	Index uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the view that was explained
-	// The first thing that is in the way. Absent: it works, or an older version answers.
+	Index uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // log index of the state that was explained
+	// The first obstacle. Absent if there is none, or if an older version answers.
 	Reason *Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
-	// Of two groups that have no link of their own and reach each other all the same: the
-	// groups that their messages pass, for people.
+	// For two groups that reach each other without a direct link: the groups that their messages
+	// pass, as text.
 	Through *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
-	// Of ExplainLink. Absent: an older version answers.
+	// Set only by ExplainLink. Absent if an older version answers.
 	Losses *LinkLosses `protobuf:"bytes,11,opt,name=losses,proto3" json:"losses,omitempty"`
-	Way    *Way        `protobuf:"bytes,12,opt,name=way,proto3,oneof" json:"way,omitempty"` // Of ExplainRoute: the first that fails, or else the first.
-	// What was found on the way, up to 100. The first one with an impact gives the reason.
+	Way    *Way        `protobuf:"bytes,12,opt,name=way,proto3,oneof" json:"way,omitempty"` // From ExplainRoute: the first failing path, or else the first path.
+	// The findings along the path, up to 100. The first one with an impact gives the reason.
 	Findings []*Finding `protobuf:"bytes,13,rep,name=findings,proto3" json:"findings,omitempty"`
 	Impact   *Impact    `protobuf:"varint,14,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // Absent: it works, or an older version answers.
 	// The lines without the findings and without history.
@@ -702,7 +703,7 @@ type LinkLosses struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Count  uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
 	Latest []*LinkLoss            `protobuf:"bytes,2,rep,name=latest,proto3" json:"latest,omitempty"` // up to 100, the oldest first
-	// The count begins here: an hour ago, or later if the replica knows no more.
+	// The start of the counted period: an hour ago, or later if the replica has no older data.
 	SinceUnixNanos int64 `protobuf:"varint,3,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -823,12 +824,12 @@ func (x *LinkLoss) GetReason() string {
 type Cause struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.Reason" json:"reason,omitempty"`
-	// It keeps nothing from converging.
+	// True if the findings are only warnings, which do not prevent convergence.
 	Warning bool   `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	Count   uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// The first ten findings, in plain words.
 	Messages []string `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
-	// There is one for each message, unless an older version answers.
+	// One finding for each entry of messages. Empty if an older version answers.
 	Findings      []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
 	Impact        *Impact    `protobuf:"varint,6,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // The worst of its findings. Absent: an older version answers.
 	unknownFields protoimpl.UnknownFields
@@ -907,7 +908,7 @@ func (x *Cause) GetImpact() Impact {
 	return Impact_IMPACT_NONE
 }
 
-// Finding is one thing that is wrong.
+// Finding is one problem that the diagnosis has found.
 type Finding struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Reason  Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.Reason" json:"reason,omitempty"`
@@ -917,12 +918,13 @@ type Finding struct {
 	Remedy  string                 `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`   // what to do
 	Details []string               `protobuf:"bytes,6,rep,name=details,proto3" json:"details,omitempty"` // its history, and other possible causes
 	Help    string                 `protobuf:"bytes,7,opt,name=help,proto3" json:"help,omitempty"`       // a page of the manual, with its section
-	Groups  []string               `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`   // whom it concerns; none: everybody
+	Groups  []string               `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`   // the affected groups; empty: all
 	// The nodes or links whose trouble has led to it.
 	Related []*Subject `protobuf:"bytes,9,rep,name=related,proto3" json:"related,omitempty"`
-	// It is about work that is under way and not overdue, as in any fleet whose names come and go.
+	// True if the finding is about work in progress that is not overdue, as in any fleet whose names
+	// come and go.
 	Routine       bool           `protobuf:"varint,10,opt,name=routine,proto3" json:"routine,omitempty"`
-	SiblingFaults *SiblingFaults `protobuf:"bytes,11,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"` // Of SIBLING_ROUTES.
+	SiblingFaults *SiblingFaults `protobuf:"bytes,11,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"` // Set only for REASON_SIBLING_ROUTES.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1038,8 +1040,8 @@ func (x *Finding) GetSiblingFaults() *SiblingFaults {
 type Subject struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Kind          SubjectKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=slimcp.v1.SubjectKind" json:"kind,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // Of a link, the first of its groups in the order of bytes.
-	Peer          string                 `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"` // Of a link, its other group.
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // For a link: the group whose name sorts first, bytewise.
+	Peer          string                 `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"` // For a link: its other group.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1098,7 +1100,8 @@ func (x *Subject) GetPeer() string {
 type Summary struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	MessagesAtRisk bool                   `protobuf:"varint,1,opt,name=messages_at_risk,json=messagesAtRisk,proto3" json:"messages_at_risk,omitempty"`
-	// As the causes of the answer, but a group without a connected node is one finding, and comes first.
+	// Like ConvergenceResponse.causes, but a group without a connected node is a single finding, and
+	// comes first.
 	Causes        []*Cause `protobuf:"bytes,2,rep,name=causes,proto3" json:"causes,omitempty"`
 	Impact        *Impact  `protobuf:"varint,3,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // The worst of all findings. Absent: an older version answers.
 	unknownFields protoimpl.UnknownFields
@@ -1158,14 +1161,14 @@ func (x *Summary) GetImpact() Impact {
 
 type ConvergenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The causes have all their findings, up to 1.5 MiB together. Otherwise a hub that is down and
-	// has a way around it stands for the findings about its nodes and links.
+	// If true, the causes list all their findings, up to 1.5 MiB in total. Otherwise a hub that is
+	// down and has a detour stands for the findings about its nodes and links.
 	Verbose bool `protobuf:"varint,1,opt,name=verbose,proto3" json:"verbose,omitempty"`
-	// The causes leave out what concerns only other groups. The rest of the answer is
-	// about the whole fleet.
+	// If set, the causes omit findings that concern only other groups. The rest of the response
+	// covers the whole fleet.
 	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	// The wait_index of the last answer, from a caller who waits. The fleet then counts as converged
-	// once all nodes have confirmed that index, although names have come and gone since.
+	// The wait_index of the previous response, if the caller is polling. The fleet then counts as
+	// converged once all nodes have confirmed that index, even if names have come and gone since.
 	WaitIndex     uint64 `protobuf:"varint,3,opt,name=wait_index,json=waitIndex,proto3" json:"wait_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1225,7 +1228,7 @@ func (x *ConvergenceRequest) GetWaitIndex() uint64 {
 type ConvergenceResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Converged bool                   `protobuf:"varint,1,opt,name=converged,proto3" json:"converged,omitempty"`
-	// What is not, in plain words, at most 100 lines.
+	// What has not converged, in plain words, at most 100 lines.
 	Lines          []string `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
 	Index          uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	Nodes          uint64   `protobuf:"varint,4,opt,name=nodes,proto3" json:"nodes,omitempty"`
@@ -1234,22 +1237,22 @@ type ConvergenceResponse struct {
 	AppliedLinks   uint64   `protobuf:"varint,7,opt,name=applied_links,json=appliedLinks,proto3" json:"applied_links,omitempty"`
 	Routes         uint64   `protobuf:"varint,8,opt,name=routes,proto3" json:"routes,omitempty"`
 	AppliedRoutes  uint64   `protobuf:"varint,9,opt,name=applied_routes,json=appliedRoutes,proto3" json:"applied_routes,omitempty"`
-	// What looks wrong and keeps nothing from converging, at most 100 lines.
+	// Problems that do not prevent convergence, at most 100 lines.
 	Warnings []string `protobuf:"bytes,10,rep,name=warnings,proto3" json:"warnings,omitempty"`
-	// Nodes that were given up and are still listed. They are not among nodes, and keep
-	// nothing from converging.
+	// The number of departed nodes that are still listed. They are not counted in nodes, and do not
+	// prevent convergence.
 	DepartedNodes uint64 `protobuf:"varint,13,opt,name=departed_nodes,json=departedNodes,proto3" json:"departed_nodes,omitempty"`
-	// Pairs of groups that the topology links and of which a group has no node. They
-	// keep nothing from converging, and are among the warnings. Absent: none.
+	// The number of pairs that the topology links and in which one group has no node. They do not
+	// prevent convergence, and are among the warnings. Absent: 0.
 	WaitingPairs *uint64 `protobuf:"varint,14,opt,name=waiting_pairs,json=waitingPairs,proto3,oneof" json:"waiting_pairs,omitempty"`
-	// What lines and warnings say, by reason and counted in full.
+	// The findings behind lines and warnings, grouped by reason, with their full counts.
 	Causes []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
 	// Absent: no message is at risk.
 	Summary   *Summary `protobuf:"bytes,31,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
-	HeldNodes *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // Of nodes, those with a sidecar. Absent: none.
-	// Only routes and removals are pending, and none is overdue. Absent: false.
+	HeldNodes *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // How many of the nodes have a sidecar. Absent: 0.
+	// True if only routes and removals are pending, and none is overdue. Absent: false.
 	Busy *bool `protobuf:"varint,32,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
-	// What a caller who waits sends with its next request. Absent: 0.
+	// The index that a polling caller passes in its next request. Absent: 0.
 	WaitIndex *uint64 `protobuf:"varint,33,opt,name=wait_index,json=waitIndex,proto3,oneof" json:"wait_index,omitempty"`
 	// The nodes whose loss would separate other groups. They are no fault, so they are neither among
 	// the causes nor among the warnings. Absent: there is none, or an older version answers.
@@ -1417,10 +1420,10 @@ func (x *ConvergenceResponse) GetSinglePointsOfFailure() *Cause {
 type ApplyFleetConfigRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Config *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
-	// Also what a document must not take away by accident: the authentication of
-	// groups that have nodes, the whole topology, most links.
+	// Apply even a destructive change, such as one that removes the authentication of groups that have
+	// nodes, the whole topology, or most links.
 	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
-	// Unless it is 0, the active configuration must be of this index, as GetFleetConfig gave it.
+	// If not 0, the active configuration must have this index, as GetFleetConfig returned it.
 	IfIndex       uint64 `protobuf:"varint,3,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1479,10 +1482,10 @@ func (x *ApplyFleetConfigRequest) GetIfIndex() uint64 {
 
 type ApplyFleetConfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The document was not the active one.
+	// True if the configuration differed from the active one.
 	Changed bool   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
-	// What changed, in plain words, a fact a line.
+	// What changed, in plain words, one fact per line.
 	Changes       []string     `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
 	Keys          []*KeyChange `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1647,10 +1650,10 @@ func (*GetFleetConfigRequest) Descriptor() ([]byte, []int) {
 
 type GetFleetConfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Each secret has only its group and keep.
+	// The active configuration. Each secret has only the fields group and keep.
 	Config *FleetConfig `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
-	Index  uint64       `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // at which it became active
-	// The same as a configuration file, with what follows as comments.
+	Index  uint64       `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // log index at which the configuration became active
+	// The configuration as the text of a file, with the fields below as comments.
 	File string `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
 	// The segments that commands manage; none if the configuration has a topology.
 	CommandSegments []*Segment `protobuf:"bytes,4,rep,name=command_segments,json=commandSegments,proto3" json:"command_segments,omitempty"`
@@ -1771,15 +1774,15 @@ func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
 
 type PreviewFleetConfigResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The document is not the active one.
+	// True if the configuration differs from the active one.
 	Changed bool   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
-	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // of the state that it was compared with
-	// What would change, in plain words, a fact a line.
+	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // log index of the state that it was compared with
+	// What would change, in plain words, one fact per line.
 	Changes []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
-	// What of it needs force, in the same form.
+	// The destructive changes, which need force, in the same form.
 	Losses []string     `protobuf:"bytes,4,rep,name=losses,proto3" json:"losses,omitempty"`
 	Keys   []*KeyChange `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
-	// What may be a mistake, a line each. There may be some although nothing would change.
+	// Possible mistakes, one per line. There may be some even if nothing would change.
 	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1895,26 +1898,26 @@ func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
 
 type ClusterStatusResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Empty: the replica asked is not a member of a cluster.
+	// Empty if the called replica is not a member of a cluster.
 	ClusterId  string `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	ReplicaId  string `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"` // who answers
-	LeaderId   string `protobuf:"bytes,3,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`    // empty: nobody leads
+	ReplicaId  string `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"` // the replica that answers
+	LeaderId   string `protobuf:"bytes,3,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`    // empty if there is no leader
 	Term       uint64 `protobuf:"varint,4,opt,name=term,proto3" json:"term,omitempty"`
 	Generation uint64 `protobuf:"varint,5,opt,name=generation,proto3" json:"generation,omitempty"`
 	Index      uint64 `protobuf:"varint,6,opt,name=index,proto3" json:"index,omitempty"`
-	Schema     uint32 `protobuf:"varint,7,opt,name=schema,proto3" json:"schema,omitempty"` // active
+	Schema     uint32 `protobuf:"varint,7,opt,name=schema,proto3" json:"schema,omitempty"` // the active schema
 	// How many more voters may fail before writes stop.
 	FailureTolerance uint32           `protobuf:"varint,8,opt,name=failure_tolerance,json=failureTolerance,proto3" json:"failure_tolerance,omitempty"`
 	Replicas         []*ReplicaStatus `protobuf:"bytes,9,rep,name=replicas,proto3" json:"replicas,omitempty"`
-	// What an operator should know beside this, a fact a line.
+	// Further notes for the operator, one fact per line.
 	Notes []string `protobuf:"bytes,10,rep,name=notes,proto3" json:"notes,omitempty"`
-	// The leader has begun its work, as far as the replica that answers knows.
+	// True if the leader has begun its work, as far as the answering replica knows.
 	LeaderWorks bool `protobuf:"varint,11,opt,name=leader_works,json=leaderWorks,proto3" json:"leader_works,omitempty"`
-	// Nobody leads for the replica that answers, and it reaches fewer voters than a
-	// leader needs: no change is possible.
+	// True if the answering replica knows no leader and reaches less than a quorum of voters, so that
+	// no change is possible.
 	QuorumLost bool `protobuf:"varint,12,opt,name=quorum_lost,json=quorumLost,proto3" json:"quorum_lost,omitempty"`
-	// Of a replica that is not a member: what it waits for, in plain words. Absent: it waits for
-	// Init or Join, or an older version answers.
+	// What a replica that is not a member waits for, in plain words. Absent if it waits for Init or
+	// Join, or if an older version answers.
 	Waiting       *string `protobuf:"bytes,13,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2048,30 +2051,34 @@ type ReplicaStatus struct {
 	Address      string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"` // of its cluster port
 	Role         ReplicaRole            `protobuf:"varint,4,opt,name=role,proto3,enum=slimcp.v1.ReplicaRole" json:"role,omitempty"`
 	Healthy      bool                   `protobuf:"varint,5,opt,name=healthy,proto3" json:"healthy,omitempty"`
-	Problem      string                 `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"` // of one that is not healthy
+	Problem      string                 `protobuf:"bytes,6,opt,name=problem,proto3" json:"problem,omitempty"` // why the replica is not healthy
 	AppliedIndex uint64                 `protobuf:"varint,7,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"`
-	Lag          uint64                 `protobuf:"varint,8,opt,name=lag,proto3" json:"lag,omitempty"` // commands
-	// Since it heard from the leader; absent: never, or it leads.
+	Lag          uint64                 `protobuf:"varint,8,opt,name=lag,proto3" json:"lag,omitempty"` // how far it is behind, in commands
+	// Time since its last contact with the leader. Absent if it never had one, or is the leader.
 	LastContactMs *int64 `protobuf:"varint,9,opt,name=last_contact_ms,json=lastContactMs,proto3,oneof" json:"last_contact_ms,omitempty"`
 	Version       string `protobuf:"bytes,10,opt,name=version,proto3" json:"version,omitempty"`
-	Schema        uint32 `protobuf:"varint,11,opt,name=schema,proto3" json:"schema,omitempty"` // the newest that it knows
+	Schema        uint32 `protobuf:"varint,11,opt,name=schema,proto3" json:"schema,omitempty"` // the newest schema that it supports
 	Sessions      uint64 `protobuf:"varint,12,opt,name=sessions,proto3" json:"sessions,omitempty"`
 	Draining      bool   `protobuf:"varint,13,opt,name=draining,proto3" json:"draining,omitempty"`
-	// It has caught up with its leader and serves nodes; absent: an older version does
-	// not say.
+	// True if the replica has caught up with the leader and serves nodes. Absent for an older
+	// version.
 	Ready *bool `protobuf:"varint,14,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
-	// Of its listeners; absent: it does not answer, or an older version does not say.
+	// The connection counters of its listeners. Absent if it does not answer, or is of an older
+	// version.
 	Ports *PortCounters `protobuf:"bytes,15,opt,name=ports,proto3" json:"ports,omitempty"`
-	// Its certificate does not bear its name (peer_identity in mode warn). Absent: it does,
-	// or nobody checks.
+	// True if the replica's certificate lacks its name (peer_identity in mode warn). Absent if it has
+	// the name, or if that is not checked.
 	CertificateUnnamed *bool `protobuf:"varint,16,opt,name=certificate_unnamed,json=certificateUnnamed,proto3,oneof" json:"certificate_unnamed,omitempty"`
-	// The code of problem. Absent: it is healthy, or an older version answers.
+	// The reason code of problem. Absent if the replica is healthy, or an older version answers.
 	Reason *Reason `protobuf:"varint,17,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
-	// The keys with which it has started. Absent: they are not known, or an older version answers.
+	// The encryption keys that the replica has started with. Absent if they are not known, or an
+	// older version answers.
 	EncryptionKeys *EncryptionKeyIDs `protobuf:"bytes,18,opt,name=encryption_keys,json=encryptionKeys,proto3,oneof" json:"encryption_keys,omitempty"`
-	// Absent: it has no schedule, does not answer, or is of an older version.
+	// The status of its scheduled snapshots. Absent if it has no schedule, does not answer, or is of
+	// an older version.
 	Snapshots *SnapshotSchedule `protobuf:"bytes,19,opt,name=snapshots,proto3,oneof" json:"snapshots,omitempty"`
-	// The one that expires first. Absent: it has no TLS, does not answer, or is of an older version.
+	// The replica's certificate that expires first. Absent if it has no TLS, does not answer, or is
+	// of an older version.
 	FirstCertificate *CertificateExpiry `protobuf:"bytes,20,opt,name=first_certificate,json=firstCertificate,proto3,oneof" json:"first_certificate,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -2247,7 +2254,8 @@ func (x *ReplicaStatus) GetFirstCertificate() *CertificateExpiry {
 	return nil
 }
 
-// EncryptionKeyIDs name keys, the preferred one first. They reveal nothing about the keys.
+// EncryptionKeyIDs are the ids of encryption keys, the preferred one first. They reveal nothing
+// about the keys.
 type EncryptionKeyIDs struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
@@ -2440,10 +2448,10 @@ type JoinProgress struct {
 	ReplicaId string                 `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	ClusterId string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Role      ReplicaRole            `protobuf:"varint,4,opt,name=role,proto3,enum=slimcp.v1.ReplicaRole" json:"role,omitempty"` // unspecified: not a member yet
-	// The last message: the replica votes or an operator demoted it.
+	// True in the last message: the replica votes, or an operator has demoted it.
 	Done bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
-	// About how long the replica has to stay healthy until it votes, by its own
-	// configuration. Absent: it waits for something else.
+	// Roughly how long the replica must stay healthy before it gets a vote, by its own configuration.
+	// Absent if it waits for something else.
 	VoteInMs      *int64 `protobuf:"varint,6,opt,name=vote_in_ms,json=voteInMs,proto3,oneof" json:"vote_in_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3048,7 +3056,7 @@ func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
 
 type FinalizeUpgradeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Schema        uint32                 `protobuf:"varint,1,opt,name=schema,proto3" json:"schema,omitempty"` // active now
+	Schema        uint32                 `protobuf:"varint,1,opt,name=schema,proto3" json:"schema,omitempty"` // the schema that is now active
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3245,7 +3253,7 @@ func (x *SnapshotRecords) GetCount() uint64 {
 
 type SaveSnapshotRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Save what the replica asked has, which may be old, and needs no leader.
+	// Save the called replica's own state, which may be outdated. That needs no leader.
 	Stale         bool `protobuf:"varint,1,opt,name=stale,proto3" json:"stale,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3454,7 +3462,8 @@ func (*RestoreSnapshotRequest_Data) isRestoreSnapshotRequest_Part() {}
 
 type RestoreOptions struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Take the snapshot of another cluster.
+	// Accept a snapshot of another cluster, one whose replica did not use that state, or one that lacks
+	// the links or names of a node that is cut off.
 	Force         bool `protobuf:"varint,1,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3499,7 +3508,7 @@ func (x *RestoreOptions) GetForce() bool {
 
 type RestoreSnapshotResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Info          *SnapshotInfo          `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"` // of the state as it is now
+	Info          *SnapshotInfo          `protobuf:"bytes,1,opt,name=info,proto3" json:"info,omitempty"` // describes the state after the restore
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/cluster.proto
 
-// The operators' service beside upstream's: what only slim-cp can tell.
+// The operators' service for the features of slim-cp that upstream's service lacks.
 
 package slimcppb
 
@@ -46,28 +46,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ClusterServiceClient interface {
-	// ExplainLink says why two groups are linked, or what is in the way.
+	// ExplainLink explains why two groups are linked, or what prevents it.
 	ExplainLink(ctx context.Context, in *ExplainLinkRequest, opts ...grpc.CallOption) (*Explanation, error)
-	// ExplainRoute says how messages for a name go from a group, or what is in the
-	// way.
+	// ExplainRoute explains the path of a name's messages from a group, or what blocks it.
 	ExplainRoute(ctx context.Context, in *ExplainRouteRequest, opts ...grpc.CallOption) (*Explanation, error)
-	// Convergence says whether every node holds what the state wants.
+	// Convergence reports whether every node has the links and routes that it should have.
 	Convergence(ctx context.Context, in *ConvergenceRequest, opts ...grpc.CallOption) (*ConvergenceResponse, error)
 	// ApplyFleetConfig makes a fleet configuration the active one.
 	ApplyFleetConfig(ctx context.Context, in *ApplyFleetConfigRequest, opts ...grpc.CallOption) (*ApplyFleetConfigResponse, error)
-	// PreviewFleetConfig says what a fleet configuration would change, and changes
-	// nothing.
+	// PreviewFleetConfig reports what a fleet configuration would change, and changes nothing.
 	PreviewFleetConfig(ctx context.Context, in *PreviewFleetConfigRequest, opts ...grpc.CallOption) (*PreviewFleetConfigResponse, error)
 	// GetFleetConfig returns the active fleet configuration, without its secrets.
 	GetFleetConfig(ctx context.Context, in *GetFleetConfigRequest, opts ...grpc.CallOption) (*GetFleetConfigResponse, error)
-	// ClusterStatus says how the cluster is doing, as the replica asked sees it.
+	// ClusterStatus returns the health of the cluster, as the called replica sees it.
 	ClusterStatus(ctx context.Context, in *ClusterStatusRequest, opts ...grpc.CallOption) (*ClusterStatusResponse, error)
-	// Init makes the replica asked the first member of a new cluster.
+	// Init makes the called replica the first member of a new cluster.
 	Init(ctx context.Context, in *InitRequest, opts ...grpc.CallOption) (*InitResponse, error)
-	// Join makes the replica asked a member of a cluster. Progress is told until it
-	// votes, or waits without a vote because an operator keeps it so.
+	// Join makes the called replica a member of a cluster. It streams the progress until the replica
+	// votes, or stays a non-voter because an operator has demoted it.
 	Join(ctx context.Context, in *JoinClusterRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[JoinProgress], error)
-	// Leave removes the replica asked from its cluster, for good.
+	// Leave removes the called replica from its cluster, for good.
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 	// RemoveReplica removes a member for good: its id never joins again.
 	RemoveReplica(ctx context.Context, in *RemoveReplicaRequest, opts ...grpc.CallOption) (*RemoveReplicaResponse, error)
@@ -77,14 +75,13 @@ type ClusterServiceClient interface {
 	PromoteReplica(ctx context.Context, in *PromoteReplicaRequest, opts ...grpc.CallOption) (*PromoteReplicaResponse, error)
 	// DemoteReplica takes the vote of a member, until it is promoted.
 	DemoteReplica(ctx context.Context, in *DemoteReplicaRequest, opts ...grpc.CallOption) (*DemoteReplicaResponse, error)
-	// TransferLeadership has another member lead.
+	// TransferLeadership makes another member the leader.
 	TransferLeadership(ctx context.Context, in *TransferLeadershipRequest, opts ...grpc.CallOption) (*TransferLeadershipResponse, error)
-	// FinalizeUpgrade lets the cluster use what the newest schema has that all
-	// members know.
+	// FinalizeUpgrade activates the newest schema that all members support.
 	FinalizeUpgrade(ctx context.Context, in *FinalizeUpgradeRequest, opts ...grpc.CallOption) (*FinalizeUpgradeResponse, error)
-	// ListChanges returns the last changes that somebody asked for, the oldest first.
+	// ListChanges returns the audit history of requested changes, the oldest first.
 	ListChanges(ctx context.Context, in *ListChangesRequest, opts ...grpc.CallOption) (*ListChangesResponse, error)
-	// SaveSnapshot sends the state, piece by piece, and at the end what it holds.
+	// SaveSnapshot streams the state in chunks, followed by a summary of its contents.
 	SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error)
 	// RestoreSnapshot makes a saved snapshot the state of the cluster. The first
 	// message carries the options.
@@ -314,28 +311,26 @@ type ClusterService_RestoreSnapshotClient = grpc.ClientStreamingClient[RestoreSn
 // All implementations must embed UnimplementedClusterServiceServer
 // for forward compatibility.
 type ClusterServiceServer interface {
-	// ExplainLink says why two groups are linked, or what is in the way.
+	// ExplainLink explains why two groups are linked, or what prevents it.
 	ExplainLink(context.Context, *ExplainLinkRequest) (*Explanation, error)
-	// ExplainRoute says how messages for a name go from a group, or what is in the
-	// way.
+	// ExplainRoute explains the path of a name's messages from a group, or what blocks it.
 	ExplainRoute(context.Context, *ExplainRouteRequest) (*Explanation, error)
-	// Convergence says whether every node holds what the state wants.
+	// Convergence reports whether every node has the links and routes that it should have.
 	Convergence(context.Context, *ConvergenceRequest) (*ConvergenceResponse, error)
 	// ApplyFleetConfig makes a fleet configuration the active one.
 	ApplyFleetConfig(context.Context, *ApplyFleetConfigRequest) (*ApplyFleetConfigResponse, error)
-	// PreviewFleetConfig says what a fleet configuration would change, and changes
-	// nothing.
+	// PreviewFleetConfig reports what a fleet configuration would change, and changes nothing.
 	PreviewFleetConfig(context.Context, *PreviewFleetConfigRequest) (*PreviewFleetConfigResponse, error)
 	// GetFleetConfig returns the active fleet configuration, without its secrets.
 	GetFleetConfig(context.Context, *GetFleetConfigRequest) (*GetFleetConfigResponse, error)
-	// ClusterStatus says how the cluster is doing, as the replica asked sees it.
+	// ClusterStatus returns the health of the cluster, as the called replica sees it.
 	ClusterStatus(context.Context, *ClusterStatusRequest) (*ClusterStatusResponse, error)
-	// Init makes the replica asked the first member of a new cluster.
+	// Init makes the called replica the first member of a new cluster.
 	Init(context.Context, *InitRequest) (*InitResponse, error)
-	// Join makes the replica asked a member of a cluster. Progress is told until it
-	// votes, or waits without a vote because an operator keeps it so.
+	// Join makes the called replica a member of a cluster. It streams the progress until the replica
+	// votes, or stays a non-voter because an operator has demoted it.
 	Join(*JoinClusterRequest, grpc.ServerStreamingServer[JoinProgress]) error
-	// Leave removes the replica asked from its cluster, for good.
+	// Leave removes the called replica from its cluster, for good.
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	// RemoveReplica removes a member for good: its id never joins again.
 	RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error)
@@ -345,14 +340,13 @@ type ClusterServiceServer interface {
 	PromoteReplica(context.Context, *PromoteReplicaRequest) (*PromoteReplicaResponse, error)
 	// DemoteReplica takes the vote of a member, until it is promoted.
 	DemoteReplica(context.Context, *DemoteReplicaRequest) (*DemoteReplicaResponse, error)
-	// TransferLeadership has another member lead.
+	// TransferLeadership makes another member the leader.
 	TransferLeadership(context.Context, *TransferLeadershipRequest) (*TransferLeadershipResponse, error)
-	// FinalizeUpgrade lets the cluster use what the newest schema has that all
-	// members know.
+	// FinalizeUpgrade activates the newest schema that all members support.
 	FinalizeUpgrade(context.Context, *FinalizeUpgradeRequest) (*FinalizeUpgradeResponse, error)
-	// ListChanges returns the last changes that somebody asked for, the oldest first.
+	// ListChanges returns the audit history of requested changes, the oldest first.
 	ListChanges(context.Context, *ListChangesRequest) (*ListChangesResponse, error)
-	// SaveSnapshot sends the state, piece by piece, and at the end what it holds.
+	// SaveSnapshot streams the state in chunks, followed by a summary of its contents.
 	SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SaveSnapshotResponse]) error
 	// RestoreSnapshot makes a saved snapshot the state of the cluster. The first
 	// message carries the options.

@@ -73,15 +73,15 @@ type Command struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Schema version that this command needs (protocol X5).
 	Schema uint32 `protobuf:"varint,1,opt,name=schema,proto3" json:"schema,omitempty"`
-	// Generation of the state in which the command was decided (protocol X3).
+	// Generation of the state in which the command was proposed (protocol X3).
 	Generation uint64 `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Stamped by the leader when it appends (protocol D6).
+	// The leader sets the time and the seed when it appends the command (protocol D6).
 	TimeUnixNanos int64  `protobuf:"varint,3,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`
 	Seed          uint64 `protobuf:"varint,4,opt,name=seed,proto3" json:"seed,omitempty"`
-	// Term of the leadership that decided it; 0 for what is not leader's work.
-	// Apply drops a command whose term is not its entry's own (protocol C14).
+	// Term of the leader that proposed the command, or 0 if any replica may propose it. Apply drops a
+	// command whose term is set and differs from its log entry's (protocol C14).
 	Term uint64 `protobuf:"varint,5,opt,name=term,proto3" json:"term,omitempty"`
-	// Operators' mutations only (protocol X1).
+	// Makes a repeated command take effect once. Set only for operators' changes (protocol X1).
 	RequestId string  `protobuf:"bytes,6,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	Caller    *Caller `protobuf:"bytes,7,opt,name=caller,proto3" json:"caller,omitempty"`
 	// Types that are valid to be assigned to Payload:
@@ -1070,25 +1070,25 @@ type RegisterNode struct {
 	Details     []*ConnectionDetail    `protobuf:"bytes,4,rep,name=details,proto3" json:"details,omitempty"`
 	Links       []*ReportedLink        `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`
 	PeerAddress string                 `protobuf:"bytes,6,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
-	// Registered again for a stream that lives on (protocol S5): the report is
-	// old and is not used.
+	// True if a stream that is still open registers again (protocol S5). Its report of links is then
+	// outdated, and is ignored.
 	Resumed bool `protobuf:"varint,7,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	// Applied index of the replica when it answered provisionally; else 0.
 	ProvisionalEpoch uint64 `protobuf:"varint,8,opt,name=provisional_epoch,json=provisionalEpoch,proto3" json:"provisional_epoch,omitempty"`
-	// Of a shared-secret token: a hash that tells it from others, and when it can
-	// no longer be used. A token opens one session only.
+	// A hash that identifies the shared-secret token, and the token's expiry time. A token opens only
+	// one session.
 	TokenHash             []byte `protobuf:"bytes,9,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"`
 	TokenExpiresUnixNanos int64  `protobuf:"varint,10,opt,name=token_expires_unix_nanos,json=tokenExpiresUnixNanos,proto3" json:"token_expires_unix_nanos,omitempty"`
-	// The index at which the secret became the group's that the token was judged by.
+	// The log index at which the secret that verified the token was set.
 	SecretIndex uint64 `protobuf:"varint,11,opt,name=secret_index,json=secretIndex,proto3" json:"secret_index,omitempty"`
-	// A sidecar holds the node's stream (protocol H1). Schema 6.
+	// True if the node has a sidecar (protocol H1). Schema 6.
 	Held bool `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
-	// The node still has the links and routes of an earlier session, so only its lists count
-	// (protocol H2). Schema 6.
+	// True if the node still has the links and routes of an earlier session, so that only its lists
+	// count (protocol H2). Schema 6.
 	Continued bool `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`
-	// What the node has presented: see fsm.Session.Credential. Schema 6.
+	// The kind of credential that the node has presented: see fsm.Session.Credential. Schema 6.
 	Credential string `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`
-	// The sidecar gives the node the files for links with mTLS (protocol H6). Schema 7.
+	// True if the sidecar gives the node the files for links with mTLS (protocol H6). Schema 7.
 	LinkKey       bool `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1229,7 +1229,7 @@ func (x *RegisterNode) GetLinkKey() bool {
 	return false
 }
 
-// HoldSession marks a session that a sidecar opened before schema 6 (protocol H1). Schema 6.
+// HoldSession records that a session from before schema 6 has a sidecar (protocol H1). Schema 6.
 type HoldSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1274,7 +1274,8 @@ func (x *HoldSession) GetSession() *SessionName {
 	return nil
 }
 
-// ReportedLink is a link of ours that a node reported at its registration.
+// ReportedLink is a connection with one of this cluster's link ids that a node reported at its
+// registration.
 type ReportedLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LinkId        string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -1329,11 +1330,12 @@ func (x *ReportedLink) GetIncoming() bool {
 
 // SessionLost ends a session (protocol S2, D1).
 type SessionLost struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
-	GoneNodeId    string                 `protobuf:"bytes,3,opt,name=gone_node_id,json=goneNodeId,proto3" json:"gone_node_id,omitempty"` // The sidecar of this node has said that it lost the node (protocol H3). Schema 6.
-	Goodbye       bool                   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`                          // That node has ended for good (protocol D9). Schema 8.
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Session *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Reason  LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
+	// Set if the sidecar has reported that its node has ended (protocol H3). Schema 6.
+	GoneNodeId    string `protobuf:"bytes,3,opt,name=gone_node_id,json=goneNodeId,proto3" json:"gone_node_id,omitempty"`
+	Goodbye       bool   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"` // The node gone_node_id will not return (protocol D9). Schema 8.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1396,7 +1398,7 @@ func (x *SessionLost) GetGoodbye() bool {
 	return false
 }
 
-// DeregisterNode starts the end of a node (protocol D5).
+// DeregisterNode marks a node as leaving, and takes its links and names away (protocol D5).
 type DeregisterNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -1441,7 +1443,7 @@ func (x *DeregisterNode) GetSession() *SessionName {
 	return nil
 }
 
-// DepartNode gives up a node without a session (protocol D1).
+// DepartNode marks a node that has not reconnected in time as departed (protocol D1).
 type DepartNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1494,7 +1496,7 @@ func (x *DepartNode) GetLastSession() *SessionName {
 	return nil
 }
 
-// MarkAway notes that a node has had no session for departure_grace (protocol N11). It has no
+// MarkAway records that a node has had no session for departure_grace (protocol N11). It has no
 // effect if the node has returned. Schema 6.
 type MarkAway struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1548,8 +1550,8 @@ func (x *MarkAway) GetLastSession() *SessionName {
 	return nil
 }
 
-// AvoidLinks leads names around links of a node that has no session and has not departed
-// (protocol N4). It has no effect if the node has returned. Schema 5.
+// AvoidLinks makes paths avoid links of a node that has no session and has not departed (protocol
+// N4). It has no effect if the node has returned. Schema 5.
 type AvoidLinks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1610,7 +1612,7 @@ func (x *AvoidLinks) GetLinkIds() []string {
 	return nil
 }
 
-// DrainNode sets or clears the mark that keeps links away from a node (protocol D7). Schema 5.
+// DrainNode drains or undrains a node. Links avoid a drained node (protocol D7). Schema 5.
 type DrainNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1708,14 +1710,14 @@ func (x *StepAside) GetSession() *SessionName {
 	return nil
 }
 
-// SetAside changes or clears the mark that leads routes around a node (protocol B3, B4). It has no
-// effect if the node has a newer session, or if its mark has changed. Schema 8.
+// SetAside changes or clears a node's aside state, which makes paths avoid it (protocol B3, B4). It
+// has no effect if the node has a newer session, or if its aside state has changed. Schema 8.
 type SetAside struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Session       *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
 	State         AsideState             `protobuf:"varint,3,opt,name=state,proto3,enum=slimcp.v1.AsideState" json:"state,omitempty"`
-	Replaces      uint64                 `protobuf:"varint,4,opt,name=replaces,proto3" json:"replaces,omitempty"`           // the index of the mark as seen when decided; 0: there was none
+	Replaces      uint64                 `protobuf:"varint,4,opt,name=replaces,proto3" json:"replaces,omitempty"`           // log index of the aside state that the leader saw; 0: there was none
 	HoldMs        uint32                 `protobuf:"varint,5,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"` // for how long a returning node is held down. Schema 9.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1786,13 +1788,13 @@ func (x *SetAside) GetHoldMs() uint32 {
 	return 0
 }
 
-// MarkSessions records what the leader has learnt by asking the overlapping sessions of a node (protocol S7).
-// It has no effect if one of them has ended. Schema 11.
+// MarkSessions records the result of the leader's probes of a node's overlapping sessions (protocol
+// S7). It has no effect if one of them has ended. Schema 11.
 type MarkSessions struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	NodeId   string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Sessions []*SessionName         `protobuf:"bytes,2,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	// True: two processes have answered on them. False: they do not answer.
+	// True if two different processes have answered on the sessions; false if they do not answer.
 	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1849,12 +1851,12 @@ func (x *MarkSessions) GetDuplicate() bool {
 	return false
 }
 
-// PassCommands takes the commands from a duplicate that lacks the node's links, and gives them to another
-// process with its id (protocol S8). Schema 11.
+// PassCommands makes the session of another process with the same node id the command session,
+// because the current process lacks the node's links (protocol S8). Schema 11.
 type PassCommands struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Session       *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"` // the command session, as seen when decided
+	Session       *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"` // the command session that the leader saw
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1908,7 +1910,7 @@ type MoveLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	LinkId        string                 `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // of the link's source end, as seen when decided
+	Revision      uint64                 `protobuf:"varint,3,opt,name=revision,proto3" json:"revision,omitempty"` // the link's source revision that the leader saw
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1964,11 +1966,12 @@ func (x *MoveLink) GetRevision() uint64 {
 	return 0
 }
 
-// SetSiblingFaults records what is wrong with a node's routes to its siblings (protocol N12). Schema 6.
+// SetSiblingFaults records the missing and stale routes from a node to its siblings (protocol N12).
+// Schema 6.
 type SetSiblingFaults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Faults        *SiblingFaults         `protobuf:"bytes,2,opt,name=faults,proto3" json:"faults,omitempty"` // absent: nothing
+	Faults        *SiblingFaults         `protobuf:"bytes,2,opt,name=faults,proto3" json:"faults,omitempty"` // absent: no faults
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2108,11 +2111,11 @@ func (x *ForgetGroup) GetGroup() string {
 	return ""
 }
 
-// MarkReplica notes that the leader has found a replica failed, or well again. Schema 5.
+// MarkReplica records that the leader has found a replica failed, or healthy again. Schema 5.
 type MarkReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
-	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"` // empty: none
+	Failure       string                 `protobuf:"bytes,2,opt,name=failure,proto3" json:"failure,omitempty"` // why it has failed; empty: it is healthy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2271,10 +2274,10 @@ type NameChange struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Name     *Name                  `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Withdraw bool                   `protobuf:"varint,2,opt,name=withdraw,proto3" json:"withdraw,omitempty"`
-	// Read before the node answered our first message (protocol N7): as an
-	// announcement it counts, as a withdrawal it does not.
+	// True if the change arrived before the node answered the replica's first request (protocol N7).
+	// An early announcement counts, but an early withdrawal is ignored.
 	Early bool `protobuf:"varint,3,opt,name=early,proto3" json:"early,omitempty"`
-	// Read from the list of names that a node repeats after a registration.
+	// True if the change is from the list of all names that a node repeats after registering.
 	Replay        bool `protobuf:"varint,4,opt,name=replay,proto3" json:"replay,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2338,8 +2341,8 @@ func (x *NameChange) GetReplay() bool {
 	return false
 }
 
-// ClaimLink says that a connection with this link id arrived at the session's
-// node (protocol L2).
+// ClaimLink records that a connection with this link id has arrived at the session's node (protocol
+// L2).
 type ClaimLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -2408,24 +2411,25 @@ func (x *ClaimLink) GetMessageId() string {
 	return ""
 }
 
-// NodeReconciled reports the outcome of a push (protocol C8).
+// NodeReconciled records a node's answers to the leader's commands (protocol C8).
 type NodeReconciled struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	NodeId  string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Session *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
-	// Index of the view from which every part of the push was built; 0: routes
-	// are not confirmed.
+	// The log index up to which the node has confirmed its routes: every part of the commands was
+	// built from that view. 0 confirms no routes.
 	Index uint64     `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"`
 	Links []*LinkAck `protobuf:"bytes,4,rep,name=links,proto3" json:"links,omitempty"`
-	// All routes of the node that are failed now, at most 100.
+	// All routes of the node that are currently failed, at most 100.
 	Failures []*RouteFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
-	// Deleted links that the node does not hold any more.
+	// Deleted links that the node has closed.
 	GoneLinks []string `protobuf:"bytes,6,rep,name=gone_links,json=goneLinks,proto3" json:"gone_links,omitempty"`
-	// All links over which the node now keeps routes that mislead messages, at most 100. Schema 5.
+	// All links over which the node has undeletable routes that misdirect messages, at most 100.
+	// Schema 5.
 	StaleLinks []string `protobuf:"bytes,7,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`
 	// Links whose endpoint has answered a test dial of the node (protocol C7). Schema 5.
 	TestedLinks []string `protobuf:"bytes,8,rep,name=tested_links,json=testedLinks,proto3" json:"tested_links,omitempty"`
-	// What the node's routes wait for now; not set if they wait for nothing. Schema 6.
+	// Why the node's routes are delayed; not set if they are not. Schema 6.
 	Wait          *RouteWait `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2524,11 +2528,13 @@ func (x *NodeReconciled) GetWait() *RouteWait {
 	return nil
 }
 
-// Released says that the siblings of a node wait for it no longer (protocol C16). Schema 6.
+// Released records that a node's siblings need not wait for it to delete its old routes any more
+// (protocol C16). Schema 6.
 type Released struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	// Index of the view in which that was found. A link that the node lost later still counts.
+	// The log index at which the leader found that. The command has no effect if the node has lost
+	// another link since.
 	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2581,7 +2587,7 @@ func (x *Released) GetIndex() uint64 {
 type LinkAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LinkId        string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the link's source end, as pushed
+	Revision      uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the link's source revision when the dial was sent
 	Success       bool                   `protobuf:"varint,3,opt,name=success,proto3" json:"success,omitempty"`
 	Error         string                 `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2720,12 +2726,12 @@ type Observed struct {
 	NodeId  string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Session *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
 	Links   []*LinkObservation     `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`
-	// Set: the node stopped or resumed answering (protocol C9).
+	// Set if the node has stopped answering (true) or answers again (false) (protocol C9).
 	Silent *bool `protobuf:"varint,4,opt,name=silent,proto3,oneof" json:"silent,omitempty"`
 	// Links over which the node's routes differ from what it confirmed.
 	DriftedLinks []string `protobuf:"bytes,5,rep,name=drifted_links,json=driftedLinks,proto3" json:"drifted_links,omitempty"`
 	Audit        *Audit   `protobuf:"bytes,6,opt,name=audit,proto3" json:"audit,omitempty"`
-	// With silent: the links in whose dial the node may hang. Schema 5.
+	// If silent is true: the links in whose dial the node may hang. Schema 5.
 	HungLinks     []string `protobuf:"bytes,7,rep,name=hung_links,json=hungLinks,proto3" json:"hung_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2814,12 +2820,12 @@ func (x *Observed) GetHungLinks() []string {
 // in its route list (protocol N8).
 type Audit struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Index of the view when the list was asked for. Names about which something
-	// was applied since are left alone.
+	// The log index at which the list was requested. Names that the node has announced or withdrawn
+	// since are left alone.
 	Asked         uint64  `protobuf:"varint,1,opt,name=asked,proto3" json:"asked,omitempty"`
-	Present       []*Name `protobuf:"bytes,2,rep,name=present,proto3" json:"present,omitempty"` // that the node serves and the state does not know
-	Absent        []*Name `protobuf:"bytes,3,rep,name=absent,proto3" json:"absent,omitempty"`   // that the state knows and the node does not serve
-	Kept          []*Name `protobuf:"bytes,4,rep,name=kept,proto3" json:"kept,omitempty"`       // whose withdrawal was doubted wrongly
+	Present       []*Name `protobuf:"bytes,2,rep,name=present,proto3" json:"present,omitempty"` // names that the node serves and the state lacks
+	Absent        []*Name `protobuf:"bytes,3,rep,name=absent,proto3" json:"absent,omitempty"`   // names that the state has and the node does not serve
+	Kept          []*Name `protobuf:"bytes,4,rep,name=kept,proto3" json:"kept,omitempty"`       // names with an unverified withdrawal that the node still serves
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2882,11 +2888,12 @@ func (x *Audit) GetKept() []*Name {
 	return nil
 }
 
-// LinkObservation is about a link of which the observed node is the source.
+// LinkObservation is the status of a link according to the connection list of its source. The
+// accepting end may report it down while the source has no session or is silent (protocol L5).
 type LinkObservation struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	LinkId   string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	Revision uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the link's source end, as seen when asked
+	Revision uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the link's source revision when the list was requested
 	// Types that are valid to be assigned to Seen:
 	//
 	//	*LinkObservation_Up
@@ -2974,7 +2981,7 @@ type LinkObservation_Up struct {
 }
 
 type LinkObservation_Down struct {
-	Down string `protobuf:"bytes,4,opt,name=down,proto3,oneof"` // why
+	Down string `protobuf:"bytes,4,opt,name=down,proto3,oneof"` // why the link counts as down
 }
 
 func (*LinkObservation_Up) isLinkObservation_Seen() {}
@@ -2985,17 +2992,17 @@ func (*LinkObservation_Down) isLinkObservation_Seen() {}
 type ReplaceLink struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	LinkId   string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	Revision uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // of the link's source end, as seen when decided
+	Revision uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"` // the link's source revision that the leader saw
 	Reason   string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Who dials whom, instead of the usual choice (protocol C11). With the same
-	// endpoint as before the link keeps its id and only its source moves.
+	// The node that is to dial and the node to be dialled, in place of the usual choice (protocol
+	// C11). If the endpoint stays the same, the link keeps its id and only its source moves.
 	SourceNodeId  string `protobuf:"bytes,4,opt,name=source_node_id,json=sourceNodeId,proto3" json:"source_node_id,omitempty"`
 	DialledNodeId string `protobuf:"bytes,5,opt,name=dialled_node_id,json=dialledNodeId,proto3" json:"dialled_node_id,omitempty"`
-	// Dial once more with the node's own settings, which only a full state does.
+	// Dial once more in a full state, the only command with which the node uses its own settings.
 	FullState bool `protobuf:"varint,6,opt,name=full_state,json=fullState,proto3" json:"full_state,omitempty"`
-	// Every way to make the link was tried in vain: names are led around its pair
-	// where another path exists (protocol N4). Alone it leaves the link as it is
-	// and lets the ways be tried again.
+	// True if every source and endpoint has failed, so that paths are to avoid the pair of groups
+	// where a detour exists (protocol N4). By itself it keeps the link, and lets all of them be tried
+	// again.
 	Exhausted     bool `protobuf:"varint,7,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3258,14 +3265,14 @@ func (x *LeaderStarted) GetBootId() string {
 // SetFleetConfig replaces the fleet configuration (protocol T1).
 type SetFleetConfig struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Absent: only the fingerprint is noted.
+	// The new configuration. If it is absent, only the fingerprint is recorded.
 	Config *FleetConfig `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
-	// Whose file it is from, and that file's fingerprint (protocol T2).
+	// The replica whose file the configuration is from, and that file's fingerprint (protocol T2).
 	ReplicaId   string `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Fingerprint []byte `protobuf:"bytes,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	// With a template: what it was rendered to for the present groups. Needs schema 2.
+	// The output of the configuration's template, if any, for the present groups. Needs schema 2.
 	Rendered *RenderedSegments `protobuf:"bytes,8,opt,name=rendered,proto3" json:"rendered,omitempty"`
-	// Unless it is 0, the active configuration must be of this index. Schema 6.
+	// If not 0, the active configuration must have this log index. Schema 6.
 	IfIndex       uint64 `protobuf:"varint,9,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -3340,9 +3347,9 @@ func (x *SetFleetConfig) GetIfIndex() uint64 {
 type InitCluster struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	// The schema that a new cluster uses from its first entry; 0: 1.
+	// The schema that a new cluster uses from its first entry; 0 means 1.
 	ActiveSchema  uint32 `protobuf:"varint,2,opt,name=active_schema,json=activeSchema,proto3" json:"active_schema,omitempty"`
-	MembershipKey []byte `protobuf:"bytes,3,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the first one. Schema 3.
+	MembershipKey []byte `protobuf:"bytes,3,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the cluster's first membership key. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3612,8 +3619,8 @@ func (x *RemoveEdge) GetGroupB() string {
 type AddGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Secret        *GroupSecret           `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"`      // also if a file manages the topology. Schema 6.
-	KeepOldNanos  int64                  `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"` // how long the secret before stays valid. Schema 6.
+	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"`      // apply even if a file manages the topology. Schema 6.
+	KeepOldNanos  int64                  `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"` // how long the previous secret stays valid. Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3673,7 +3680,7 @@ func (x *AddGroup) GetKeepOldNanos() int64 {
 type RemoveGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"` // also if a file manages the topology. Schema 6.
+	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"` // apply even if a file manages the topology. Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3722,7 +3729,8 @@ func (x *RemoveGroup) GetAnyTopology() bool {
 	return false
 }
 
-// Evict ends a node, or all nodes of a group, and keeps them out (protocol D5). Schema 6.
+// Evict removes a node, or all nodes of a group, and bars them from registering (protocol D5).
+// Schema 6.
 type Evict struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -3995,7 +4003,8 @@ func (x *Redeem) GetSecret() *GroupSecret {
 	return nil
 }
 
-// NoteLockouts records whom a replica has refused or holds back (protocol A10). Schema 6.
+// NoteLockouts records the nodes whose registration a replica has refused or delayed (protocol
+// A10). Schema 6.
 type NoteLockouts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lockouts      []*Lockout             `protobuf:"bytes,1,rep,name=lockouts,proto3" json:"lockouts,omitempty"`
@@ -4085,7 +4094,7 @@ func (x *ExpireNodes) GetNodeIds() []string {
 	return nil
 }
 
-// RecordReplica is what a replica says of itself when it starts.
+// RecordReplica stores what a replica reports about itself when it starts.
 type RecordReplica struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -4093,9 +4102,9 @@ type RecordReplica struct {
 	Name      string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
 	Address   string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"` // of its cluster port
 	Version   string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"` // of its binary
-	Schema    uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`  // the newest that its binary knows
-	// How often its data directory was started (schema 2): a later start has a higher
-	// number, which the boot id does not tell.
+	Schema    uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`  // the newest schema that its binary supports
+	// How often the replica has started on its data directory (schema 2). Unlike the boot id, this
+	// orders the starts.
 	Boots uint64 `protobuf:"varint,7,opt,name=boots,proto3" json:"boots,omitempty"`
 	// The index of the newest membership key on its disk. Schema 3.
 	MembershipKey uint64 `protobuf:"varint,8,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"`
@@ -4202,7 +4211,7 @@ func (x *RecordReplica) GetEncryptionKeys() []string {
 type RemoveReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
-	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the next one, which the replica does not get. Schema 3.
+	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the next key, which the removed replica does not get. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4345,8 +4354,8 @@ func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
 type EncryptedSecret struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Secret        *GroupSecret           `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
-	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`                 // at which the stored one was set
-	OfFile        bool                   `protobuf:"varint,3,opt,name=of_file,json=ofFile,proto3" json:"of_file,omitempty"` // it is in the fleet configuration
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`                 // log index at which the stored secret was set
+	OfFile        bool                   `protobuf:"varint,3,opt,name=of_file,json=ofFile,proto3" json:"of_file,omitempty"` // true if the secret is in the fleet configuration
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4402,11 +4411,11 @@ func (x *EncryptedSecret) GetOfFile() bool {
 	return false
 }
 
-// FinalizeUpgrade lets commands of a newer schema be proposed (protocol X5).
+// FinalizeUpgrade activates a newer schema, so that its commands can be proposed (protocol X5).
 type FinalizeUpgrade struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schema        uint32                 `protobuf:"varint,1,opt,name=schema,proto3" json:"schema,omitempty"`
-	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the first one. Schema 3.
+	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the cluster's first membership key. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4455,8 +4464,8 @@ func (x *FinalizeUpgrade) GetMembershipKey() []byte {
 	return nil
 }
 
-// Checkpoint is the place in the log at which replicas compare the hashes of
-// their states (protocol X4).
+// Checkpoint marks the position in the log at which replicas compare the hashes of their states
+// (protocol X4).
 type Checkpoint struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4493,8 +4502,8 @@ func (*Checkpoint) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
-// HoldReplica notes whether an operator keeps a replica from voting, so that
-// nothing promotes it on its own.
+// HoldReplica records whether an operator has demoted a replica, so that it is not promoted
+// automatically.
 type HoldReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -4547,12 +4556,12 @@ func (x *HoldReplica) GetHeld() bool {
 	return false
 }
 
-// Probe shows that commands are still applied, and takes along what the leader knows
-// by its own clock. Schema 2.
+// Probe shows that commands are still being applied. It also carries what only the leader knows,
+// such as ages by its own clock. Schema 2.
 type Probe struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// How far followers' logs reach, as they have confirmed to this leader in its term. The
-	// entry of the probe is behind that, so it is committed with the probe.
+	// How far the followers' logs reach, as they have confirmed to this leader in its term. The
+	// probe's entry comes after these indexes, so they are committed together with it.
 	Confirmed []*ConfirmedIndex `protobuf:"bytes,1,rep,name=confirmed,proto3" json:"confirmed,omitempty"`
 	// Results of requests up to this index are old enough to be forgotten (protocol X1).
 	ForgetRequests uint64 `protobuf:"varint,2,opt,name=forget_requests,json=forgetRequests,proto3" json:"forget_requests,omitempty"`
@@ -4604,11 +4613,11 @@ func (x *Probe) GetForgetRequests() uint64 {
 	return 0
 }
 
-// SetClockBack sets the state's clock to the time of the command (protocol D6). It also sets
-// back the later times in a bounded number of records of each kind. Schema 6.
+// SetClockBack sets the state's clock to the time of the command (protocol D6). It also lowers any
+// later times in a bounded number of records of each kind. Schema 6.
 type SetClockBack struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Position      uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"` // of the first of these records
+	Position      uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"` // position in each table of the first record to visit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4650,8 +4659,8 @@ func (x *SetClockBack) GetPosition() uint64 {
 	return 0
 }
 
-// MakeLinks goes on with the links of groups that earlier entries left over: an entry
-// makes and ends a bounded number of links. Schema 2.
+// MakeLinks continues with the links that earlier entries have left over, since one entry creates
+// and deletes a bounded number of links. Schema 2.
 type MakeLinks struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4688,8 +4697,8 @@ func (*MakeLinks) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
 }
 
-// Note has no effect but that its caller is in the history: of a change that no command
-// of the log makes. Schema 2.
+// Note only adds its caller to the audit history. It records a change that no command of the log
+// makes. Schema 2.
 type Note struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -4784,7 +4793,7 @@ func (x *ConfirmedIndex) GetIndex() uint64 {
 type ImportDatabase struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Sha256        string                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"` // of the file followed by its write-ahead log, in hex
-	Groups        []string               `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"` // that the segments link
+	Groups        []string               `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"` // the groups that the segments link
 	Segments      []*ImportedSegment     `protobuf:"bytes,3,rep,name=segments,proto3" json:"segments,omitempty"`
 	Secrets       []*GroupSecret         `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -163,29 +163,32 @@ type NodeInfo struct {
 	// When the present stream registered, or the last one ended.
 	SinceUnixNanos     int64               `protobuf:"varint,4,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
 	FirstSeenUnixNanos int64               `protobuf:"varint,5,opt,name=first_seen_unix_nanos,json=firstSeenUnixNanos,proto3" json:"first_seen_unix_nanos,omitempty"`
-	Replica            string              `protobuf:"bytes,6,opt,name=replica,proto3" json:"replica,omitempty"` // the name of the one that holds the stream, or held the last
+	Replica            string              `protobuf:"bytes,6,opt,name=replica,proto3" json:"replica,omitempty"` // name of the replica that has the node's stream, or had the last one
 	Address            string              `protobuf:"bytes,7,opt,name=address,proto3" json:"address,omitempty"` // from which the node is connected
 	Endpoints          []*ConnectionDetail `protobuf:"bytes,8,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
-	// Its links by the other group, up to 1,000 of link_count.
+	// The node's links, sorted by the other group, up to 1,000 of link_count.
 	Links     []*NodeLink `protobuf:"bytes,9,rep,name=links,proto3" json:"links,omitempty"`
 	LinkCount uint64      `protobuf:"varint,10,opt,name=link_count,json=linkCount,proto3" json:"link_count,omitempty"`
 	// The names that it announces, up to 500 of name_count.
 	Names     []string `protobuf:"bytes,11,rep,name=names,proto3" json:"names,omitempty"`
 	NameCount uint64   `protobuf:"varint,12,opt,name=name_count,json=nameCount,proto3" json:"name_count,omitempty"`
-	// The last ten about the node and its links, the oldest first.
+	// The last ten events of the node and its links, the oldest first.
 	Events []*Event `protobuf:"bytes,13,rep,name=events,proto3" json:"events,omitempty"`
-	// What keeps it from working, in plain words; empty if nothing does.
+	// What keeps the node from working, in plain words; empty if nothing does.
 	Problem string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
-	Drain   *Drain `protobuf:"bytes,15,opt,name=drain,proto3" json:"drain,omitempty"`      // absent: it is not drained
-	Held    *bool  `protobuf:"varint,30,opt,name=held,proto3,oneof" json:"held,omitempty"` // It has a sidecar. If it is not connected, it is cut off. Absent: false.
+	Drain   *Drain `protobuf:"bytes,15,opt,name=drain,proto3" json:"drain,omitempty"` // absent: it is not drained
+	// True if the node has a sidecar. Such a node is cut off while it is not connected. Absent:
+	// false.
+	Held *bool `protobuf:"varint,30,opt,name=held,proto3,oneof" json:"held,omitempty"`
 	// Its announcements that a rule refuses, in plain words, up to 100 of refusal_count.
 	Refusals     []string `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	RefusalCount uint64   `protobuf:"varint,17,opt,name=refusal_count,json=refusalCount,proto3" json:"refusal_count,omitempty"`
-	// What status says of the node and its links, the worst first, up to 100.
+	// The findings of "status" about the node and its links, the worst first, up to 100.
 	Findings []*Finding `protobuf:"bytes,31,rep,name=findings,proto3" json:"findings,omitempty"`
-	// Absent: it has no sidecar, it is cut off, or its replica has not passed on what the sidecar says.
+	// The report of the node's sidecar. Absent if the node has no sidecar or is cut off, or if its
+	// replica has not passed the report on.
 	Sidecar *SidecarReport `protobuf:"bytes,32,opt,name=sidecar,proto3" json:"sidecar,omitempty"`
-	// Why routes lead around it, apart from a drain. Absent: it has not stepped aside.
+	// Why routes avoid the node, apart from a drain. Absent if it has not stepped aside.
 	Aside         *AsideState `protobuf:"varint,33,opt,name=aside,proto3,enum=slimcp.v1.AsideState,oneof" json:"aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -375,7 +378,7 @@ type NodeLink struct {
 	PeerGroup  string                 `protobuf:"bytes,2,opt,name=peer_group,json=peerGroup,proto3" json:"peer_group,omitempty"`
 	PeerNodeId string                 `protobuf:"bytes,3,opt,name=peer_node_id,json=peerNodeId,proto3" json:"peer_node_id,omitempty"` // empty until a node has claimed the link
 	Outgoing   bool                   `protobuf:"varint,4,opt,name=outgoing,proto3" json:"outgoing,omitempty"`                        // this node dials
-	Endpoint   string                 `protobuf:"bytes,5,opt,name=endpoint,proto3" json:"endpoint,omitempty"`                         // that is dialled
+	Endpoint   string                 `protobuf:"bytes,5,opt,name=endpoint,proto3" json:"endpoint,omitempty"`                         // the endpoint that is dialled
 	Status     string                 `protobuf:"bytes,6,opt,name=status,proto3" json:"status,omitempty"`                             // as in a link's events
 	Detail     string                 `protobuf:"bytes,7,opt,name=detail,proto3" json:"detail,omitempty"`
 	// Why the link stays at a drained node, in plain words; empty if it does not.
@@ -470,18 +473,19 @@ func (x *NodeLink) GetStays() string {
 	return ""
 }
 
-// Drain says how far the links of a drained node have moved. It is over when none is moving.
+// Drain is the progress of a node's drain. The drain is over when moving is 0.
 type Drain struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SinceUnixNanos int64                  `protobuf:"varint,1,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
-	Moving         uint64                 `protobuf:"varint,2,opt,name=moving,proto3" json:"moving,omitempty"`   // links that have yet to move, or are on their way
+	Moving         uint64                 `protobuf:"varint,2,opt,name=moving,proto3" json:"moving,omitempty"`   // links that have yet to move, or are moving
 	Staying        uint64                 `protobuf:"varint,3,opt,name=staying,proto3" json:"staying,omitempty"` // links that no peer can take
 	// What the drain waits for now, in plain words.
 	WaitsFor string `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	// The node is a hub that keeps its links, and routes lead around it. A link is then moving until its
-	// other end has confirmed that, and staying if there is a harm. Absent: false.
+	// True if the node is a hub that keeps its links while routes avoid it. A link then counts as
+	// moving until its other end has confirmed the new routes, and as staying if harm is set. Absent:
+	// false.
 	Bypassed *bool `protobuf:"varint,5,opt,name=bypassed,proto3,oneof" json:"bypassed,omitempty"`
-	// What a stop of the node would do to others, in plain words. Absent: nothing that is known.
+	// What stopping the node would do to other groups, in plain words. Absent if no harm is known.
 	Harm          *string `protobuf:"bytes,6,opt,name=harm,proto3,oneof" json:"harm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -561,11 +565,11 @@ func (x *Drain) GetHarm() string {
 
 type ListNamesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`               // of the form a/b/c/ID
+	Prefix        string                 `protobuf:"bytes,1,opt,name=prefix,proto3" json:"prefix,omitempty"`               // only names whose form a/b/c/ID begins with this
 	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`                 // only names that a node of this group announces
 	NodeId        string                 `protobuf:"bytes,3,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // only names that this node announces
-	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                // of the page; 0: as many as fit into 2 MiB
-	After         *Name                  `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`                 // the next of the page before
+	Limit         uint32                 `protobuf:"varint,4,opt,name=limit,proto3" json:"limit,omitempty"`                // page size; 0: as many as fit into 2 MiB
+	After         *Name                  `protobuf:"bytes,5,opt,name=after,proto3" json:"after,omitempty"`                 // the field next of the previous page
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -638,7 +642,7 @@ func (x *ListNamesRequest) GetAfter() *Name {
 type ListNamesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Names         []*NameInfo            `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`
-	Total         uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"` // of this page and the following ones
+	Total         uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"` // number of names on this page and the following ones
 	Next          *Name                  `protobuf:"bytes,3,opt,name=next,proto3" json:"next,omitempty"`    // absent: this is the last page
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -703,8 +707,8 @@ type NameInfo struct {
 	NodeCount        uint64   `protobuf:"varint,3,opt,name=node_count,json=nodeCount,proto3" json:"node_count,omitempty"`
 	Groups           []string `protobuf:"bytes,4,rep,name=groups,proto3" json:"groups,omitempty"`                                                // of those nodes
 	ChangedUnixNanos int64    `protobuf:"varint,5,opt,name=changed_unix_nanos,json=changedUnixNanos,proto3" json:"changed_unix_nanos,omitempty"` // when an announcer last came or went
-	Rule             string   `protobuf:"bytes,6,opt,name=rule,proto3" json:"rule,omitempty"`                                                    // the match of the rule that counts; empty if none does
-	Refusal          string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                                              // of the oldest announcer that the rule refuses, in plain words
+	Rule             string   `protobuf:"bytes,6,opt,name=rule,proto3" json:"rule,omitempty"`                                                    // pattern of the rule that applies; empty if none does
+	Refusal          string   `protobuf:"bytes,7,opt,name=refusal,proto3" json:"refusal,omitempty"`                                              // why the rule refuses the oldest refused announcer, in plain words
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -793,12 +797,12 @@ type ListEventsRequest struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SinceUnixNanos int64                  `protobuf:"varint,1,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
 	Kinds          []EventKind            `protobuf:"varint,2,rep,packed,name=kinds,proto3,enum=slimcp.v1.EventKind" json:"kinds,omitempty"`
-	// It concerns each of these groups. Two select the events of their link.
+	// The event must concern each of these groups. Two groups select the events of their link.
 	Groups        []string `protobuf:"bytes,3,rep,name=groups,proto3" json:"groups,omitempty"`
 	NodeId        string   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // the node, its links and its names
 	Name          string   `protobuf:"bytes,5,opt,name=name,proto3" json:"name,omitempty"`                   // a prefix of names
-	State         string   `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`                 // in any case
-	Limit         uint32   `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`                // the newest so many; 0: as many as fit into 2 MiB
+	State         string   `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`                 // compared without regard to case
+	Limit         uint32   `protobuf:"varint,7,opt,name=limit,proto3" json:"limit,omitempty"`                // return only this many of the newest; 0: as many as fit into 2 MiB
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -885,7 +889,7 @@ func (x *ListEventsRequest) GetLimit() uint32 {
 type ListEventsResponse struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Events []*Event               `protobuf:"bytes,1,rep,name=events,proto3" json:"events,omitempty"` // the oldest first
-	Total  uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`  // that pass the filters
+	Total  uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`  // number of events that pass the filters
 	// The replica has no events from before this time; 0: it has all.
 	KeptSinceUnixNanos int64 `protobuf:"varint,3,opt,name=kept_since_unix_nanos,json=keptSinceUnixNanos,proto3" json:"kept_since_unix_nanos,omitempty"`
 	unknownFields      protoimpl.UnknownFields

@@ -40,12 +40,13 @@ type FleetServiceClient interface {
 	GetNode(ctx context.Context, in *GetNodeRequest, opts ...grpc.CallOption) (*NodeInfo, error)
 	// ListNames returns a page of the announced names, in order.
 	ListNames(ctx context.Context, in *ListNamesRequest, opts ...grpc.CallOption) (*ListNamesResponse, error)
-	// ListEvents returns the latest events that the replica asked has kept.
+	// ListEvents returns the latest events that the called replica has kept.
 	ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsResponse, error)
-	// DrainNode marks a node, so that its links move to its peers or routes lead around it, and returns at once.
-	// GetNode tells the progress. Repeating it tries the links again that had to stay.
+	// DrainNode drains a node, so that its links move to its peers or routes lead around it. It
+	// returns at once, and GetNode reports the progress. Repeating it retries the links that could
+	// not move.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
-	// UndrainNode takes that mark away. No link moves back.
+	// UndrainNode ends a drain. No link moves back.
 	UndrainNode(ctx context.Context, in *UndrainNodeRequest, opts ...grpc.CallOption) (*UndrainNodeResponse, error)
 	// ForgetNode drops the record of a node that is not connected.
 	ForgetNode(ctx context.Context, in *ForgetNodeRequest, opts ...grpc.CallOption) (*ForgetNodeResponse, error)
@@ -142,12 +143,13 @@ type FleetServiceServer interface {
 	GetNode(context.Context, *GetNodeRequest) (*NodeInfo, error)
 	// ListNames returns a page of the announced names, in order.
 	ListNames(context.Context, *ListNamesRequest) (*ListNamesResponse, error)
-	// ListEvents returns the latest events that the replica asked has kept.
+	// ListEvents returns the latest events that the called replica has kept.
 	ListEvents(context.Context, *ListEventsRequest) (*ListEventsResponse, error)
-	// DrainNode marks a node, so that its links move to its peers or routes lead around it, and returns at once.
-	// GetNode tells the progress. Repeating it tries the links again that had to stay.
+	// DrainNode drains a node, so that its links move to its peers or routes lead around it. It
+	// returns at once, and GetNode reports the progress. Repeating it retries the links that could
+	// not move.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
-	// UndrainNode takes that mark away. No link moves back.
+	// UndrainNode ends a drain. No link moves back.
 	UndrainNode(context.Context, *UndrainNodeRequest) (*UndrainNodeResponse, error)
 	// ForgetNode drops the record of a node that is not connected.
 	ForgetNode(context.Context, *ForgetNodeRequest) (*ForgetNodeResponse, error)
@@ -380,8 +382,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type SidecarListServiceClient interface {
-	// ListSidecars lists what the sidecars of the connected nodes say of themselves. It leaves out those at
-	// a replica that runs 0.4.0 or cannot be reached.
+	// ListSidecars lists the reports of the connected nodes' sidecars. It leaves out those at a
+	// replica that runs 0.4.0 or cannot be reached.
 	ListSidecars(ctx context.Context, in *ListSidecarsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SidecarEntry], error)
 }
 
@@ -416,8 +418,8 @@ type SidecarListService_ListSidecarsClient = grpc.ServerStreamingClient[SidecarE
 // All implementations must embed UnimplementedSidecarListServiceServer
 // for forward compatibility.
 type SidecarListServiceServer interface {
-	// ListSidecars lists what the sidecars of the connected nodes say of themselves. It leaves out those at
-	// a replica that runs 0.4.0 or cannot be reached.
+	// ListSidecars lists the reports of the connected nodes' sidecars. It leaves out those at a
+	// replica that runs 0.4.0 or cannot be reached.
 	ListSidecars(*ListSidecarsRequest, grpc.ServerStreamingServer[SidecarEntry]) error
 	mustEmbedUnimplementedSidecarListServiceServer()
 }

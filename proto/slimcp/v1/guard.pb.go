@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/guard.proto
 
-// What the sidecars of trusted groups know of tenants, and what they refuse (protocol G).
+// The messages of the guard, by which the sidecars of trusted groups filter tenants (protocol G).
 
 package slimcppb
 
@@ -23,7 +23,7 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// GuardReason says why a tenant's message is refused.
+// GuardReason is why a tenant's message is refused.
 type GuardReason int32
 
 const (
@@ -33,12 +33,12 @@ const (
 	GuardReason_GUARD_REASON_SOURCE       GuardReason = 3  // The tenant may not announce the source.
 	GuardReason_GUARD_REASON_SUBSCRIPTION GuardReason = 4  // The tenant may not announce the name that it subscribes to.
 	GuardReason_GUARD_REASON_STEERING     GuardReason = 5  // The message names a connection of the hub, with forward_to or recv_from.
-	GuardReason_GUARD_REASON_FALSE_NAME   GuardReason = 6  // The text of a name is not that of its hashes.
+	GuardReason_GUARD_REASON_FALSE_NAME   GuardReason = 6  // The text of a name does not match its hashes.
 	GuardReason_GUARD_REASON_TOO_LARGE    GuardReason = 10 // The message could exceed the limit of the next node. From 0.7.0 on.
-	// These end the connection.
-	GuardReason_GUARD_REASON_NO_LINK      GuardReason = 7 // The connection is that of an application or a peer.
+	// The reasons below end the connection.
+	GuardReason_GUARD_REASON_NO_LINK      GuardReason = 7 // The connection is from an application or a peer, and is no link.
 	GuardReason_GUARD_REASON_FOREIGN_LINK GuardReason = 8 // The connection has the id of another group's link.
-	GuardReason_GUARD_REASON_UNREADABLE   GuardReason = 9 // No node writes such bytes.
+	GuardReason_GUARD_REASON_UNREADABLE   GuardReason = 9 // The bytes are nothing that a real node sends.
 )
 
 // Enum value maps for GuardReason.
@@ -98,14 +98,15 @@ func (GuardReason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_guard_proto_rawDescGZIP(), []int{0}
 }
 
-// GuardTerms are all that a verdict depends on. They name no application and no route.
+// GuardTerms are everything that the guard needs to authorize a message. They contain no
+// application and no route.
 type GuardTerms struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Guard *Guard                 `protobuf:"bytes,1,opt,name=guard,proto3" json:"guard,omitempty"`
 	Names *NameRules             `protobuf:"bytes,2,opt,name=names,proto3" json:"names,omitempty"`
 	// The groups of each segment.
 	Segments []*GroupList `protobuf:"bytes,3,rep,name=segments,proto3" json:"segments,omitempty"`
-	// By the id of each link of the sidecar's group, the group at its other end.
+	// Maps the id of each link of the sidecar's group to the group at its other end.
 	Links         map[string]string `protobuf:"bytes,4,rep,name=links,proto3" json:"links,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -169,14 +170,15 @@ func (x *GuardTerms) GetLinks() map[string]string {
 	return nil
 }
 
-// GuardRefusals are those of one sidecar for one tenant and one reason.
+// GuardRefusals counts the messages of one tenant that one sidecar has refused for one reason.
 type GuardRefusals struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Tenant   string                 `protobuf:"bytes,1,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	Reason   GuardReason            `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.GuardReason" json:"reason,omitempty"`
-	Enforced bool                   `protobuf:"varint,3,opt,name=enforced,proto3" json:"enforced,omitempty"` // false: they were only reported
+	Enforced bool                   `protobuf:"varint,3,opt,name=enforced,proto3" json:"enforced,omitempty"` // false: the messages were only reported, not dropped
 	Count    uint64                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`       // since the start of the sidecar
-	// One of the last ten minutes, under the present rules. It is empty if there was none.
+	// An example of a refusal from the last ten minutes, under the current rules. Empty if there was
+	// none.
 	Example       string `protobuf:"bytes,5,opt,name=example,proto3" json:"example,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

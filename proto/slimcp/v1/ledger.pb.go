@@ -4,7 +4,8 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/ledger.proto
 
-// What a sidecar remembers of its node, so that a new leader or replica needs no route list (protocol H10, H11).
+// The messages of a sidecar's ledger, its record of the node's routes and names. With it, a new
+// leader or replica needs no route list (protocol H10, H11).
 
 package slimcppb
 
@@ -26,9 +27,9 @@ const (
 // RecallRequest asks a sidecar which routes its node has acknowledged.
 type RecallRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Names         [][]byte               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`      // encoded names whose routes are to be told one by one
-	Refused       bool                   `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"` // The routes that the node has refused to delete are to be told too.
-	Pins          bool                   `protobuf:"varint,3,opt,name=pins,proto3" json:"pins,omitempty"`       // The answer is to say which routes are pinned.
+	Names         [][]byte               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`      // encoded names whose routes are to be listed one by one
+	Refused       bool                   `protobuf:"varint,2,opt,name=refused,proto3" json:"refused,omitempty"` // Also list the routes that the node has refused to delete.
+	Pins          bool                   `protobuf:"varint,3,opt,name=pins,proto3" json:"pins,omitempty"`       // Also report which routes are pinned.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -84,13 +85,14 @@ func (x *RecallRequest) GetPins() bool {
 	return false
 }
 
-// Recall is the sidecar's answer.
+// Recall is the sidecar's answer to a RecallRequest, from its ledger.
 type Recall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
-	Routes *RecalledRoutes        `protobuf:"bytes,1,opt,name=routes,proto3" json:"routes,omitempty"` // absent: only the node's list can tell
-	// On this stream the sidecar has not repeated its node's names, since the state had them.
+	Routes *RecalledRoutes        `protobuf:"bytes,1,opt,name=routes,proto3" json:"routes,omitempty"` // absent if the ledger is not valid, and the node's list must be read
+	// True if the sidecar has not repeated its node's names on this stream, since the state already
+	// had them.
 	Resumed       bool          `protobuf:"varint,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
-	Pins          *RecalledPins `protobuf:"bytes,3,opt,name=pins,proto3" json:"pins,omitempty"` // absent: they were not asked for, are too many, or the sidecar is too old
+	Pins          *RecalledPins `protobuf:"bytes,3,opt,name=pins,proto3" json:"pins,omitempty"` // absent if not requested, if there are too many, or if the sidecar is too old
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -202,7 +204,7 @@ func (x *RecalledPins) GetRoutes() []uint64 {
 type RecalledRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seed          uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
-	Sum           uint64                 `protobuf:"fixed64,2,opt,name=sum,proto3" json:"sum,omitempty"` // of all routes over links, as in a Digest with that seed
+	Sum           uint64                 `protobuf:"fixed64,2,opt,name=sum,proto3" json:"sum,omitempty"` // sum of the hashes of all routes over links, as in a Digest with that seed
 	Told          []*RecalledRoute       `protobuf:"bytes,3,rep,name=told,proto3" json:"told,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -319,11 +321,12 @@ func (x *RecalledRoute) GetRefused() bool {
 	return false
 }
 
-// KnownNames stands for the names that the state has of a node, without those whose withdrawal is doubted.
+// KnownNames is a checksum of a node's names in the state, without those that have an unverified
+// withdrawal.
 type KnownNames struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seed          uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
-	Sum           uint64                 `protobuf:"fixed64,2,opt,name=sum,proto3" json:"sum,omitempty"` // of the XXH64 of each encoded name
+	Sum           uint64                 `protobuf:"fixed64,2,opt,name=sum,proto3" json:"sum,omitempty"` // sum of the XXH64 of each encoded name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -376,7 +379,8 @@ func (x *KnownNames) GetSum() uint64 {
 type Notice struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Number uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
-	// The stream continues the one before, so the message is neither a repetition of all names nor outdated.
+	// True if the stream continues the previous one, so that the message is neither a repetition of
+	// all names nor outdated.
 	Resumed       bool `protobuf:"varint,2,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -80,8 +80,8 @@ func (EventKind) EnumDescriptor() ([]byte, []int) {
 
 type WatchRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Those of a response, or the headers slimcp-index and slimcp-generation of a list.
-	// Index 0 starts now.
+	// Where to start: the index and generation of a WatchResponse, or the headers slimcp-index and
+	// slimcp-generation of a list. Index 0 starts at the current state.
 	Index         uint64      `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`
 	Generation    uint64      `protobuf:"varint,2,opt,name=generation,proto3" json:"generation,omitempty"`
 	Kinds         []EventKind `protobuf:"varint,3,rep,packed,name=kinds,proto3,enum=slimcp.v1.EventKind" json:"kinds,omitempty"` // empty: all
@@ -211,14 +211,14 @@ type Event struct {
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
 	// A code such as CONNECTED, FAILED or REMOVED: docs/api.md lists them.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
-	// For people.
+	// A human-readable description.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`
-	// Of a link: source and destination. Of a name: its oldest announcers, at most eight.
+	// For a link: its source and destination. For a name: its oldest announcers, at most eight.
 	Nodes         []string `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	TimeUnixNanos int64    `protobuf:"varint,6,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"` // by the leader's clock
 	// The nodes that the object had before the change, and has no longer.
 	FormerNodes []string `protobuf:"bytes,7,rep,name=former_nodes,json=formerNodes,proto3" json:"former_nodes,omitempty"`
-	// The groups that it concerns, before or after the change.
+	// The groups that the object concerns, before or after the change.
 	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -312,7 +312,7 @@ func (x *Event) GetGroups() []string {
 
 type LogsRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
-	Replica string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the replica asked
+	Replica string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the called replica
 	// trace, debug, info, warn or error; empty: info. It may be below the replica's own level.
 	Level string `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
 	// Only lines that contain this text.
@@ -427,8 +427,8 @@ func (x *LogsResponse) GetDropped() uint64 {
 
 type LogLevelRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the replica asked
-	Level         string                 `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`     // empty: keep it
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the called replica
+	Level         string                 `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`     // the new level; empty: no change
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -479,7 +479,7 @@ func (x *LogLevelRequest) GetLevel() string {
 
 type LogLevelResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // the replica's name
 	Level         string                 `protobuf:"bytes,2,opt,name=level,proto3" json:"level,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -531,7 +531,7 @@ func (x *LogLevelResponse) GetLevel() string {
 
 type DiagnosticsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the replica asked
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // name or id; empty: the called replica
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

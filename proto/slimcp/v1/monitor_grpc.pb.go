@@ -31,9 +31,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type MonitorServiceClient interface {
-	// Watch streams the changes after an index. The first response has no events and says
-	// where the watch starts. OUT_OF_RANGE means that the replica no longer has those
-	// changes: list again. After any other end, resume from the last response, on any replica.
+	// Watch streams the changes after an index. The first response has no events, only the index at
+	// which the watch starts. OUT_OF_RANGE means that the replica no longer has those changes: list
+	// again. After any other end, resume from the last response, on any replica.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchResponse], error)
 	// Logs streams the lines that a replica logs from now on. The first response has no line.
 	Logs(ctx context.Context, in *LogsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LogsResponse], error)
@@ -122,9 +122,9 @@ type MonitorService_DiagnosticsClient = grpc.ServerStreamingClient[DiagnosticsRe
 // All implementations must embed UnimplementedMonitorServiceServer
 // for forward compatibility.
 type MonitorServiceServer interface {
-	// Watch streams the changes after an index. The first response has no events and says
-	// where the watch starts. OUT_OF_RANGE means that the replica no longer has those
-	// changes: list again. After any other end, resume from the last response, on any replica.
+	// Watch streams the changes after an index. The first response has no events, only the index at
+	// which the watch starts. OUT_OF_RANGE means that the replica no longer has those changes: list
+	// again. After any other end, resume from the last response, on any replica.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[WatchResponse]) error
 	// Logs streams the lines that a replica logs from now on. The first response has no line.
 	Logs(*LogsRequest, grpc.ServerStreamingServer[LogsResponse]) error

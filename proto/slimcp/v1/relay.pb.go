@@ -4,9 +4,8 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/relay.proto
 
-// How the leader reaches the streams that the other replicas hold (protocol X8).
-// Both streams are opened by the follower, to whoever leads, and live and end
-// together.
+// The relay, by which the leader reaches the nodes that are connected to other replicas (protocol
+// X8). The follower opens both streams to the current leader, and they begin and end together.
 
 package slimcppb
 
@@ -33,9 +32,9 @@ const (
 	CallKind_CALL_KIND_COMMAND          CallKind = 1
 	CallKind_CALL_KIND_LIST_CONNECTIONS CallKind = 2
 	CallKind_CALL_KIND_LIST_ROUTES      CallKind = 3
-	CallKind_CALL_KIND_FIRST            CallKind = 4 // asks for the answer to the first push
+	CallKind_CALL_KIND_FIRST            CallKind = 4 // requests the node's answer to the FirstPush
 	CallKind_CALL_KIND_END              CallKind = 5 // ends the session's stream
-	CallKind_CALL_KIND_END_NOTIFY       CallKind = 6 // the same, behind an empty full state (protocol D5)
+	CallKind_CALL_KIND_END_NOTIFY       CallKind = 6 // ends the stream after an empty full state (protocol D5)
 )
 
 // Enum value maps for CallKind.
@@ -325,7 +324,7 @@ type RelayEvent_Tick struct {
 }
 
 type RelayEvent_Part struct {
-	Part *Part `protobuf:"bytes,7,opt,name=part,proto3,oneof"` // of an encoded RelayEvent
+	Part *Part `protobuf:"bytes,7,opt,name=part,proto3,oneof"` // a piece of a long encoded RelayEvent
 }
 
 type RelayEvent_MissedBeat struct {
@@ -452,15 +451,14 @@ func (*RelaySignal_DrainingNoted) isRelaySignal_Signal() {}
 
 func (*RelaySignal_Tick) isRelaySignal_Signal() {}
 
-// Attach says which streams the replica holds (protocol S2): every session of it
-// with a counter up to this one that is not listed has ended, and so has every
-// session of an older boot.
+// Attach lists the replica's live sessions (protocol S2). Each of its sessions that has a counter
+// up to counter and is not listed has ended, and so has every session of an older boot.
 type Attach struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	BootId  string                 `protobuf:"bytes,1,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	Counter uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"`
 	Live    []uint64               `protobuf:"varint,3,rep,packed,name=live,proto3" json:"live,omitempty"` // counters of sessions
-	// Names the attachment; the calls' stream begins with it.
+	// Identifies the attachment. The stream Calls begins with this token.
 	Token         string `protobuf:"bytes,4,opt,name=token,proto3" json:"token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -527,7 +525,8 @@ func (x *Attach) GetToken() string {
 type Attached struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	// The leader takes long events and answers in parts; it takes none that is whole.
+	// True if the leader accepts long events and answers in parts. It then accepts no long message in
+	// one piece.
 	TakesParts    bool `protobuf:"varint,2,opt,name=takes_parts,json=takesParts,proto3" json:"takes_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -685,15 +684,16 @@ func (*DrainingNoted) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{6}
 }
 
-// SessionReady: the session can be called.
+// SessionReady reports that the leader can send calls to a session.
 type SessionReady struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	NodeId  string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Counter uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"`
-	// Absent for a session whose stream was registered before under another name
-	// and has answered then.
+	// The first message that the node was sent. Absent if the stream was registered before under
+	// another session name, and the node has answered then.
 	First *FirstPush `protobuf:"bytes,3,opt,name=first,proto3" json:"first,omitempty"`
-	// The node may have dropped some of what it had to say, at any time (protocol N8).
+	// True if the node has had a burst at any time, and so may have dropped announcements (protocol
+	// N8).
 	Burst         bool `protobuf:"varint,4,opt,name=burst,proto3" json:"burst,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -761,9 +761,9 @@ func (x *SessionReady) GetBurst() bool {
 type FirstPush struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	MessageId string                 `protobuf:"bytes,1,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
-	Index     uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // of the view from which it was built
+	Index     uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // log index of the view from which the message was built
 	Links     []*PushedLink          `protobuf:"bytes,3,rep,name=links,proto3" json:"links,omitempty"`
-	// False: it only asked for the node's connections.
+	// True if the message was a command; false if it only requested the node's connections.
 	Command       bool `protobuf:"varint,4,opt,name=command,proto3" json:"command,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -827,7 +827,7 @@ func (x *FirstPush) GetCommand() bool {
 	return false
 }
 
-// PushedLink is a link as it was pushed.
+// PushedLink is a link as the first message sent it to the node.
 type PushedLink struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	LinkId         string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -940,8 +940,8 @@ func (x *SessionEnded) GetCounter() uint64 {
 	return 0
 }
 
-// SessionBurst: the node may have dropped some of what it had to say (protocol
-// N8).
+// SessionBurst reports a burst of messages from a node, in which it may have dropped announcements
+// (protocol N8).
 type SessionBurst struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -994,7 +994,8 @@ func (x *SessionBurst) GetCounter() uint64 {
 	return 0
 }
 
-// MissedBeat says that the sidecar of a hub owes the return of a beat. It is repeated each second, for a leader of 0.5.0.
+// MissedBeat reports that the sidecar of a hub has not returned a heartbeat. It is repeated each
+// second, for a leader of 0.5.0.
 type MissedBeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1047,7 +1048,7 @@ func (x *MissedBeat) GetCounter() uint64 {
 	return 0
 }
 
-// SessionQueries are those of a session's sidecar (protocol H14).
+// SessionQueries are the route queries of one session's sidecar (protocol H14).
 type SessionQueries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -1112,23 +1113,26 @@ type RelayCall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CallId uint64                 `protobuf:"varint,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	Kind   CallKind               `protobuf:"varint,2,opt,name=kind,proto3,enum=slimcp.v1.CallKind" json:"kind,omitempty"`
-	// The leadership that asks (protocol C14).
+	// The term of the calling leader (protocol C14).
 	Term      uint64       `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
 	NodeId    string       `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Session   *SessionName `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
 	TimeoutMs int64        `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // 0: the default
 	Command   []byte       `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`                       // an encoded ConfigurationCommand; the follower does not decode it
-	// The leader wants to know when the node is silent, and takes such answers.
+	// If true, the follower sends an interim answer with silent set when the node is slow to answer.
 	TellSilence bool `protobuf:"varint,8,opt,name=tell_silence,json=tellSilence,proto3" json:"tell_silence,omitempty"`
-	// The answer may be shortened to what a leader compares: see Call.Brief.
+	// If true, the answer may be shortened to what the leader compares: see Call.Brief.
 	Brief bool `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`
-	// Of a brief route list. A replica that does not know it sends the routes.
+	// For a brief route list: requests a digest. A replica that does not support the field sends the
+	// routes.
 	Digest *DigestRequest `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Of a brief route list: the seed of the answer's PeerSums; 0: none are wanted.
+	// For a brief route list: the seed of the answer's PeerSums; 0 if none are wanted.
 	PeerSeed uint64 `protobuf:"fixed64,11,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"`
-	// Of a list of connections. A replica that does not know it sends no recall.
+	// For a list of connections: requests a recall too. A replica that does not support the field
+	// sends none.
 	Recall *RecallRequest `protobuf:"bytes,12,opt,name=recall,proto3" json:"recall,omitempty"`
-	// Of a full state: see Call.RouteAcks. A replica that does not know it sends the whole acknowledgement.
+	// For a full state: see Call.RouteAcks. A replica that does not support the field sends the whole
+	// acknowledgement.
 	RouteAcks     uint32 `protobuf:"varint,13,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1255,7 +1259,7 @@ func (x *RelayCall) GetRouteAcks() uint32 {
 	return 0
 }
 
-// DigestRequest asks for sums in place of the routes over links (protocol C15).
+// DigestRequest requests checksums in place of a node's routes over links (protocol C15).
 type DigestRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Seed  uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
@@ -1309,11 +1313,11 @@ func (x *DigestRequest) GetNames() [][]byte {
 	return nil
 }
 
-// Digest has a sum for each connection over which a node lists routes.
+// Digest has a checksum of the routes for each connection over which a node lists routes.
 type Digest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Connections   []uint64               `protobuf:"varint,1,rep,packed,name=connections,proto3" json:"connections,omitempty"` // the node's own numbers, in order
-	Sums          []uint64               `protobuf:"fixed64,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`              // none: the list has to be read in full
+	Connections   []uint64               `protobuf:"varint,1,rep,packed,name=connections,proto3" json:"connections,omitempty"` // the node's own connection numbers, in order
+	Sums          []uint64               `protobuf:"fixed64,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`              // one for each connection; empty if the list must be read in full
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1362,11 +1366,13 @@ func (x *Digest) GetSums() []uint64 {
 	return nil
 }
 
-// PeerSums are sums over the names of a route list, by which siblings are compared (protocol N12).
+// PeerSums are checksums over the names in a node's route list. The leader compares those of
+// siblings (protocol N12).
 type PeerSums struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Offered       uint64                 `protobuf:"fixed64,1,opt,name=offered,proto3" json:"offered,omitempty"`                                                                         // names that the node reaches without a peer
-	Heard         map[uint64]uint64      `protobuf:"bytes,2,rep,name=heard,proto3" json:"heard,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"` // names that it routes to a peer, by a hash of that peer's id
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Offered uint64                 `protobuf:"fixed64,1,opt,name=offered,proto3" json:"offered,omitempty"` // sum of the names that the node reaches without a peer
+	// Sum of the names that it routes to each peer, by a hash of that peer's id.
+	Heard         map[uint64]uint64 `protobuf:"bytes,2,rep,name=heard,proto3" json:"heard,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1417,21 +1423,21 @@ func (x *PeerSums) GetHeard() map[uint64]uint64 {
 
 type RelayAnswer struct {
 	state       protoimpl.MessageState      `protogen:"open.v1"`
-	Token       string                      `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // in the first one only
+	Token       string                      `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // Attach.token; set only in the first answer
 	CallId      uint64                      `protobuf:"varint,2,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	Error       CallError                   `protobuf:"varint,3,opt,name=error,proto3,enum=slimcp.v1.CallError" json:"error,omitempty"`
 	MessageId   string                      `protobuf:"bytes,4,opt,name=message_id,json=messageId,proto3" json:"message_id,omitempty"`
 	Ack         *v1.ConfigurationCommandAck `protobuf:"bytes,5,opt,name=ack,proto3" json:"ack,omitempty"`
 	Connections []*v1.ConnectionEntry       `protobuf:"bytes,6,rep,name=connections,proto3" json:"connections,omitempty"`
 	Routes      []*v1.RouteEntry            `protobuf:"bytes,7,rep,name=routes,proto3" json:"routes,omitempty"`
-	// The node answered after the call had ended with a timeout.
+	// True if the node answered after the call had timed out.
 	Late bool `protobuf:"varint,8,opt,name=late,proto3" json:"late,omitempty"`
-	// The node has not answered yet, for a while since it was asked. Only for calls
-	// with tell_silence; the answer follows.
+	// True in an interim answer: the node has not answered for a while. It is sent only for calls
+	// with tell_silence, and the real answer follows.
 	Silent bool `protobuf:"varint,9,opt,name=silent,proto3" json:"silent,omitempty"`
-	// Of an encoded RelayAnswer. No other field is set.
+	// A piece of a long encoded RelayAnswer. No other field is set then.
 	Part *Part `protobuf:"bytes,10,opt,name=part,proto3" json:"part,omitempty"`
-	// The node has set or deleted every route of the command. The ack lists none.
+	// True if the node has set or deleted every route of the command. The ack then lists none.
 	AllRoutesDone bool      `protobuf:"varint,11,opt,name=all_routes_done,json=allRoutesDone,proto3" json:"all_routes_done,omitempty"`
 	Digest        *Digest   `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`
 	PeerSums      *PeerSums `protobuf:"bytes,13,opt,name=peer_sums,json=peerSums,proto3" json:"peer_sums,omitempty"`

@@ -4,9 +4,8 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/relay.proto
 
-// How the leader reaches the streams that the other replicas hold (protocol X8).
-// Both streams are opened by the follower, to whoever leads, and live and end
-// together.
+// The relay, by which the leader reaches the nodes that are connected to other replicas (protocol
+// X8). The follower opens both streams to the current leader, and they begin and end together.
 
 package slimcppb
 
@@ -31,9 +30,8 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type RelayServiceClient interface {
-	// Events tells the leader what happens to the follower's sessions. The first
-	// event is Attach, the first answer Attached; each side ticks several times a
-	// second.
+	// Events reports the changes of the follower's sessions to the leader. The first event is Attach,
+	// and the first answer Attached. Each side sends a Tick several times a second.
 	Events(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[RelayEvent, RelaySignal], error)
 	// Calls carries the leader's requests to nodes, and their answers. The first
 	// answer is empty but for the token of the attachment.
@@ -78,9 +76,8 @@ type RelayService_CallsClient = grpc.BidiStreamingClient[RelayAnswer, RelayCall]
 // All implementations must embed UnimplementedRelayServiceServer
 // for forward compatibility.
 type RelayServiceServer interface {
-	// Events tells the leader what happens to the follower's sessions. The first
-	// event is Attach, the first answer Attached; each side ticks several times a
-	// second.
+	// Events reports the changes of the follower's sessions to the leader. The first event is Attach,
+	// and the first answer Attached. Each side sends a Tick several times a second.
 	Events(grpc.BidiStreamingServer[RelayEvent, RelaySignal]) error
 	// Calls carries the leader's requests to nodes, and their answers. The first
 	// answer is empty but for the token of the attachment.

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/replica.proto
 
-// What replicas say to each other on the cluster port.
+// The messages that replicas exchange on the cluster port.
 
 package slimcppb
 
@@ -80,9 +80,9 @@ const (
 	Refusal_REFUSAL_WRONG_PROTOCOL Refusal = 2
 	// The id was removed from the cluster and never joins it again.
 	Refusal_REFUSAL_REMOVED Refusal = 3
-	// Another process lives under the id: a data directory was copied.
+	// Another process runs under the same id: a data directory was copied.
 	Refusal_REFUSAL_DUPLICATE Refusal = 4
-	// Not a member of any cluster.
+	// The replica is not a member of any cluster.
 	Refusal_REFUSAL_NO_CLUSTER Refusal = 5
 	// Another replica was wanted at this address.
 	Refusal_REFUSAL_OTHER_REPLICA Refusal = 6
@@ -209,32 +209,33 @@ func (ProposalError) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{2}
 }
 
-// Hello is the first thing on every connection of the cluster port, from the
-// side that dialled. HelloAnswer is the other side's.
+// Hello is the dialler's first message on every connection of the cluster port. The other side
+// replies with a HelloAnswer.
 type Hello struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Of this protocol; see HelloAnswer.protocol.
+	// The version of the cluster port's protocol; see HelloAnswer.protocol.
 	Protocol uint32         `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
 	Kind     ConnectionKind `protobuf:"varint,2,opt,name=kind,proto3,enum=slimcp.v1.ConnectionKind" json:"kind,omitempty"`
-	// The cluster that the replica is a member of or is joining. Empty: of none
-	// yet; such a connection may only ask to join.
+	// The cluster that the replica is a member of or is joining. Empty if it has none yet; such a
+	// connection may only request to join.
 	ClusterId string `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	ReplicaId string `protobuf:"bytes,4,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	BootId    string `protobuf:"bytes,5,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	// HOST:PORT at which the others reach it.
+	// HOST:PORT at which other replicas reach the dialler.
 	Advertise string `protobuf:"bytes,6,opt,name=advertise,proto3" json:"advertise,omitempty"`
-	// Of the binary, for people.
+	// The version of the binary, for display.
 	Version string `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	// Newest schema that the binary applies (protocol X5).
 	Schema uint32 `protobuf:"varint,8,opt,name=schema,proto3" json:"schema,omitempty"`
-	// The replica that is wanted; empty: whoever is there. A binary that does not know
-	// the field ignores it, so the dialler compares the answer's id, too.
+	// The id of the replica that the dialler wants to reach; empty for any. A binary that does not
+	// know the field ignores it, so the dialler also checks the id in the answer.
 	WantedReplicaId string `protobuf:"bytes,9,opt,name=wanted_replica_id,json=wantedReplicaId,proto3" json:"wanted_replica_id,omitempty"`
-	// How often the data directory was started; 0: the binary does not count.
+	// How often the replica has started on its data directory; 0 if its binary does not count starts.
 	Boots uint64 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
-	// It sends long messages in parts. An older version sends them whole.
+	// True if the dialler sends long messages in parts. An older version sends them whole.
 	SendsParts bool `protobuf:"varint,11,opt,name=sends_parts,json=sendsParts,proto3" json:"sends_parts,omitempty"`
-	// Its newest membership key. Absent: it has none, and proves nothing.
+	// A challenge for the dialler's newest membership key. Absent if it has no key, and so cannot
+	// prove its membership.
 	Challenge     *Challenge `protobuf:"bytes,12,opt,name=challenge,proto3" json:"challenge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -455,7 +456,7 @@ func (x *Proof) GetMac() []byte {
 type HelloAnswer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Protocol uint32                 `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
-	// Set: the connection is refused, with the reason in one line.
+	// Set if the connection is refused. The field reason then explains that in one line.
 	Refusal   Refusal `protobuf:"varint,2,opt,name=refusal,proto3,enum=slimcp.v1.Refusal" json:"refusal,omitempty"`
 	Reason    string  `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
 	ClusterId string  `protobuf:"bytes,4,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
@@ -464,11 +465,10 @@ type HelloAnswer struct {
 	Version   string  `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
 	Schema    uint32  `protobuf:"varint,8,opt,name=schema,proto3" json:"schema,omitempty"`
 	Boots     uint64  `protobuf:"varint,9,opt,name=boots,proto3" json:"boots,omitempty"` // as in Hello
-	// Of the replica's log, when it wrote the answer; absent: an older version does not
-	// say.
+	// The last index of the replica's log when it wrote the answer. Absent for an older version.
 	LastIndex *uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3,oneof" json:"last_index,omitempty"`
-	// The newest key that both sides have. It comes alone: the dialler sends a Proof, and
-	// then gets the answer itself, with the acceptor's proof.
+	// A challenge for the newest key that both sides have. It is sent in an answer of its own: the
+	// dialler replies with a Proof, and then gets the real answer, with the acceptor's proof in mac.
 	Challenge     *Challenge `protobuf:"bytes,11,opt,name=challenge,proto3" json:"challenge,omitempty"`
 	Mac           []byte     `protobuf:"bytes,12,opt,name=mac,proto3" json:"mac,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -592,7 +592,7 @@ func (x *HelloAnswer) GetMac() []byte {
 type NodeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Routes        bool                   `protobuf:"varint,2,opt,name=routes,proto3" json:"routes,omitempty"` // instead of connections
+	Routes        bool                   `protobuf:"varint,2,opt,name=routes,proto3" json:"routes,omitempty"` // true: list the routes; false: list the connections
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -685,46 +685,47 @@ type ReplicaDescription struct {
 	Advertise string                 `protobuf:"bytes,4,opt,name=advertise,proto3" json:"advertise,omitempty"`
 	Version   string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
 	Schema    uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`
-	// As the replica itself sees it.
+	// The leader, as this replica sees it.
 	LeaderId     string `protobuf:"bytes,7,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	Term         uint64 `protobuf:"varint,8,opt,name=term,proto3" json:"term,omitempty"`
 	LastIndex    uint64 `protobuf:"varint,9,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"` // of its log
 	LastTerm     uint64 `protobuf:"varint,10,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
 	AppliedIndex uint64 `protobuf:"varint,11,opt,name=applied_index,json=appliedIndex,proto3" json:"applied_index,omitempty"` // of its state
 	Generation   uint64 `protobuf:"varint,12,opt,name=generation,proto3" json:"generation,omitempty"`
-	// Since it heard from the leader; absent: never, or it leads.
+	// Time since the last contact with the leader. Absent if there was none, or this replica leads.
 	LastContactMs *int64 `protobuf:"varint,13,opt,name=last_contact_ms,json=lastContactMs,proto3,oneof" json:"last_contact_ms,omitempty"`
 	Sessions      uint64 `protobuf:"varint,14,opt,name=sessions,proto3" json:"sessions,omitempty"`
-	// The replica waits for this many to form a cluster; 0: for init or join.
+	// The number of replicas that this one waits for to form a cluster; 0 if it waits for init or
+	// join.
 	BootstrapExpect uint32 `protobuf:"varint,15,opt,name=bootstrap_expect,json=bootstrapExpect,proto3" json:"bootstrap_expect,omitempty"`
 	Draining        bool   `protobuf:"varint,16,opt,name=draining,proto3" json:"draining,omitempty"`
-	// At the last checkpoints, oldest first (protocol X4).
+	// The hashes of the state at the last checkpoints, oldest first (protocol X4).
 	Hashes []*StateHash `protobuf:"bytes,17,rep,name=hashes,proto3" json:"hashes,omitempty"`
-	// Why its state is not to be used; empty if it is.
+	// Why the replica's state must not be used; empty if it is sound.
 	Corruption string `protobuf:"bytes,18,opt,name=corruption,proto3" json:"corruption,omitempty"`
-	// Why its last write to the log failed; empty: it did not.
+	// Why the replica's last write to its log failed; empty if it succeeded.
 	DiskProblem string `protobuf:"bytes,19,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
-	// Since its log or its snapshot grew; absent: it keeps neither.
+	// Time since the replica's log or snapshot last grew. Absent if it keeps neither.
 	LastWriteMs *int64 `protobuf:"varint,20,opt,name=last_write_ms,json=lastWriteMs,proto3,oneof" json:"last_write_ms,omitempty"`
-	// Why it is not healthy as it sees itself; empty if it is.
+	// Why the replica considers itself unhealthy; empty if it is healthy.
 	Problem string `protobuf:"bytes,30,opt,name=problem,proto3" json:"problem,omitempty"`
-	// It has caught up with its leader and serves nodes; absent: an older version does
-	// not say.
+	// True if the replica has caught up with the leader and serves nodes. Absent for an older
+	// version.
 	Ready *bool `protobuf:"varint,31,opt,name=ready,proto3,oneof" json:"ready,omitempty"`
-	// It hears its leader, and cannot call it.
+	// True if the replica receives messages from the leader, but cannot call it.
 	MissesLeader bool `protobuf:"varint,34,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
-	// Of its listeners; absent: an older version does not say.
+	// The connection counters of its listeners. Absent for an older version.
 	Ports *PortCounters `protobuf:"bytes,35,opt,name=ports,proto3" json:"ports,omitempty"`
-	// The voters to which it cannot open a new connection.
+	// The voters to which the replica cannot open a new connection.
 	DialFailures []*DialFailure `protobuf:"bytes,36,rep,name=dial_failures,json=dialFailures,proto3" json:"dial_failures,omitempty"`
 	// What is wrong with its certificates, and with the files that it would read at a restart.
 	Notes            []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
-	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0: an older version does not say
+	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0 for an older version
 	MemoryLimitBytes int64    `protobuf:"varint,39,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // 0: none is known
-	// Digests of the roles on its listeners for operators. Empty: an older version does not say.
+	// Digests of the roles on the replica's listeners for operators. Empty for an older version.
 	Roles            []string           `protobuf:"bytes,40,rep,name=roles,proto3" json:"roles,omitempty"`
-	Snapshots        *SnapshotSchedule  `protobuf:"bytes,41,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                       // absent: it has none, or an older version does not say
-	FirstCertificate *CertificateExpiry `protobuf:"bytes,42,opt,name=first_certificate,json=firstCertificate,proto3" json:"first_certificate,omitempty"` // absent: it has no TLS, or an older version does not say
+	Snapshots        *SnapshotSchedule  `protobuf:"bytes,41,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                       // absent without a schedule, or for an older version
+	FirstCertificate *CertificateExpiry `protobuf:"bytes,42,opt,name=first_certificate,json=firstCertificate,proto3" json:"first_certificate,omitempty"` // absent without TLS, or for an older version
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1028,7 +1029,7 @@ func (x *DialFailure) GetReason() string {
 	return ""
 }
 
-// StateHash is a state at a checkpoint.
+// StateHash is the hash of the state at a checkpoint.
 type StateHash struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Generation    uint64                 `protobuf:"varint,1,opt,name=generation,proto3" json:"generation,omitempty"`
@@ -1419,19 +1420,19 @@ func (x *ProposeResponse) GetOutcomes() []*Outcome {
 	return nil
 }
 
-// Outcome is what became of a proposal.
+// Outcome is the result of one proposed command.
 type Outcome struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Set: Apply was not asked, or it is not known.
+	// Set if the command did not reach Apply, or if that is not known.
 	Error   ProposalError `protobuf:"varint,1,opt,name=error,proto3,enum=slimcp.v1.ProposalError" json:"error,omitempty"`
 	Message string        `protobuf:"bytes,2,opt,name=message,proto3" json:"message,omitempty"`
-	// What Apply answered. Refusal names an error of the fsm package.
+	// The result of Apply follows. refusal is the name of an error of package fsm, or empty.
 	Refusal string `protobuf:"bytes,3,opt,name=refusal,proto3" json:"refusal,omitempty"`
 	Index   uint64 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	NodeId  string `protobuf:"bytes,5,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
 	Epoch   uint64 `protobuf:"varint,6,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	LinkId  string `protobuf:"bytes,7,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	// The command was delivered before under its request id, this is that answer.
+	// True if the command was delivered before under its request id, and this is that first result.
 	Repeated      bool `protobuf:"varint,8,opt,name=repeated,proto3" json:"repeated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1862,8 +1863,8 @@ func (*ReleaseResponse) Descriptor() ([]byte, []int) {
 type CorruptionNoticeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
-	// Not 0: the replica had confirmed to have its log up to this index, and its log ends
-	// before. It has lost entries, and takes no part in Raft any more.
+	// If not 0, the replica has confirmed its log up to this index, but its log ends earlier. It has
+	// lost entries, and takes no further part in Raft.
 	ConfirmedIndex uint64 `protobuf:"varint,2,opt,name=confirmed_index,json=confirmedIndex,proto3" json:"confirmed_index,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -1951,7 +1952,7 @@ func (*CorruptionNoticeResponse) Descriptor() ([]byte, []int) {
 
 type MayStandRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The leader whose port refuses the caller, and its term.
+	// The leader whose port refuses the caller's connections, and that leader's term.
 	LeaderId string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
 	Term     uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
 	// The last entry of the caller's log.
@@ -2021,7 +2022,8 @@ func (x *MayStandRequest) GetLastTerm() uint64 {
 
 type MayStandResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The leader's port refuses this voter too, and it leaves the election to the caller.
+	// True if the leader's port refuses this voter too, and the voter leaves the election to the
+	// caller.
 	Agreed        bool `protobuf:"varint,1,opt,name=agreed,proto3" json:"agreed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

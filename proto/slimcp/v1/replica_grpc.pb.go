@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/replica.proto
 
-// What replicas say to each other on the cluster port.
+// The messages that replicas exchange on the cluster port.
 
 package slimcppb
 
@@ -36,26 +36,26 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 type ReplicaServiceClient interface {
-	// Describe says what the replica is and how it is doing.
+	// Describe returns the replica's identity and status.
 	Describe(ctx context.Context, in *DescribeRequest, opts ...grpc.CallOption) (*ReplicaDescription, error)
 	// Join asks for membership. Any member passes it on to the leader.
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
-	// Pledge asks a replica without a cluster to wait for the one that asks to
-	// form it (bootstrap_expect).
+	// Pledge asks a replica without a cluster to promise that it waits for the caller to form one
+	// (bootstrap_expect).
 	Pledge(ctx context.Context, in *BootstrapPromiseRequest, opts ...grpc.CallOption) (*BootstrapPromiseResponse, error)
 	// Propose has the leader put commands into the log.
 	Propose(ctx context.Context, in *ProposeRequest, opts ...grpc.CallOption) (*ProposeResponse, error)
 	// ReadIndex returns an index to wait for before a linearizable read (protocol
 	// X2).
 	ReadIndex(ctx context.Context, in *ReadIndexRequest, opts ...grpc.CallOption) (*ReadIndexResponse, error)
-	// Confirm returns the replica's term. A voter in a leader's term has voted for no
-	// later one when it answers.
+	// Confirm returns the replica's term. A voter that answers with the leader's term has not voted
+	// in a later term.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
-	// Farewell tells a replica that it was removed.
+	// Farewell notifies a replica that it was removed.
 	Farewell(ctx context.Context, in *RemovalNoticeRequest, opts ...grpc.CallOption) (*RemovalNoticeResponse, error)
-	// Release has the leader remove the replica that asks.
+	// Release asks the leader to remove the calling replica.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
-	// Distrust tells a replica that a majority has another state (protocol X4).
+	// Distrust notifies a replica that its state differs from that of a majority (protocol X4).
 	Distrust(ctx context.Context, in *CorruptionNoticeRequest, opts ...grpc.CallOption) (*CorruptionNoticeResponse, error)
 }
 
@@ -161,26 +161,26 @@ func (c *replicaServiceClient) Distrust(ctx context.Context, in *CorruptionNotic
 // All implementations must embed UnimplementedReplicaServiceServer
 // for forward compatibility.
 type ReplicaServiceServer interface {
-	// Describe says what the replica is and how it is doing.
+	// Describe returns the replica's identity and status.
 	Describe(context.Context, *DescribeRequest) (*ReplicaDescription, error)
 	// Join asks for membership. Any member passes it on to the leader.
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
-	// Pledge asks a replica without a cluster to wait for the one that asks to
-	// form it (bootstrap_expect).
+	// Pledge asks a replica without a cluster to promise that it waits for the caller to form one
+	// (bootstrap_expect).
 	Pledge(context.Context, *BootstrapPromiseRequest) (*BootstrapPromiseResponse, error)
 	// Propose has the leader put commands into the log.
 	Propose(context.Context, *ProposeRequest) (*ProposeResponse, error)
 	// ReadIndex returns an index to wait for before a linearizable read (protocol
 	// X2).
 	ReadIndex(context.Context, *ReadIndexRequest) (*ReadIndexResponse, error)
-	// Confirm returns the replica's term. A voter in a leader's term has voted for no
-	// later one when it answers.
+	// Confirm returns the replica's term. A voter that answers with the leader's term has not voted
+	// in a later term.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
-	// Farewell tells a replica that it was removed.
+	// Farewell notifies a replica that it was removed.
 	Farewell(context.Context, *RemovalNoticeRequest) (*RemovalNoticeResponse, error)
-	// Release has the leader remove the replica that asks.
+	// Release asks the leader to remove the calling replica.
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
-	// Distrust tells a replica that a majority has another state (protocol X4).
+	// Distrust notifies a replica that its state differs from that of a majority (protocol X4).
 	Distrust(context.Context, *CorruptionNoticeRequest) (*CorruptionNoticeResponse, error)
 	mustEmbedUnimplementedReplicaServiceServer()
 }
@@ -458,9 +458,9 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// NodeListService answers what operators ask another replica about a node: only the
-// leader asks nodes. An older version passes the operator's own call on, whose answer
-// comes in one message.
+// NodeListService lets a follower fetch a node's lists for an operator, since only the leader sends
+// requests to nodes. An older version forwards the operator's own call instead, whose answer comes
+// in one message.
 type NodeListServiceClient interface {
 	// NodeList returns the encoded ConnectionListResponse or RouteListResponse.
 	NodeList(ctx context.Context, in *NodeListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Part], error)
@@ -497,9 +497,9 @@ type NodeListService_NodeListClient = grpc.ServerStreamingClient[Part]
 // All implementations must embed UnimplementedNodeListServiceServer
 // for forward compatibility.
 //
-// NodeListService answers what operators ask another replica about a node: only the
-// leader asks nodes. An older version passes the operator's own call on, whose answer
-// comes in one message.
+// NodeListService lets a follower fetch a node's lists for an operator, since only the leader sends
+// requests to nodes. An older version forwards the operator's own call instead, whose answer comes
+// in one message.
 type NodeListServiceServer interface {
 	// NodeList returns the encoded ConnectionListResponse or RouteListResponse.
 	NodeList(*NodeListRequest, grpc.ServerStreamingServer[Part]) error
@@ -577,7 +577,7 @@ const (
 // them stands for election before its timeout. An older version does not have the service,
 // and so never agrees.
 type ElectionServiceClient interface {
-	// MayStand asks a voter whether the caller may stand at once.
+	// MayStand asks a voter whether the caller may stand for election at once.
 	MayStand(ctx context.Context, in *MayStandRequest, opts ...grpc.CallOption) (*MayStandResponse, error)
 }
 
@@ -607,7 +607,7 @@ func (c *electionServiceClient) MayStand(ctx context.Context, in *MayStandReques
 // them stands for election before its timeout. An older version does not have the service,
 // and so never agrees.
 type ElectionServiceServer interface {
-	// MayStand asks a voter whether the caller may stand at once.
+	// MayStand asks a voter whether the caller may stand for election at once.
 	MayStand(context.Context, *MayStandRequest) (*MayStandResponse, error)
 	mustEmbedUnimplementedElectionServiceServer()
 }

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/roster.proto
 
-// Where sites reach the replicas, and what their sidecars say of themselves. None of it is in the log.
+// The replicas' addresses for sites, and the reports of sidecars. None of it is in the log.
 
 package slimcppb
 
@@ -59,11 +59,12 @@ func (*WatchRosterRequest) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_roster_proto_rawDescGZIP(), []int{0}
 }
 
-// RosterPage is what one replica knows at first hand. Each page replaces the one before.
+// RosterPage has one replica's own address, and the reports of the sidecars that are connected to
+// it. Each page replaces the previous one.
 type RosterPage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	BootId        string                 `protobuf:"bytes,1,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	SiteAddress   string                 `protobuf:"bytes,2,opt,name=site_address,json=siteAddress,proto3" json:"site_address,omitempty"` // empty: it advertises none
+	SiteAddress   string                 `protobuf:"bytes,2,opt,name=site_address,json=siteAddress,proto3" json:"site_address,omitempty"` // empty if the replica advertises none
 	Sidecars      []*ReportedSessions    `protobuf:"bytes,3,rep,name=sidecars,proto3" json:"sidecars,omitempty"`
 	Traffic       []*SessionTraffic      `protobuf:"bytes,4,rep,name=traffic,proto3" json:"traffic,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -181,7 +182,7 @@ func (x *SessionTraffic) GetReport() *TrafficReport {
 	return nil
 }
 
-// ReportedSessions are the sessions whose sidecars say the same.
+// ReportedSessions are the sessions whose sidecars have sent the same report.
 type ReportedSessions struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Report        *SidecarReport         `protobuf:"bytes,1,opt,name=report,proto3" json:"report,omitempty"`
@@ -234,12 +235,12 @@ func (x *ReportedSessions) GetCounters() []uint64 {
 	return nil
 }
 
-// SidecarReport is what a sidecar says of itself.
+// SidecarReport is what a sidecar reports about itself.
 type SidecarReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`                               // empty: 0.4.0 or older, which says nothing
+	Version       string                 `protobuf:"bytes,1,opt,name=version,proto3" json:"version,omitempty"`                               // empty for 0.4.0 or older, which sends no report
 	WriteFailure  string                 `protobuf:"bytes,2,opt,name=write_failure,json=writeFailure,proto3" json:"write_failure,omitempty"` // the files that it cannot write, and why; empty: none
-	Guards        bool                   `protobuf:"varint,3,opt,name=guards,proto3" json:"guards,omitempty"`                                // It acts on GuardTerms, as from 0.6.0 on.
+	Guards        bool                   `protobuf:"varint,3,opt,name=guards,proto3" json:"guards,omitempty"`                                // True if the sidecar acts on GuardTerms, as it does from 0.6.0 on.
 	Unreached     string                 `protobuf:"bytes,4,opt,name=unreached,proto3" json:"unreached,omitempty"`                           // the addresses of the other replicas, if it reaches only one of several
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -351,8 +352,8 @@ func (x *ReplicaList) GetReplicas() []*ListedReplica {
 type ListedReplica struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
-	// HOST:PORT for sites; empty: it advertises none. It is absent if the sender has not heard from that
-	// member, and then the address of the list before stays valid.
+	// HOST:PORT for sites; empty if the replica advertises none. It is absent if the sender has no
+	// page from that member; the address in the previous list then stays valid.
 	SiteAddress   *string `protobuf:"bytes,2,opt,name=site_address,json=siteAddress,proto3,oneof" json:"site_address,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/roster.proto
 
-// Where sites reach the replicas, and what their sidecars say of themselves. None of it is in the log.
+// The replicas' addresses for sites, and the reports of sidecars. None of it is in the log.
 
 package slimcppb
 

@@ -23,15 +23,18 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// RouteQuery asks for a confirmation once a name is announced, and all nodes have their routes of it.
+// RouteQuery requests a confirmation once a name is announced and all nodes have their routes to
+// it.
 type RouteQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`   // A repeated query keeps it.
+	Id    uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`   // A repeated query has the same id.
 	Name  []byte                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // an encoded Name of the data plane
-	// If this is set, a node that announces the name must announce this one too, and its routes count as well.
+	// An optional channel name. A node that announces name must then announce the channel too, and
+	// the channel's routes must be set as well.
 	Channel []byte `protobuf:"bytes,3,opt,name=channel,proto3" json:"channel,omitempty"`
-	// The name's application has closed that channel. The confirmation then says that its routes are gone.
-	// If the channel is the name itself, that name was withdrawn. Its return is then confirmed too.
+	// True if the name's application has closed the channel. The confirmation then means that the
+	// channel's routes are gone. If channel equals name, that name was withdrawn, and its return is
+	// confirmed too.
 	IsClosed      bool `protobuf:"varint,4,opt,name=is_closed,json=isClosed,proto3" json:"is_closed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -139,7 +142,7 @@ func (x *RouteQueries) GetQueries() []*RouteQuery {
 	return nil
 }
 
-// RouteAnswers has the ids of queries.
+// RouteAnswers has the ids of the route queries that are confirmed or given up.
 type RouteAnswers struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Confirmed     []uint64               `protobuf:"fixed64,1,rep,packed,name=confirmed,proto3" json:"confirmed,omitempty"`

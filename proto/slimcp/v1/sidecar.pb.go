@@ -109,11 +109,11 @@ type PingResponse struct {
 	FromName string                 `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"` // with its instance id
 	ToName   string                 `protobuf:"bytes,4,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
 	Sent     uint32                 `protobuf:"varint,5,opt,name=sent,proto3" json:"sent,omitempty"`
-	// There is one for each message that was answered.
+	// The round-trip time of each message that was answered, in microseconds.
 	RoundTripsUs []uint32 `protobuf:"varint,6,rep,packed,name=round_trips_us,json=roundTripsUs,proto3" json:"round_trips_us,omitempty"`
-	// If a message was lost: what ExplainRoute said of both directions.
+	// If a message was lost: the lines of ExplainRoute for both directions.
 	Lines []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
-	// If a message was lost: what is in the way, as far as that is known.
+	// If a message was lost: the obstacles, as far as they are known.
 	Findings      []*Finding `protobuf:"bytes,8,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -205,12 +205,13 @@ func (x *PingResponse) GetFindings() []*Finding {
 	return nil
 }
 
-// SidecarNote travels in a field that nodes do not know, of a message that they do know.
+// SidecarNote is a message between a sidecar and a replica. It travels inside a message of the
+// node's protocol, in a field that nodes do not know.
 type SidecarNote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To the sidecar: the cluster keeps the node's links and routes when this stream ends.
 	Terms *HoldTerms `protobuf:"bytes,1,opt,name=terms,proto3" json:"terms,omitempty"`
-	// To the sidecar: the cluster has recorded that the node must stay out.
+	// To the sidecar: the node is evicted.
 	Evicted bool `protobuf:"varint,2,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// To the replica: the node's own stream has ended, so the node has dropped the links that it dialled.
 	NodeGone bool `protobuf:"varint,3,opt,name=node_gone,json=nodeGone,proto3" json:"node_gone,omitempty"`
@@ -219,14 +220,15 @@ type SidecarNote struct {
 	PingResult *PingResult `protobuf:"bytes,5,opt,name=ping_result,json=pingResult,proto3" json:"ping_result,omitempty"`
 	// To the replica, in the registration: the node's links have mTLS.
 	Mtls *MTLSOffer `protobuf:"bytes,6,opt,name=mtls,proto3" json:"mtls,omitempty"`
-	// To such a sidecar: whom to trust. Each list replaces the one before.
+	// To a sidecar that has sent an MTLSOffer: the neighbours to trust. Each list replaces the
+	// previous one.
 	Neighbours *NeighbourList `protobuf:"bytes,7,opt,name=neighbours,proto3" json:"neighbours,omitempty"`
 	// To the sidecar, in a request for the route list. The last chunk of the answer carries the sums.
 	SumRoutes *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
 	RouteSums *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
-	// To a sidecar that understands beats, in the first message of a stream.
+	// To a sidecar that supports heartbeats, in the first message of a stream.
 	Greeting *Greeting `protobuf:"bytes,10,opt,name=greeting,proto3" json:"greeting,omitempty"`
-	// To such a sidecar, which sends the stamp back.
+	// To a sidecar that supports heartbeats, which sends the stamp back.
 	Beat *Beat `protobuf:"bytes,11,opt,name=beat,proto3" json:"beat,omitempty"`
 	// To the replica, in the registration and after each change.
 	Report *SidecarReport `protobuf:"bytes,13,opt,name=report,proto3" json:"report,omitempty"`
@@ -235,12 +237,13 @@ type SidecarNote struct {
 	// To the sidecar, in a request for the connections. The last chunk of the answer carries the recall.
 	RecallRequest *RecallRequest `protobuf:"bytes,17,opt,name=recall_request,json=recallRequest,proto3" json:"recall_request,omitempty"`
 	Recall        *Recall        `protobuf:"bytes,18,opt,name=recall,proto3" json:"recall,omitempty"`
-	// To the sidecar, ahead of the answer to its registration: what the state has of the node's names.
+	// To the sidecar, ahead of the answer to its registration: a checksum of the node's names in the
+	// state.
 	KnownNames *KnownNames `protobuf:"bytes,19,opt,name=known_names,json=knownNames,proto3" json:"known_names,omitempty"`
-	// To a replica that has said so, in each notice of the node. Back to the sidecar: the log has this
-	// notice, and all before it.
+	// To a replica that has sent known_names, with each message in which the node announces or
+	// withdraws names. Back to the sidecar: the log has this notice, and all before it.
 	Notice *Notice `protobuf:"bytes,20,opt,name=notice,proto3" json:"notice,omitempty"`
-	// To a replica whose terms allow it, again and again until the answer lets the node stop.
+	// To a replica whose terms allow it. It is repeated until the answer lets the node stop.
 	StopRequest *StopRequest `protobuf:"bytes,21,opt,name=stop_request,json=stopRequest,proto3" json:"stop_request,omitempty"`
 	StopAnswer  *StopAnswer  `protobuf:"bytes,22,opt,name=stop_answer,json=stopAnswer,proto3" json:"stop_answer,omitempty"`
 	// To the sidecar, in a command. The acknowledgement carries the result.
@@ -253,14 +256,15 @@ type SidecarNote struct {
 	// To a sidecar that shortens acknowledgements, in the message around a command. Back to the replica, in
 	// an acknowledgement from which the routes were left out because all are done. From 0.6.0 on.
 	ShortAck bool `protobuf:"varint,27,opt,name=short_ack,json=shortAck,proto3" json:"short_ack,omitempty"`
-	// To the same sidecar in place of short_ack, around a full state: how many routes the acknowledgement has if
-	// all are done, with those that the node removes. From 0.6.0 on.
+	// To a sidecar that shortens acknowledgements, in place of short_ack around a full state: how
+	// many routes the acknowledgement has if all are done, including those that the node removes.
+	// From 0.6.0 on.
 	RouteAcks uint32 `protobuf:"varint,28,opt,name=route_acks,json=routeAcks,proto3" json:"route_acks,omitempty"`
 	// To a replica whose terms allow it. The leader's answers come in a command. From 0.7.0 on.
 	RouteQueries *RouteQueries `protobuf:"bytes,29,opt,name=route_queries,json=routeQueries,proto3" json:"route_queries,omitempty"`
 	RouteAnswers *RouteAnswers `protobuf:"bytes,30,opt,name=route_answers,json=routeAnswers,proto3" json:"route_answers,omitempty"`
-	// To a sidecar, in a route that a command deletes: the name was withdrawn, and the route may stay if that name
-	// has just called (protocol H15). From 0.8.0 on.
+	// To a sidecar, in a route that a command deletes: the name was withdrawn, and the route may stay
+	// if that name has just sent a request (protocol H15). From 0.8.0 on.
 	MayKeepRoute  bool `protobuf:"varint,31,opt,name=may_keep_route,json=mayKeepRoute,proto3" json:"may_keep_route,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -492,10 +496,10 @@ func (x *SidecarNote) GetMayKeepRoute() bool {
 	return false
 }
 
-// StopRequest says that the node is about to stop (protocol B2).
+// StopRequest reports that the node is about to stop, and asks whether it may (protocol B2).
 type StopRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Impatient     bool                   `protobuf:"varint,1,opt,name=impatient,proto3" json:"impatient,omitempty"` // It has waited long enough for other hubs to step back.
+	Impatient     bool                   `protobuf:"varint,1,opt,name=impatient,proto3" json:"impatient,omitempty"` // True once the sidecar has waited long enough for other hubs to step back.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -541,9 +545,10 @@ type StopAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// What the node should wait for, in plain words; empty: it may stop.
 	WaitsFor string `protobuf:"bytes,1,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
-	// Why it may stop although it has not stepped aside, in plain words; empty: it has.
+	// Why the node may stop without having stepped aside, in plain words; empty if it has stepped
+	// aside.
 	WhyNot string `protobuf:"bytes,2,opt,name=why_not,json=whyNot,proto3" json:"why_not,omitempty"`
-	// A neighbour that it waits for is moving its routes, so a longer wait helps.
+	// True if a neighbour that the node waits for is moving its routes, so that a longer wait helps.
 	RoutesMove    bool `protobuf:"varint,3,opt,name=routes_move,json=routesMove,proto3" json:"routes_move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -600,12 +605,14 @@ func (x *StopAnswer) GetRoutesMove() bool {
 	return false
 }
 
-// LinkProbe asks whether a hub answers by the way that the node's link takes (protocol B4). Without an
-// endpoint it asks the hub's own sidecar whether all is well, and any result but `failed` is a yes.
+// LinkProbe asks a sidecar to probe a hub over the same network path as its node's link (protocol
+// B4). Without an endpoint it is a health check of the hub's own sidecar, and any result but
+// `failed` means healthy.
 type LinkProbe struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
-	Endpoint string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // a URL
-	// Another hub that the node dials. A sidecar that cannot reach this one either cannot tell.
+	Endpoint string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // the URL of the hub to probe
+	// Another hub that the node dials, as a control. If the sidecar cannot reach that hub either, the
+	// probe is inconclusive.
 	Control string `protobuf:"bytes,2,opt,name=control,proto3" json:"control,omitempty"`
 	// Without an endpoint: the time after which a link counts as silent; 0: never.
 	SilentMs      uint64 `protobuf:"varint,3,opt,name=silent_ms,json=silentMs,proto3" json:"silent_ms,omitempty"`
@@ -664,7 +671,7 @@ func (x *LinkProbe) GetSilentMs() uint64 {
 	return 0
 }
 
-// LinkProbeResult has neither field set if the sidecar cannot tell.
+// LinkProbeResult has neither field set if the probe is inconclusive.
 type LinkProbeResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Reached       bool                   `protobuf:"varint,1,opt,name=reached,proto3" json:"reached,omitempty"`
@@ -770,7 +777,7 @@ func (x *SumRoutes) GetPeerSeed() uint64 {
 	return 0
 }
 
-// RouteSums has what was asked for, over all chunks of the node's list.
+// RouteSums has the checksums that SumRoutes requested, over all chunks of the node's list.
 type RouteSums struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        *Digest                `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -868,15 +875,16 @@ func (x *MTLSOffer) GetListener() string {
 	return ""
 }
 
-// NeighbourList has public keys alone. Each is an uncompressed point of P-256.
+// NeighbourList has the link keys that a sidecar is to trust. All are public keys, each an
+// uncompressed point of P-256.
 type NeighbourList struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Neighbours []*Neighbour           `protobuf:"bytes,1,rep,name=neighbours,proto3" json:"neighbours,omitempty"`
 	// The groups whose connections must be closed.
 	Evicted []string `protobuf:"bytes,2,rep,name=evicted,proto3" json:"evicted,omitempty"`
-	// The keys by which others know the sidecar's own group.
+	// The keys by which neighbours authenticate the sidecar's own group.
 	OwnKeys [][]byte `protobuf:"bytes,3,rep,name=own_keys,json=ownKeys,proto3" json:"own_keys,omitempty"`
-	// Only a sidecar that accepts links for a trusted group gets these.
+	// The guard's configuration. Only a sidecar that accepts links for a trusted group gets it.
 	Guard         *GuardTerms `protobuf:"bytes,4,opt,name=guard,proto3" json:"guard,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -946,7 +954,8 @@ type Neighbour struct {
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Keys  [][]byte               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`   // two while an old secret is valid
 	Hosts []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"` // where its sidecars accept links
-	// The replica cannot decrypt a secret of the group, so the keys of the list before stay valid.
+	// True if the replica cannot decrypt a secret of the group. The keys of the previous list then
+	// stay valid.
 	KeysIncomplete bool `protobuf:"varint,4,opt,name=keys_incomplete,json=keysIncomplete,proto3" json:"keys_incomplete,omitempty"`
 	// How often the group has been evicted. If this rises, the connections of its former keys must be closed.
 	Evictions     uint64 `protobuf:"varint,5,opt,name=evictions,proto3" json:"evictions,omitempty"`
@@ -1021,11 +1030,11 @@ func (x *Neighbour) GetEvictions() uint64 {
 
 type HoldTerms struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // how long the sidecar may be alone; 0: no limit
+	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // hold time: how long the sidecar may be without a replica; 0: no limit
 	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // The cluster is new enough to answer the sidecar's MTLSOffer.
-	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the time between two beats; 0: the replica sends none
+	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the heartbeat interval; 0: the replica sends no heartbeats
 	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // The replica answers a StopRequest.
-	TakesTraffic    bool                   `protobuf:"varint,5,opt,name=takes_traffic,json=takesTraffic,proto3" json:"takes_traffic,omitempty"`          // The replica takes a TrafficReport.
+	TakesTraffic    bool                   `protobuf:"varint,5,opt,name=takes_traffic,json=takesTraffic,proto3" json:"takes_traffic,omitempty"`          // The replica accepts a TrafficReport.
 	ConfirmsRoutes  bool                   `protobuf:"varint,6,opt,name=confirms_routes,json=confirmsRoutes,proto3" json:"confirms_routes,omitempty"`    // Whichever replica leads answers RouteQueries.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1103,7 +1112,7 @@ func (x *HoldTerms) GetConfirmsRoutes() bool {
 	return false
 }
 
-// Greeting says which replica a stream has reached (protocol H8).
+// Greeting identifies the replica that a stream has reached (protocol H8).
 type Greeting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -1156,12 +1165,12 @@ func (x *Greeting) GetReady() bool {
 	return false
 }
 
-// Beat shows that the other end of a stream lives (protocol H8).
+// Beat is a heartbeat: it shows that the other end of a stream is alive (protocol H8).
 type Beat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Stamp         uint32                 `protobuf:"varint,1,opt,name=stamp,proto3" json:"stamp,omitempty"`                                  // Only the replica knows what it means.
-	RoundTripMs   uint32                 `protobuf:"varint,2,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"` // as the replica has measured it with earlier beats
-	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`                                    // No beat follows, unless the node announces something.
+	Stamp         uint32                 `protobuf:"varint,1,opt,name=stamp,proto3" json:"stamp,omitempty"`                                  // Opaque to the sidecar, which sends it back.
+	RoundTripMs   uint32                 `protobuf:"varint,2,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"` // as the replica has measured it with earlier heartbeats
+	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`                                    // No heartbeat follows, unless the node announces something.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1217,14 +1226,15 @@ func (x *Beat) GetLast() bool {
 	return false
 }
 
-// PingStep makes an application with a name, unless it exists. That answers pings for half a minute.
+// PingStep makes a sidecar start an application with the given name, unless it has one. The
+// application answers pings for half a minute.
 type PingStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Name  *v1.Name               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	// The application sends count messages to this name.
 	To            *v1.Name `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
 	Count         uint32   `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
-	End           bool     `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"` // The application ends instead.
+	End           bool     `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"` // If true, the application ends instead.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1289,7 +1299,7 @@ func (x *PingStep) GetEnd() bool {
 
 type PingResult struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"` // why the sidecar cannot speak to its node
+	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"` // why the sidecar cannot exchange messages with its node
 	RoundTripsUs  []uint32               `protobuf:"varint,2,rep,packed,name=round_trips_us,json=roundTripsUs,proto3" json:"round_trips_us,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -72,7 +72,7 @@ type SetSecretRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Secret string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	// How long the secret before stays valid; 0: it ends now.
+	// How long the previous secret stays valid; 0: it ends now.
 	KeepOldNanos  int64 `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -178,7 +178,7 @@ type EvictRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	NodeId        string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"` // also one that the cluster does not know
+	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"` // evict even a node or group that the cluster does not know
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -396,7 +396,7 @@ type InviteRequest struct {
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	CodeHash      []byte                 `protobuf:"bytes,2,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"` // SHA-256 of 16 random bytes
 	LifeNanos     int64                  `protobuf:"varint,3,opt,name=life_nanos,json=lifeNanos,proto3" json:"life_nanos,omitempty"`
-	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // also if the group has a secret
+	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // invite even if the group already has a secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -462,13 +462,13 @@ func (x *InviteRequest) GetReplace() bool {
 type InviteResponse struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Invitation *Invitation            `protobuf:"bytes,1,opt,name=invitation,proto3" json:"invitation,omitempty"`
-	// The topology links the group with nobody.
+	// True if the topology links the group with no other group.
 	Unlinked bool `protobuf:"varint,2,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
-	// A file manages the topology.
+	// True if a file manages the topology.
 	FileTopology bool `protobuf:"varint,3,opt,name=file_topology,json=fileTopology,proto3" json:"file_topology,omitempty"`
-	// Of an unlinked group: some groups that it could dial.
+	// If unlinked is true: some groups that this group could dial.
 	Candidates []string `protobuf:"bytes,4,rep,name=candidates,proto3" json:"candidates,omitempty"`
-	// The group is evicted, and stays so until the invitation is redeemed.
+	// True if the group is evicted. It stays evicted until the invitation is redeemed.
 	Evicted       bool `protobuf:"varint,5,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -718,7 +718,8 @@ func (x *RedeemRequest) GetSecret() string {
 type RedeemResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	// The cluster sends sidecars the keys of their neighbours, so a sidecar can accept links.
+	// True if the cluster sends sidecars the keys of their neighbours, so that a sidecar can accept
+	// links.
 	ListsNeighbours bool `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -768,13 +769,14 @@ func (x *RedeemResponse) GetListsNeighbours() bool {
 	return false
 }
 
-// InvitationLine is what "group invite" prints for the site, encoded. No call carries it.
+// InvitationLine is the join token that "group invite" prints for the site, in encoded form. No RPC
+// carries it.
 type InvitationLine struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Code          []byte                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
 	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`     // HOST:PORT
-	Authorities   [][]byte               `protobuf:"bytes,4,rep,name=authorities,proto3" json:"authorities,omitempty"` // certificates in DER; none: the system's
+	Authorities   [][]byte               `protobuf:"bytes,4,rep,name=authorities,proto3" json:"authorities,omitempty"` // CA certificates in DER; empty: use the system's
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

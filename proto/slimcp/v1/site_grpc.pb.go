@@ -38,7 +38,7 @@ const (
 //
 // These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceClient interface {
-	// SetSecret gives a group its registration secret. It hides one of the fleet configuration.
+	// SetSecret sets a group's registration secret. It overrides a secret in the fleet configuration.
 	SetSecret(ctx context.Context, in *SetSecretRequest, opts ...grpc.CallOption) (*SiteChange, error)
 	// RemoveSecret drops the secrets of a group, and evicts it until it gets another.
 	RemoveSecret(ctx context.Context, in *RemoveSecretRequest, opts ...grpc.CallOption) (*SiteChange, error)
@@ -46,9 +46,9 @@ type SiteServiceClient interface {
 	Evict(ctx context.Context, in *EvictRequest, opts ...grpc.CallOption) (*SiteChange, error)
 	// Allow ends an eviction.
 	Allow(ctx context.Context, in *AllowRequest, opts ...grpc.CallOption) (*SiteChange, error)
-	// ListEvictions returns who is kept out, by group and node.
+	// ListEvictions returns the evicted groups and nodes, sorted by group and node.
 	ListEvictions(ctx context.Context, in *ListEvictionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Eviction], error)
-	// Invite opens an invitation. The caller draws the code, and sends only its hash.
+	// Invite opens an invitation. The caller generates the code, and sends only its hash.
 	Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error)
 	// ListInvitations returns the invitations until a day after they have expired, the oldest first.
 	ListInvitations(ctx context.Context, in *ListInvitationsRequest, opts ...grpc.CallOption) (*ListInvitationsResponse, error)
@@ -172,7 +172,7 @@ func (c *siteServiceClient) Redeem(ctx context.Context, in *RedeemRequest, opts 
 //
 // These calls also work when a file manages the topology. The changes then need the role admin.
 type SiteServiceServer interface {
-	// SetSecret gives a group its registration secret. It hides one of the fleet configuration.
+	// SetSecret sets a group's registration secret. It overrides a secret in the fleet configuration.
 	SetSecret(context.Context, *SetSecretRequest) (*SiteChange, error)
 	// RemoveSecret drops the secrets of a group, and evicts it until it gets another.
 	RemoveSecret(context.Context, *RemoveSecretRequest) (*SiteChange, error)
@@ -180,9 +180,9 @@ type SiteServiceServer interface {
 	Evict(context.Context, *EvictRequest) (*SiteChange, error)
 	// Allow ends an eviction.
 	Allow(context.Context, *AllowRequest) (*SiteChange, error)
-	// ListEvictions returns who is kept out, by group and node.
+	// ListEvictions returns the evicted groups and nodes, sorted by group and node.
 	ListEvictions(*ListEvictionsRequest, grpc.ServerStreamingServer[Eviction]) error
-	// Invite opens an invitation. The caller draws the code, and sends only its hash.
+	// Invite opens an invitation. The caller generates the code, and sends only its hash.
 	Invite(context.Context, *InviteRequest) (*InviteResponse, error)
 	// ListInvitations returns the invitations until a day after they have expired, the oldest first.
 	ListInvitations(context.Context, *ListInvitationsRequest) (*ListInvitationsResponse, error)

@@ -4,8 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/snapshot.proto
 
-// The records of a snapshot file. The frame around them (lengths, checksums) is
-// the fsm package's.
+// The records of a snapshot file. Package fsm defines their framing, with lengths and checksums.
 
 package slimcppb
 
@@ -27,10 +26,10 @@ const (
 type SnapshotHeader struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Format        uint32                 `protobuf:"varint,1,opt,name=format,proto3" json:"format,omitempty"`
-	Schema        uint32                 `protobuf:"varint,2,opt,name=schema,proto3" json:"schema,omitempty"` // active in the cluster, so what reading it needs
+	Schema        uint32                 `protobuf:"varint,2,opt,name=schema,proto3" json:"schema,omitempty"` // the cluster's active schema, which a reader must support
 	ClusterId     string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Generation    uint64                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
-	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"` // last command applied
+	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"` // log index of the last command applied
 	Term          uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
 	Distrusted    string                 `protobuf:"bytes,7,opt,name=distrusted,proto3" json:"distrusted,omitempty"` // why the replica that saved the file did not use this state
 	unknownFields protoimpl.UnknownFields
@@ -491,7 +490,7 @@ func (x *SnapshotTrailer) GetSha256() []byte {
 	return nil
 }
 
-// StateRecord holds the state's single values.
+// StateRecord holds the scalar values of the state.
 type StateRecord struct {
 	state                 protoimpl.MessageState `protogen:"open.v1"`
 	ClockUnixNanos        int64                  `protobuf:"varint,1,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
@@ -627,7 +626,7 @@ func (x *StateRecord) GetNameLimit() *NameLimit {
 // MembershipKey is a random key by which replicas prove that they are members.
 type MembershipKey struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that brought it
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that added the key
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -677,8 +676,8 @@ func (x *MembershipKey) GetValue() []byte {
 	return nil
 }
 
-// UnlinkedGroupRecord is a group of which some links have yet to be compared with the
-// topology: those with the peers from next_peer on. Schema 2.
+// UnlinkedGroupRecord is a group whose links with the groups from next_peer on have yet to be
+// compared with the topology. Schema 2.
 type UnlinkedGroupRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1207,7 +1206,7 @@ func (x *LostSession) GetGoodbye() bool {
 	return false
 }
 
-// EvictionRecord keeps a node or a group out. Schema 6.
+// EvictionRecord bars a node or a group from registering. Schema 6.
 type EvictionRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1276,7 +1275,7 @@ func (x *EvictionRecord) GetUnixNanos() int64 {
 	return 0
 }
 
-// EvictionCountRecord says how often a whole group has been evicted. Schema 7.
+// EvictionCountRecord counts how often a whole group has been evicted. Schema 7.
 type EvictionCountRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1727,7 +1726,8 @@ type NameRecord struct {
 	Revision         uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	UpdatedUnixNanos int64                  `protobuf:"varint,3,opt,name=updated_unix_nanos,json=updatedUnixNanos,proto3" json:"updated_unix_nanos,omitempty"`
 	Announcers       []*AnnouncerRecord     `protobuf:"bytes,4,rep,name=announcers,proto3" json:"announcers,omitempty"`
-	// These two belong to the name's service, and stand at its first instance.
+	// The revision and the root of the name's service. They are set only in the service's first
+	// instance.
 	ServiceRevision uint64 `protobuf:"varint,5,opt,name=service_revision,json=serviceRevision,proto3" json:"service_revision,omitempty"`
 	ServiceRoot     string `protobuf:"bytes,6,opt,name=service_root,json=serviceRoot,proto3" json:"service_root,omitempty"`
 	unknownFields   protoimpl.UnknownFields
@@ -2285,7 +2285,7 @@ func (x *TokenRecord) GetExpiresUnixNanos() int64 {
 	return 0
 }
 
-// ReplicaRecord is what the state knows of a replica.
+// ReplicaRecord is the state's record of a replica.
 type ReplicaRecord struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId      string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -2452,7 +2452,7 @@ type RequestRecord struct {
 	Epoch     uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	ErrorName string                 `protobuf:"bytes,6,opt,name=error_name,json=errorName,proto3" json:"error_name,omitempty"` // empty: it succeeded
 	Error     string                 `protobuf:"bytes,7,opt,name=error,proto3" json:"error,omitempty"`
-	// Hash of the command's payload; 0: not kept, the id is good for any payload.
+	// Hash of the command's payload. If it is 0, none was stored, and the id matches any payload.
 	PayloadHash   uint64 `protobuf:"fixed64,8,opt,name=payload_hash,json=payloadHash,proto3" json:"payload_hash,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

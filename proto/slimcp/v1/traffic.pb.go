@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/traffic.proto
 
-// What passes the links that sidecars accept (protocol H12). None of it is in the log.
+// The traffic on the links that sidecars accept (protocol H12). None of it is in the log.
 
 package slimcppb
 
@@ -23,13 +23,15 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// Congestion says what has held a flow up for most of the last 10 s.
+// Congestion is what has slowed a flow for most of the last 10 s.
 type Congestion int32
 
 const (
-	Congestion_CONGESTION_NONE      Congestion = 0
-	Congestion_CONGESTION_SATURATED Congestion = 1 // The line or the neighbour takes messages, and could take no more. By itself that is no fault.
-	Congestion_CONGESTION_NOT_TAKEN Congestion = 2 // The receiver does not take its messages, or so slowly that they wait for seconds.
+	Congestion_CONGESTION_NONE Congestion = 0
+	// The network or the neighbour is at its capacity. By itself that is no fault.
+	Congestion_CONGESTION_SATURATED Congestion = 1
+	// The receiver does not read its messages, or so slowly that they wait for seconds.
+	Congestion_CONGESTION_NOT_TAKEN Congestion = 2
 )
 
 // Enum value maps for Congestion.
@@ -112,8 +114,8 @@ func (*ListTrafficRequest) Descriptor() ([]byte, []int) {
 type LinkTraffic struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LinkId        string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
-	SourceNodeId  string                 `protobuf:"bytes,2,opt,name=source_node_id,json=sourceNodeId,proto3" json:"source_node_id,omitempty"` // It has dialled.
-	DestNodeId    string                 `protobuf:"bytes,3,opt,name=dest_node_id,json=destNodeId,proto3" json:"dest_node_id,omitempty"`       // Its sidecar counts.
+	SourceNodeId  string                 `protobuf:"bytes,2,opt,name=source_node_id,json=sourceNodeId,proto3" json:"source_node_id,omitempty"` // the node that has dialled
+	DestNodeId    string                 `protobuf:"bytes,3,opt,name=dest_node_id,json=destNodeId,proto3" json:"dest_node_id,omitempty"`       // the accepting node, whose sidecar counts the traffic
 	ToDest        *Flow                  `protobuf:"bytes,4,opt,name=to_dest,json=toDest,proto3" json:"to_dest,omitempty"`
 	ToSource      *Flow                  `protobuf:"bytes,5,opt,name=to_source,json=toSource,proto3" json:"to_source,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -185,14 +187,15 @@ func (x *LinkTraffic) GetToSource() *Flow {
 	return nil
 }
 
-// Flow is one direction between a node and a neighbour. The messages of sessions and of the nodes themselves
-// count too, and keepalives do not.
+// Flow is the traffic in one direction between a node and a neighbour. It includes the control
+// messages of sessions and of the nodes themselves, but no keepalives.
 type Flow struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// These are since the start of the sidecar. They may begin anew for a neighbour that was away for an hour.
+	// The totals since the start of the sidecar. They may restart at 0 for a neighbour that was away
+	// for an hour.
 	Messages uint64 `protobuf:"varint,1,opt,name=messages,proto3" json:"messages,omitempty"`
 	Bytes    uint64 `protobuf:"varint,2,opt,name=bytes,proto3" json:"bytes,omitempty"` // with the messages' headers, without those of gRPC, HTTP/2 and TLS
-	// These are over the last 10 s.
+	// The rates over the last 10 s.
 	MessagesPerSecond float32    `protobuf:"fixed32,3,opt,name=messages_per_second,json=messagesPerSecond,proto3" json:"messages_per_second,omitempty"`
 	BytesPerSecond    float32    `protobuf:"fixed32,4,opt,name=bytes_per_second,json=bytesPerSecond,proto3" json:"bytes_per_second,omitempty"`
 	Congestion        Congestion `protobuf:"varint,5,opt,name=congestion,proto3,enum=slimcp.v1.Congestion" json:"congestion,omitempty"`
@@ -265,10 +268,11 @@ func (x *Flow) GetCongestion() Congestion {
 	return Congestion_CONGESTION_NONE
 }
 
-// TrafficReport is what a sidecar that accepts links tells its replica. Each report replaces the one before.
+// TrafficReport is what a sidecar that accepts links reports to its replica. Each report replaces
+// the previous one.
 type TrafficReport struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Neighbours    []*NeighbourTraffic    `protobuf:"bytes,1,rep,name=neighbours,proto3" json:"neighbours,omitempty"` // those that are connected, by group
+	Neighbours    []*NeighbourTraffic    `protobuf:"bytes,1,rep,name=neighbours,proto3" json:"neighbours,omitempty"` // the connected neighbours, by group
 	Refusals      []*GuardRefusals       `protobuf:"bytes,2,rep,name=refusals,proto3" json:"refusals,omitempty"`     // by tenant, connected or not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/traffic.proto
 
-// What passes the links that sidecars accept (protocol H12). None of it is in the log.
+// The traffic on the links that sidecars accept (protocol H12). None of it is in the log.
 
 package slimcppb
 

@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/types.proto
 
-// What commands and state records share.
+// The types that commands and records of the state share.
 
 package slimcppb
 
@@ -83,8 +83,8 @@ type LossReason int32
 const (
 	LossReason_LOSS_REASON_UNSPECIFIED LossReason = 0
 	LossReason_LOSS_REASON_ENDED       LossReason = 1 // a live replica saw the stream end
-	LossReason_LOSS_REASON_UNREACHABLE LossReason = 2 // the replica that held it cannot be reached
-	LossReason_LOSS_REASON_DRAINING    LossReason = 3 // the replica that held it was shutting down
+	LossReason_LOSS_REASON_UNREACHABLE LossReason = 2 // the stream's replica cannot be reached
+	LossReason_LOSS_REASON_DRAINING    LossReason = 3 // the stream's replica was shutting down
 )
 
 // Enum value maps for LossReason.
@@ -134,22 +134,24 @@ type WaitReason int32
 
 const (
 	WaitReason_WAIT_REASON_UNSPECIFIED WaitReason = 0
-	// Groups that are nearer to the announcer move their routes first (protocol C4). With a node's id, that
-	// other gateway of the site has yet to set its routes (protocol B6).
+	// A staggered move: groups that are nearer to the announcer move their routes first (protocol
+	// C4). If node_id is set, that other gateway of the site has yet to set its routes (protocol B6).
 	WaitReason_WAIT_REASON_TURN WaitReason = 1
-	// The node has said that it has no connection of the link (protocol C10).
+	// The node has reported that it has no connection for the link (protocol C10).
 	WaitReason_WAIT_REASON_NO_CONNECTION WaitReason = 2
 	// The node has two connections with the link's id (protocol C12).
 	WaitReason_WAIT_REASON_TWO_CONNECTIONS WaitReason = 3
-	// Not all nodes have been read since a restore (protocol X3).
+	// The lists of some nodes have not been read since a restore (protocol X3).
 	WaitReason_WAIT_REASON_RESTORE WaitReason = 4
 	// A node of the group has yet to delete its old route (protocol C16).
 	WaitReason_WAIT_REASON_OLD_ROUTE WaitReason = 5
 	// A node of the group cannot delete its old route, so the link's connection has to end (protocol N6).
 	WaitReason_WAIT_REASON_OLD_CONNECTION WaitReason = 6
-	// A node of the group has lost the link, and has yet to say that it has told its siblings.
+	// A node of the group has lost the link, and has yet to report that it has withdrawn the link's
+	// names from its siblings.
 	WaitReason_WAIT_REASON_REPORT WaitReason = 7
-	// A node of the group has lost a link, and only a sibling's list can tell which names it still offers.
+	// A node of the group has lost a link, and only a sibling's route list can show which names it
+	// still offers.
 	WaitReason_WAIT_REASON_UNREAD WaitReason = 8
 )
 
@@ -206,14 +208,15 @@ func (WaitReason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{2}
 }
 
-// AsideState says why routes lead around a node that no operator need have drained (protocol B2 to B4).
+// AsideState is why routes avoid a node, independently of any drain by an operator (protocol B2 to
+// B4).
 type AsideState int32
 
 const (
 	AsideState_ASIDE_STATE_UNSPECIFIED AsideState = 0 // The node has not stepped aside.
-	AsideState_ASIDE_STATE_RETURNING   AsideState = 1 // It is back, and waits for its links and routes.
-	AsideState_ASIDE_STATE_STOPPING    AsideState = 2 // Its sidecar has said that it will stop.
-	AsideState_ASIDE_STATE_UNREACHABLE AsideState = 3 // Its beats have ended, and its neighbours cannot reach it.
+	AsideState_ASIDE_STATE_RETURNING   AsideState = 1 // The node is back, and waits for its links and routes.
+	AsideState_ASIDE_STATE_STOPPING    AsideState = 2 // The node's sidecar has reported that it will stop.
+	AsideState_ASIDE_STATE_UNREACHABLE AsideState = 3 // The node has stopped answering, and its neighbours cannot reach it.
 )
 
 // Enum value maps for AsideState.
@@ -259,8 +262,8 @@ func (AsideState) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{3}
 }
 
-// SessionName names one registered southbound stream (protocol S1). It is drawn
-// when the registration request is read.
+// SessionName names one registered southbound stream (protocol S1). The replica assigns it when it
+// reads the registration request.
 type SessionName struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -391,7 +394,7 @@ func (x *Name) GetInstanceId() []byte {
 	return nil
 }
 
-// ConnectionDetail says how a node can be reached.
+// ConnectionDetail describes one endpoint at which a node can be reached.
 type ConnectionDetail struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Endpoint         string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"`
@@ -399,10 +402,11 @@ type ConnectionDetail struct {
 	TlsRequired      bool                   `protobuf:"varint,3,opt,name=tls_required,json=tlsRequired,proto3" json:"tls_required,omitempty"`
 	AuthMethod       AuthMethod             `protobuf:"varint,4,opt,name=auth_method,json=authMethod,proto3,enum=slimcp.v1.AuthMethod" json:"auth_method,omitempty"`
 	TrustDomain      string                 `protobuf:"bytes,5,opt,name=trust_domain,json=trustDomain,proto3" json:"trust_domain,omitempty"`
-	// The external endpoint cannot be dialled, whatever listens: nobody is sent to it
+	// True if the external endpoint is not an address that a node can dial. No link then uses it
 	// (from schema 2 on).
 	ExternalEndpointMalformed bool `protobuf:"varint,6,opt,name=external_endpoint_malformed,json=externalEndpointMalformed,proto3" json:"external_endpoint_malformed,omitempty"`
-	// The node's sidecar accepts links at the external endpoint, with mTLS (protocol H6). Schema 7.
+	// True if the node's sidecar accepts links at the external endpoint, with mTLS (protocol H6).
+	// Schema 7.
 	Mtls          bool `protobuf:"varint,7,opt,name=mtls,proto3" json:"mtls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -487,15 +491,15 @@ func (x *ConnectionDetail) GetMtls() bool {
 	return false
 }
 
-// FleetConfig is everything outside the log that Apply or the configuration of
-// a link depends on (protocol T1). Every replica works by the same one.
+// FleetConfig has all settings that Apply or the configuration of a link depends on (protocol T1).
+// Every replica uses the same one.
 type FleetConfig struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	Topology           *Topology              `protobuf:"bytes,1,opt,name=topology,proto3" json:"topology,omitempty"`
 	EnforcedConnection *EnforcedConnection    `protobuf:"bytes,2,opt,name=enforced_connection,json=enforcedConnection,proto3" json:"enforced_connection,omitempty"`
 	RegistrationAuth   string                 `protobuf:"bytes,3,opt,name=registration_auth,json=registrationAuth,proto3" json:"registration_auth,omitempty"` // none, shared_secret, spire
 	Graces             *Graces                `protobuf:"bytes,4,opt,name=graces,proto3" json:"graces,omitempty"`
-	// Registration secrets that a file gives, by group, with shared_secret.
+	// The groups' registration secrets from the file. Only for registration_auth shared_secret.
 	Secrets          []*GroupSecret     `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	Limits           *Limits            `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`                                             // enforced from schema 3 on
 	Names            *NameRules         `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`                                               // needs schema 5
@@ -598,11 +602,12 @@ func (x *FleetConfig) GetGuard() *Guard {
 	return nil
 }
 
-// Guard has the sidecars of trusted groups judge what all other groups, the tenants, send them.
+// Guard makes the sidecars of trusted groups filter the messages from all other groups, the
+// tenants.
 type Guard struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Trusted []string               `protobuf:"bytes,1,rep,name=trusted,proto3" json:"trusted,omitempty"`
-	// Refusals are only shown, and no message and no route changes.
+	// If true, refusals are only reported: no message and no route changes.
 	Report        bool `protobuf:"varint,2,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -652,11 +657,11 @@ func (x *Guard) GetReport() bool {
 	return false
 }
 
-// NameRules say who may announce which names, and who gets routes to them.
+// NameRules determine which groups may announce which names, and which groups get routes to them.
 type NameRules struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Rules []*NameRule            `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
-	// Refusals are only shown, and no route changes.
+	// If true, refusals are only reported: no route changes.
 	Report        bool `protobuf:"varint,2,opt,name=report,proto3" json:"report,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -708,11 +713,11 @@ func (x *NameRules) GetReport() bool {
 
 type NameRule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Three parts, of which trailing ones may be "*" and the first "$group".
+	// The pattern of names. It has three parts; trailing ones may be "*", and the first "$group".
 	Match    string     `protobuf:"bytes,1,opt,name=match,proto3" json:"match,omitempty"`
 	Announce *GroupList `protobuf:"bytes,2,opt,name=announce,proto3" json:"announce,omitempty"` // absent: every group
 	Export   *GroupList `protobuf:"bytes,3,opt,name=export,proto3" json:"export,omitempty"`     // absent: every group
-	// A group uses only the instances that are fewest links away.
+	// If true, a group uses only the instances that are fewest links away.
 	Nearest       bool `protobuf:"varint,4,opt,name=nearest,proto3" json:"nearest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -776,8 +781,8 @@ func (x *NameRule) GetNearest() bool {
 	return false
 }
 
-// GroupList tells an empty list from none. "*" is every group, and "$group" the first
-// part of the name.
+// GroupList wraps a list of groups, so that an empty list differs from an absent one. "*" is every
+// group, and "$group" the first part of the name.
 type GroupList struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Groups        []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
@@ -907,18 +912,19 @@ func (x *Limits) GetSessionsPerNode() uint32 {
 	return 0
 }
 
-// GroupSecret is what the nodes of a group prove their membership with.
+// GroupSecret is the shared secret with which the nodes of a group authenticate.
 type GroupSecret struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Secret []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
-	// Names the key that the secret is encrypted with; empty: it is plain.
+	// The id of the key that the secret is encrypted with; empty for plaintext.
 	KeyId string `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
-	// In place of a secret: the one that the group has. It is never in the log.
+	// If true, the group keeps its current secret, and no secret is given. This is never set in the
+	// log.
 	Keep bool `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"`
-	// The secret before this one, while it is still valid. It has no old one itself. Needs schema 6.
+	// The previous secret, while it is still valid. It has no old secret itself. Needs schema 6.
 	Old *GroupSecret `protobuf:"bytes,5,opt,name=old,proto3" json:"old,omitempty"`
-	// Of an old secret: when it ends. 0: when the file drops it.
+	// When an old secret expires. If 0, it is valid until the file drops it.
 	UntilUnixNanos int64 `protobuf:"varint,6,opt,name=until_unix_nanos,json=untilUnixNanos,proto3" json:"until_unix_nanos,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
@@ -996,13 +1002,13 @@ func (x *GroupSecret) GetUntilUnixNanos() int64 {
 	return 0
 }
 
-// Invitation lets one site give a group its secret. Schema 6.
+// Invitation lets one site set a group's secret. Schema 6.
 type Invitation struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
-	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the first 12 digits of the hash
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the first 12 hex digits of code_hash
 	Group            string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	State            string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`      // OPEN, USED, REVOKED, or VOID after a restore; in lists also EXPIRED
-	Replace          bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // also if the group has a secret
+	Replace          bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // valid even if the group already has a secret
 	ExpiresUnixNanos int64                  `protobuf:"varint,5,opt,name=expires_unix_nanos,json=expiresUnixNanos,proto3" json:"expires_unix_nanos,omitempty"`
 	CodeHash         []byte                 `protobuf:"bytes,6,opt,name=code_hash,json=codeHash,proto3,oneof" json:"code_hash,omitempty"` // SHA-256; never in lists
 	unknownFields    protoimpl.UnknownFields
@@ -1081,17 +1087,17 @@ func (x *Invitation) GetCodeHash() []byte {
 	return nil
 }
 
-// Lockout says that a replica has refused a node, or holds it back. Schema 6.
+// Lockout records that a replica has refused or delayed a node's registration. Schema 6.
 type Lockout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // empty: the node did not get to name a valid one
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // empty if the node sent no valid id
 	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
 	HeldBack      bool                   `protobuf:"varint,4,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
 	Code          string                 `protobuf:"bytes,5,opt,name=code,proto3" json:"code,omitempty"`     // the label of the metric that counts it
-	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"` // for people
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"` // human-readable
 	ReplicaId     string                 `protobuf:"bytes,7,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
-	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"` // that the replica had applied then
+	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"` // the log index that the replica had applied then
 	UnixNanos     int64                  `protobuf:"varint,9,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1192,10 +1198,10 @@ func (x *Lockout) GetUnixNanos() int64 {
 
 type Topology struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// None, and no template: the topology is managed through the API.
+	// The segments. If there are none and there is no template, the API manages the topology.
 	Segments []*Segment `protobuf:"bytes,1,rep,name=segments,proto3" json:"segments,omitempty"`
-	// The template that the segments are made from for the groups that there are; then
-	// there are none above. Needs schema 2.
+	// A template from which the segments are rendered for the present groups. If it is set, segments
+	// is empty. Needs schema 2.
 	SegmentsTemplate string `protobuf:"bytes,2,opt,name=segments_template,json=segmentsTemplate,proto3" json:"segments_template,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1245,13 +1251,13 @@ func (x *Topology) GetSegmentsTemplate() string {
 	return ""
 }
 
-// RenderedSegments is what a topology's template was rendered to.
+// RenderedSegments is the output of a topology's template.
 type RenderedSegments struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Template []byte                 `protobuf:"bytes,1,opt,name=template,proto3" json:"template,omitempty"` // hash of the template
 	Groups   []byte                 `protobuf:"bytes,2,opt,name=groups,proto3" json:"groups,omitempty"`     // hash of the set of groups that it was rendered for
 	Segments []*Segment             `protobuf:"bytes,3,rep,name=segments,proto3" json:"segments,omitempty"`
-	// Why it could not be rendered for these groups. The segments are those of before.
+	// Why the template could not be rendered for these groups. The previous segments then stay.
 	Error         string `protobuf:"bytes,4,opt,name=error,proto3" json:"error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1419,13 +1425,14 @@ func (x *Adjacency) GetNeighbors() []string {
 	return nil
 }
 
-// EnforcedConnection is stamped on every link. Absent: the defaults.
+// EnforcedConnection has the connection settings that apply to every link. If it is absent, the
+// defaults apply.
 type EnforcedConnection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TimeoutMs     *uint32                `protobuf:"varint,1,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
 	BackoffMs     *uint32                `protobuf:"varint,2,opt,name=backoff_ms,json=backoffMs,proto3,oneof" json:"backoff_ms,omitempty"`
 	Keepalive     *Keepalive             `protobuf:"bytes,3,opt,name=keepalive,proto3" json:"keepalive,omitempty"`
-	NoKeepalive   bool                   `protobuf:"varint,4,opt,name=no_keepalive,json=noKeepalive,proto3" json:"no_keepalive,omitempty"` // not even the default one
+	NoKeepalive   bool                   `protobuf:"varint,4,opt,name=no_keepalive,json=noKeepalive,proto3" json:"no_keepalive,omitempty"` // use no keepalive, not even the default one
 	NoTestDials   bool                   `protobuf:"varint,5,opt,name=no_test_dials,json=noTestDials,proto3" json:"no_test_dials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1496,7 +1503,8 @@ func (x *EnforcedConnection) GetNoTestDials() bool {
 	return false
 }
 
-// GroupConnection replaces, for the links of one group, those settings of the fleet that it gives.
+// GroupConnection overrides, for the links of one group, those of the fleet's connection settings
+// that it sets.
 type GroupConnection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -1617,7 +1625,8 @@ func (x *Keepalive) GetKeepAliveWhileIdle() bool {
 	return false
 }
 
-// Graces are the waits of protocol D, in milliseconds. Zero is a value: no wait.
+// Graces are the grace periods of protocol D, in milliseconds. Zero is a valid value, and means no
+// wait.
 type Graces struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	FailoverMs      uint64                 `protobuf:"varint,1,opt,name=failover_ms,json=failoverMs,proto3" json:"failover_ms,omitempty"`
@@ -1626,7 +1635,7 @@ type Graces struct {
 	DetachedMs      uint64                 `protobuf:"varint,4,opt,name=detached_ms,json=detachedMs,proto3" json:"detached_ms,omitempty"`
 	TombstoneMs     uint64                 `protobuf:"varint,5,opt,name=tombstone_ms,json=tombstoneMs,proto3" json:"tombstone_ms,omitempty"`
 	NodeRetentionMs uint64                 `protobuf:"varint,6,opt,name=node_retention_ms,json=nodeRetentionMs,proto3" json:"node_retention_ms,omitempty"`
-	HoldMs          *uint64                `protobuf:"varint,7,opt,name=hold_ms,json=holdMs,proto3,oneof" json:"hold_ms,omitempty"` // unset: 24 hours; 0: no limit. Needs schema 6.
+	HoldMs          *uint64                `protobuf:"varint,7,opt,name=hold_ms,json=holdMs,proto3,oneof" json:"hold_ms,omitempty"` // the hold time; unset: 24 hours; 0: no limit. Needs schema 6.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1710,16 +1719,15 @@ func (x *Graces) GetHoldMs() uint64 {
 	return 0
 }
 
-// ConnectionCounters are what happened to the connections of one kind since the
-// replica's start.
+// ConnectionCounters count the connections of one kind since the replica's start.
 type ConnectionCounters struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Open            uint64                 `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`                                              // now
-	UnfinishedBytes uint64                 `protobuf:"varint,2,opt,name=unfinished_bytes,json=unfinishedBytes,proto3" json:"unfinished_bytes,omitempty"` // that connections without a registration hold now
-	ClosedIdle      uint64                 `protobuf:"varint,3,opt,name=closed_idle,json=closedIdle,proto3" json:"closed_idle,omitempty"`                // for lack of a stream
-	ClosedTooMuch   uint64                 `protobuf:"varint,4,opt,name=closed_too_much,json=closedTooMuch,proto3" json:"closed_too_much,omitempty"`     // for what they sent before a registration
+	Open            uint64                 `protobuf:"varint,1,opt,name=open,proto3" json:"open,omitempty"`                                              // currently open
+	UnfinishedBytes uint64                 `protobuf:"varint,2,opt,name=unfinished_bytes,json=unfinishedBytes,proto3" json:"unfinished_bytes,omitempty"` // bytes now buffered for connections without a registration
+	ClosedIdle      uint64                 `protobuf:"varint,3,opt,name=closed_idle,json=closedIdle,proto3" json:"closed_idle,omitempty"`                // closed because they had no stream
+	ClosedTooMuch   uint64                 `protobuf:"varint,4,opt,name=closed_too_much,json=closedTooMuch,proto3" json:"closed_too_much,omitempty"`     // closed because they sent too much before a registration
 	Held            uint64                 `protobuf:"varint,5,opt,name=held,proto3" json:"held,omitempty"`                                              // reads that waited for the unfinished requests of others
-	Full            uint64                 `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`                                              // times that the limit was reached
+	Full            uint64                 `protobuf:"varint,6,opt,name=full,proto3" json:"full,omitempty"`                                              // times that the limit on connections was reached
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1850,7 +1858,7 @@ func (x *Part) GetData() []byte {
 	return nil
 }
 
-// PortCounters are those of a replica's listeners.
+// PortCounters has the connection counters of each of a replica's listeners.
 type PortCounters struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Nodes         *ConnectionCounters    `protobuf:"bytes,1,opt,name=nodes,proto3" json:"nodes,omitempty"`
@@ -1903,12 +1911,13 @@ func (x *PortCounters) GetOperators() *ConnectionCounters {
 	return nil
 }
 
-// SnapshotSchedule says how a replica's scheduled snapshots are doing.
+// SnapshotSchedule is the status of a replica's scheduled snapshots.
 type SnapshotSchedule struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// Since it last saved the state, or found that its newest file has it. Absent: it has no file.
+	// Time since the replica last saved the state, or found its newest file up to date. Absent if it
+	// has no file.
 	AgeMs *int64 `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`
-	// Its last attempt has failed.
+	// True if the last attempt to save a snapshot has failed.
 	Failing       bool `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1958,15 +1967,15 @@ func (x *SnapshotSchedule) GetFailing() bool {
 	return false
 }
 
-// CertificateExpiry is about the certificate of a replica that expires first. That is one of a
-// listener's chain, or the last CA of that listener's clients.
+// CertificateExpiry describes the certificate of a replica that expires first. That is a
+// certificate in a listener's chain, or the last CA of that listener's clients.
 type CertificateExpiry struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Listener string                 `protobuf:"bytes,1,opt,name=listener,proto3" json:"listener,omitempty"`
-	// Empty: the listener has no valid certificate, and is closed.
+	// The certificate's subject. Empty if the listener has no valid certificate, and is closed.
 	Subject             string `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
 	NotAfterUnixSeconds int64  `protobuf:"varint,3,opt,name=not_after_unix_seconds,json=notAfterUnixSeconds,proto3" json:"not_after_unix_seconds,omitempty"` // 0 without a valid certificate
-	// Somebody should renew a certificate of that listener now.
+	// True if a certificate of that listener should be renewed now.
 	NeedsRenewal  bool `protobuf:"varint,4,opt,name=needs_renewal,json=needsRenewal,proto3" json:"needs_renewal,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -2030,14 +2039,14 @@ func (x *CertificateExpiry) GetNeedsRenewal() bool {
 	return false
 }
 
-// Caller says who asked for an operator's mutation, and in which words of the API.
+// Caller identifies who requested an operator's change, and with which action of the API.
 type Caller struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Identity      string                 `protobuf:"bytes,1,opt,name=identity,proto3" json:"identity,omitempty"`
 	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
-	Proof         string                 `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"` // how the identity was proved
+	Proof         string                 `protobuf:"bytes,3,opt,name=proof,proto3" json:"proof,omitempty"` // the authentication method
 	Action        string                 `protobuf:"bytes,4,opt,name=action,proto3" json:"action,omitempty"`
-	Subject       string                 `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"` // no secret is in it
+	Subject       string                 `protobuf:"bytes,5,opt,name=subject,proto3" json:"subject,omitempty"` // what the action applied to; never contains a secret
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2107,10 +2116,10 @@ func (x *Caller) GetSubject() string {
 	return ""
 }
 
-// ChangeRecord is a change that somebody asked for. Schema 2.
+// ChangeRecord is an entry of the audit history: a requested change and its result. Schema 2.
 type ChangeRecord struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry, and the place of the command in it
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry; position is that of the command within the entry
 	Position      uint32                 `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
 	TimeUnixNanos int64                  `protobuf:"varint,3,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`
 	Caller        *Caller                `protobuf:"bytes,4,opt,name=caller,proto3" json:"caller,omitempty"`
@@ -2192,10 +2201,10 @@ func (x *ChangeRecord) GetErrorName() string {
 	return ""
 }
 
-// SiblingFaults says what is wrong with a node's routes to its siblings.
+// SiblingFaults lists the missing and stale routes from a node to its siblings.
 type SiblingFaults struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`    // of the state when the lists were read
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`    // the log index at which the lists were read
 	Missing       *FaultyRoutes          `protobuf:"bytes,2,opt,name=missing,proto3" json:"missing,omitempty"` // a sibling offers the name, and the node has no route to it
 	Stale         *FaultyRoutes          `protobuf:"bytes,3,opt,name=stale,proto3" json:"stale,omitempty"`     // the node routes the name to a sibling that does not offer it
 	unknownFields protoimpl.UnknownFields
@@ -2256,9 +2265,9 @@ func (x *SiblingFaults) GetStale() *FaultyRoutes {
 // FaultyRoutes are routes between siblings with the same fault.
 type FaultyRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`      // of names
-	Names         []*Name                `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`       // the first ones
-	Siblings      []string               `protobuf:"bytes,3,rep,name=siblings,proto3" json:"siblings,omitempty"` // full ids, the first ones
+	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`      // number of affected names
+	Names         []*Name                `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`       // the first of these names
+	Siblings      []string               `protobuf:"bytes,3,rep,name=siblings,proto3" json:"siblings,omitempty"` // full ids of the first affected siblings
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2314,7 +2323,7 @@ func (x *FaultyRoutes) GetSiblings() []string {
 	return nil
 }
 
-// RouteWait says why routes of a node are not set or deleted yet. Schema 6.
+// RouteWait is the reason why routes of a node are not set or deleted yet. Schema 6.
 type RouteWait struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason WaitReason             `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.WaitReason" json:"reason,omitempty"`
@@ -2378,11 +2387,12 @@ func (x *RouteWait) GetLinkId() string {
 
 // NameLimit bounds the names of a fleet by the memory of its replicas (protocol A12). Schema 6.
 type NameLimit struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`                          // Memory is enough for so many announcements; 0: no limit is known.
-	Allowed       uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`                            // So many are accepted now. It rises in steps, up to the capacity.
-	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`                                // So many are accepted in any case, for a fleet that had its names before its first limit.
-	MemoryBytes   int64                  `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // The smallest voter has so much.
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Capacity uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"` // how many announcements fit into memory; 0: no limit is known
+	Allowed  uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`   // how many are accepted now; rises in steps, up to capacity
+	// How many are always accepted, for a fleet that had its names before its first limit.
+	Floor         uint64 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`
+	MemoryBytes   int64  `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // the memory of the smallest voter
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -17,5 +17,5 @@
 //
 //   - node.go is one simulated node, and fleet.go a set of them.
 //   - command.go carries out what a control plane sends.
-//   - table.go and deliver.go decide where a message arrives, and told.go when a peer keeps a dead route.
+//   - table.go and deliver.go decide where a message arrives, and advertise.go when a peer keeps a dead route.
 package dataplane

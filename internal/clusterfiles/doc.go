@@ -9,7 +9,7 @@
 //
 // Read generate.go first, which has the order of a run. settings.go and merge.go make a replica's file,
 // roles.go and rolechecks.go decide who has access, edits.go handles a file that the user has edited,
-// and hubs.go makes the topology. account.go describes who has access, and openports.go, ports.go and
+// and hubs.go makes the topology. access.go describes who has access, and openports.go, ports.go and
 // fleetkeys.go warn of shared settings that may surprise.
 //
 // For a cluster in Kubernetes, kubernetes.go names the pods, and chart.go writes a Secret and values in

@@ -4,13 +4,13 @@
 // message on its way to the node, and authorizes it by rules and segments. Routes play no part: a new
 // client's first message mostly arrives ahead of them.
 //
-//	conn.go      passes the messages of one connection to the authorizer
-//	header.go    reads the names
-//	policy.go    gives the verdict, as a pure function
-//	size.go      bounds what could end a connection that others share
-//	conduct.go   records the state that a connection has left in the node, for when the rules change
-//	tally.go     counts refusals
-//	audit.go     decides which refusals are logged
+//	conn.go        passes the messages of one connection to the authorizer
+//	header.go      reads the names
+//	policy.go      gives the verdict, as a pure function
+//	size.go        bounds what could end a connection that others share
+//	authorizer.go  records the state that a connection has left in the node, for when the rules change
+//	refusals.go    counts refusals
+//	audit.go       decides which refusals are logged
 //
 // Package messages finds the headers, and blanks a refused message so that the node discards it.
 //

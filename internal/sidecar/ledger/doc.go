@@ -16,6 +16,6 @@
 // Each use compares a checksum with what the cluster expects, and on a mismatch the node's route list
 // is read. But ledger and cluster are built from the same notices and acknowledgements, so both can be
 // wrong alike. After any event whose effect only the route list shows, the ledger is therefore stale,
-// and gives no answer until it has seen a list that began later. Only lacks.go and losses.go use stale
+// and gives no answer until it has seen a list that began later. Only estimate.go and losses.go use stale
 // data, as an estimate.
 package ledger

@@ -14,7 +14,7 @@
 //
 // No connection is closed for a suspicion. If a was only cut off for a while, its links go on.
 //
-// healthcheck.go checks the hubs, and suspicion.go has the indirect probes. watcher.go follows a hub's
+// healthcheck.go checks the hubs, and indirectprobes.go has the indirect probes. watcher.go follows a hub's
 // return, and holddown.go delays that for a hub which fails again and again. duplicates.go finds out
 // whether two processes use one id, at a site too. A hub stays aside for as long as they do.
 package hubs

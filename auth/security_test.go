@@ -14,7 +14,7 @@ import (
 
 // What cannot be a certificate is an error at once; that a file is missing, or a
 // certificate not valid, may pass.
-func TestCertificatesAreJudgedAtTheStart(t *testing.T) {
+func TestCertificatesAreValidatedAtTheStart(t *testing.T) {
 	ca := issue(t, nil)
 	own := issue(t, ca)
 	missing := config.CertificateSource{Type: config.SourceFile, CertFile: "/not/there.pem", KeyFile: "/not/there.key"}
@@ -86,7 +86,7 @@ func TestSecurityOfPeers(t *testing.T) {
 }
 
 // A renewal that other replicas would refuse is not used. Without a better certificate it is.
-func TestRenewalsAreJudgedAsByAPeer(t *testing.T) {
+func TestRenewalsAreValidatedAsByAPeer(t *testing.T) {
 	ca := issue(t, nil)
 	only := func(usage x509.ExtKeyUsage) *pair {
 		return issue(t, ca, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{usage} })

@@ -48,7 +48,7 @@ func TestTokenOfANodeIsAccepted(t *testing.T) {
 	}
 }
 
-func TestTokenIsJudgedByItsAge(t *testing.T) {
+func TestTokenIsVerifiedByItsAge(t *testing.T) {
 	for seconds, want := range map[int64]error{
 		3600: nil, 3601: auth.ErrExpired, 1 << 40: auth.ErrExpired,
 		-300: nil, -301: auth.ErrNotYetValid, -signed: auth.ErrNotYetValid, -1 << 40: auth.ErrNotYetValid,
@@ -59,7 +59,7 @@ func TestTokenIsJudgedByItsAge(t *testing.T) {
 	}
 }
 
-func TestTokenIsJudgedByItsIdentity(t *testing.T) {
+func TestTokenIsVerifiedByItsIdentity(t *testing.T) {
 	for id, want := range map[string]error{
 		"cluster-a/node-1":                      nil,
 		"cluster-a/node-1_00000000":             nil,

@@ -246,7 +246,7 @@ func TestTooMuchBeforeRegistration(t *testing.T) {
 }
 
 // A connection that somebody holds is not idle, however long it takes.
-func TestHeldConnectionsStay(t *testing.T) {
+func TestConnectionsInUseStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		listener := newPipes()
 		conns := budget.NewConnections(8, 0)

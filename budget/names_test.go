@@ -2,7 +2,7 @@ package budget
 
 import "testing"
 
-func TestNodesAndRoutesLeaveLessRoomForNames(t *testing.T) {
+func TestNodesAndRoutesLeaveLessCapacityForNames(t *testing.T) {
 	const memory = 256 << 20
 	alone, nodes, routes := Names(memory, 0, 0), Names(memory, 1000, 0), Names(memory, 1000, 100)
 	if alone <= nodes || nodes <= routes || routes <= minNames {

@@ -393,7 +393,7 @@ func TestJoinerOfAnotherVersionOrAddressIsRefused(t *testing.T) {
 }
 
 // A stranger that says nothing, or something else, is let go.
-func TestStrangersOnTheClusterPort(t *testing.T) {
+func TestNonMembersOnTheClusterPort(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a")

@@ -31,7 +31,7 @@ func fleetWith(t *testing.T, names int, limit *slimcppb.NameLimit) *fsm.View {
 	return store.View()
 }
 
-func TestAFleetAboveItsFirstLimitKeepsRoomForItsNames(t *testing.T) {
+func TestAFleetAboveItsFirstLimitKeepsCapacityForItsNames(t *testing.T) {
 	const tight, ample = 1 << 20, 1 << 30
 	first := computeNameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{}), tight, 1, false)
 	if first.GetCapacity() >= 1000 || first.GetAllowed() != 1100 {

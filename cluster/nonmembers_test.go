@@ -136,7 +136,7 @@ func TestLongTextsOfOthersAreBounded(t *testing.T) {
 
 // What strangers keep open is bounded, with calls and without: a replica that wants to
 // join gets in all the same, and members are not disturbed.
-func TestStrangersConnectionsAreBounded(t *testing.T) {
+func TestNonMembersConnectionsAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b")
@@ -177,7 +177,7 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 
 // All strangers together have the memory of one member, whatever ids they give themselves:
 // each call takes a short message's.
-func TestStrangersShareTheirMemory(t *testing.T) {
+func TestNonMembersShareTheirMemory(t *testing.T) {
 	t.Parallel()
 	const most = 13 // of 2 messages of 64 KiB, headers of 64 KiB, and 128 KiB decoded
 	e := newEnsemble(t)
@@ -207,7 +207,7 @@ func TestStrangersShareTheirMemory(t *testing.T) {
 }
 
 // A connection with a call stays when those without one make room.
-func TestStrangersWithCallsStay(t *testing.T) {
+func TestNonMembersWithCallsStay(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b")
@@ -261,7 +261,7 @@ func (e *ensemble) callerPort(hello *slimcppb.Hello) *peer.Port {
 }
 
 // For Raft, too: with the id of the cluster each id may have some connections.
-func TestStrangersRaftConnectionsAreBounded(t *testing.T) {
+func TestNonMembersRaftConnectionsAreBounded(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b")

@@ -47,7 +47,7 @@ func (e *ensemble) connAs(to, clusterID, id string) *grpc.ClientConn {
 }
 
 // The id of a cluster is no secret, and makes nobody a member.
-func TestStrangersMayOnlyAskToJoin(t *testing.T) {
+func TestNonMembersMayOnlyAskToJoin(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b")
@@ -74,7 +74,7 @@ func TestStrangersMayOnlyAskToJoin(t *testing.T) {
 
 // What strangers send is bounded before it is read: small messages in gzip would fill the
 // memory, and of what they may not call nothing is read at all.
-func TestStrangersMessagesAreBounded(t *testing.T) {
+func TestNonMembersMessagesAreBounded(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b")

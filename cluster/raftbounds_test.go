@@ -107,7 +107,7 @@ func TestRaftRequestsAreBounded(t *testing.T) {
 
 // Who is no member may have any number of ids, so what each of its connections may hold
 // is not what a leader's may.
-func TestStrangersRequestsAreShort(t *testing.T) {
+func TestNonMembersRequestsAreShort(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a")

@@ -223,7 +223,7 @@ func TestRecoveryCutsWhatCannotBeRead(t *testing.T) {
 }
 
 // A state that is wrong, or that may become another one, is nothing to go on from.
-func TestRecoveryRefusesAStateInDoubt(t *testing.T) {
+func TestRecoveryRefusesADistrustedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b")

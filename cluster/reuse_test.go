@@ -225,7 +225,7 @@ func (l nonMemberLayer) Dial(address raft.ServerAddress, timeout time.Duration) 
 
 // Whoever is no member, speaks for another one, or names a term that cannot be,
 // is not believed: the cluster goes on in its term.
-func TestStrangersRaftIsRefused(t *testing.T) {
+func TestNonMembersRaftIsRefused(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b", "c")

@@ -6,7 +6,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func TestOnlyDialsBetweenVotersHoldAReplacementBack(t *testing.T) {
+func TestOnlyDialsBetweenVotersDelayAReplacement(t *testing.T) {
 	failed := []*slimcppb.DialFailure{{ReplicaId: "old"}}
 	for name, c := range map[string]struct {
 		voter bool

@@ -10,7 +10,7 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-func TestIncrements(t *testing.T) {
+func TestDeltas(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		t := cp.t
 		nodeB, convB := cp.join(network, "b", "node-1", bob)

@@ -206,7 +206,7 @@ func TestReconnectForeverPolicy(t *testing.T) {
 	})
 }
 
-func TestHeldBackHeadersParkTheNode(t *testing.T) {
+func TestDelayedHeadersParkTheNode(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		t := cp.t
 		cp.set(func(cp *stub) { cp.mute = true })

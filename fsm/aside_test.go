@@ -22,7 +22,7 @@ func hubsAndSites(t *testing.T, schema uint32) (*history, Name) {
 	h, name := newHistoryOf(t, schema), appName("app", 1)
 	h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"a", topology.Wildcard}, [2]string{"b", topology.Wildcard})))
 	for _, group := range []string{"a", "b", "x", "y"} {
-		h.registerHeld(group, "n", false)
+		h.registerWithSidecar(group, "n", false)
 	}
 	h.stand()
 	h.announce(h.commandSession("x/n"), name)
@@ -80,7 +80,7 @@ func TestOnlyANewProcessEndsAStop(t *testing.T) {
 	h.must(stepAsideCommand(first))
 	stopping := h.node("a/n").Aside
 	equal(t, "the index of a renewed mark", stopping.Index, h.view().Index())
-	h.registerHeld("a", "n", true)
+	h.registerWithSidecar("a", "n", true)
 	equal(t, "the mark after a move of the sidecar", h.node("a/n").Aside, stopping)
 
 	returned := h.register("a", "n") // It has no sidecar any more.
@@ -101,7 +101,7 @@ func TestHubWhoseEndWasSeenReturnsAlsoByAContinuedSession(t *testing.T) {
 	h, _ := hubsAndSites(t, SchemaVersion)
 	h.must(stepAsideCommand(h.commandSession("a/n")))
 	h.must(goneCommand("a/n", h.commandSession("a/n")))
-	h.registerHeld("a", "n", true)
+	h.registerWithSidecar("a", "n", true)
 	equal(t, "the state", h.node("a/n").Aside.State, Returning)
 }
 
@@ -137,7 +137,7 @@ func TestRestoreKeepsThePresentStepsAside(t *testing.T) {
 
 // holdAndLose holds a group's node down for a minute, and then finds it unreachable. It returns the end of the hold.
 func (h *history) holdAndLose(group string) time.Time {
-	id, session := group+"/n", h.registerHeld(group, "n", false)
+	id, session := group+"/n", h.registerWithSidecar(group, "n", false)
 	hold := setAsideCommand(id, session, Returning, 0)
 	hold.GetSetAside().HoldMs = 60_000
 	h.must(hold)
@@ -146,14 +146,14 @@ func (h *history) holdAndLose(group string) time.Time {
 	return held.Aside.HeldUntil
 }
 
-func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
+func TestHoldDownOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
 	for schema, lasts := range map[uint32]bool{lastingHoldDownSchema - 1: false, lastingHoldDownSchema: true} {
 		for _, successor := range []string{"n", "next"} {
 			h := newHistoryOf(t, schema)
 			until := h.holdAndLose("a")
 			lost, _ := h.view().Node("a/n")
 			equal(t, "an unreachable node counts as held down", lost.IsHeldDown(), false)
-			session := h.registerHeld("a", successor, false)
+			session := h.registerWithSidecar("a", successor, false)
 			back, _ := h.view().Node("a/" + successor)
 			shorter := setAsideCommand(back.ID, session, Returning, back.Aside.Index)
 			shorter.GetSetAside().HoldMs = 1000
@@ -164,11 +164,11 @@ func TestHoldOutlastsAnOutageFromItsSchemaOn(t *testing.T) {
 	}
 }
 
-func TestHoldThatEndsDuringAnOutageIsNotTakenOver(t *testing.T) {
+func TestHoldDownThatEndsDuringAnOutageIsNotTakenOver(t *testing.T) {
 	for _, successor := range []string{"n", "next"} {
 		h := newHistoryOf(t, lastingHoldDownSchema)
 		h.clock = h.holdAndLose("a")
-		h.registerHeld("a", successor, false)
+		h.registerWithSidecar("a", successor, false)
 		back, _ := h.view().Node("a/" + successor)
 		equal(t, "the node is held down", back.IsHeldDown(), false)
 	}

@@ -110,7 +110,7 @@ func TestPairWithoutALinkIsAvoidedWhileAGroupIsAway(t *testing.T) {
 }
 
 // A replica of the version before must come to the same state until the upgrade is finalized.
-func TestOlderSchemaKeepsNoMarkOfFlow(t *testing.T) {
+func TestOlderSchemaKeepsNoFlagOfFlow(t *testing.T) {
 	h, sessions := flowingRing(t, FlowSchema-1)
 	link := h.between("a", "b")
 	h.must(observedCommand(link.SourceNode, sessions["b"], seenDown(link, "reset")))

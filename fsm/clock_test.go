@@ -135,7 +135,7 @@ func TestAnUndamagedSnapshotOfANewerSchemaIsKnownAsSuch(t *testing.T) {
 	}
 }
 
-func TestNamesThatMemoryKeptOutAreReadWhenThereIsRoom(t *testing.T) {
+func TestNamesThatMemoryKeptOutAreReadWhenThereIsCapacity(t *testing.T) {
 	h := newHistoryOf(t, WitnessSchema)
 	h.must(nameLimitCommand(5))
 	h.announce(h.register("a", "n1"), manyNames(0, 8)...)
@@ -155,7 +155,7 @@ func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
 }
 
 // The limit of a new cluster was made for no names. Without a limit, the leader makes one for those that there are.
-func TestRestoredNamesKeepTheirRoom(t *testing.T) {
+func TestRestoredNamesKeepTheirCapacity(t *testing.T) {
 	h := newHistoryOf(t, WitnessSchema)
 	h.must(nameLimitCommand(5))
 	roomy := &slimcppb.NameLimit{Capacity: 5, Allowed: 11, Floor: 11}

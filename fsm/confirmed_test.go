@@ -19,7 +19,7 @@ func TestDriftIsReportedOfANodesOwnLinks(t *testing.T) {
 }
 
 // A list that was asked for before a withdrawal says nothing about it.
-func TestAnOlderListSettlesNoDoubt(t *testing.T) {
+func TestAnOlderListSettlesNoUnverifiedWithdrawal(t *testing.T) {
 	h := meshed(t)
 	session, x := h.register("a", "n1"), appName("x", 1)
 	h.announce(session, x)

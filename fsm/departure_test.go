@@ -53,7 +53,7 @@ func TestAnOutgoingLinkKeepsItsIDAndMovesToASibling(t *testing.T) {
 	equal(t, "end", h.between("a", "b").DestNode, "a/n1")
 }
 
-func TestAnIncomingLinkIsMadeAnew(t *testing.T) {
+func TestAnIncomingLinkIsReplaced(t *testing.T) {
 	h := meshed(t)
 	a1 := h.register("a", "n1")
 	h.register("b", "n1")
@@ -227,7 +227,7 @@ func TestTheLastNodeOfAGroupTakesALinkAlongThatEndsNowhere(t *testing.T) {
 
 // That every way to make a link was tried in vain is known of the pair, also when a node at
 // its end leaves.
-func TestAPairThatCannotBeLinkedIsKnownWhenItsLinkIsMadeAnew(t *testing.T) {
+func TestAPairThatCannotBeLinkedIsKnownWhenItsLinkIsReplaced(t *testing.T) {
 	h := meshed(t)
 	a1 := h.register("a", "n1")
 	h.register("b", "n1")
@@ -369,7 +369,7 @@ func TestADeregisteringGatewayHandsOverAtOnce(t *testing.T) {
 	equal(t, "source", moved.SourceNode, "b/n2")
 }
 
-func TestANodeThatReturnsWhileLeavingIsJudgedAfresh(t *testing.T) {
+func TestANodeThatReturnsWhileLeavingIsEvaluatedAgain(t *testing.T) {
 	h := meshed(t)
 	h.register("a", "n1")
 	old := h.register("b", "n1")

@@ -146,7 +146,7 @@ func TestDrainDoesNotWaitForALinkThatNobodyCanMake(t *testing.T) {
 	equal(t, "waits for an exhausted link", waits, false)
 }
 
-func TestDrainMarkOutlivesTheNode(t *testing.T) {
+func TestDrainOutlivesTheNode(t *testing.T) {
 	expire := &slimcppb.Command{Term: testTerm, Payload: &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: []string{"a/1"}}}}
 	for name, end := range map[string]func(*history, SessionName){
 		"departs":         func(h *history, s SessionName) { h.depart("a/1", s); h.must(expire) },

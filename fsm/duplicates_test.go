@@ -55,7 +55,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 
 func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
 	h := newHistoryOf(t, DuplicateSchema)
-	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	equal(t, "before the mark", h.node("a/n").SharesID(), false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	equal(t, "with the mark", h.node("a/n").SharesID(), true)
@@ -67,13 +67,13 @@ func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
 	h.lose(copied)
 	h.refuse(markSessionsCommand("a/n", true, original, copied), ErrStale)
 	h.refuse(markSessionsCommand("a/other", true, original), ErrUnknownNode)
-	h.registerHeld("a", "n", true)
+	h.registerWithSidecar("a", "n", true)
 	equal(t, "after the copy's end and a reconnect", h.node("a/n").SharesID(), false)
 }
 
 func TestCommandsPassOnceToEachOtherProcess(t *testing.T) {
 	h := newHistoryOf(t, DuplicateSchema)
-	original, first, second := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	original, first, second := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.refuse(passCommand("a/n", second), ErrStale)
 	h.must(markSessionsCommand("a/n", true, original, first, second))
 	h.refuse(passCommand("a/n", first), ErrStale)
@@ -86,9 +86,9 @@ func TestCommandsPassOnceToEachOtherProcess(t *testing.T) {
 	h.check()
 }
 
-func TestEndOfACopyLeavesTheOriginalHeldAndNotStopping(t *testing.T) {
+func TestEndOfACopyLeavesTheOriginalItsSidecarAndNotStopping(t *testing.T) {
 	h := newHistoryOf(t, DuplicateSchema)
-	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.must(stepAsideCommand(copied))
 	h.must(goneCommand("a/n", copied))
@@ -98,7 +98,7 @@ func TestEndOfACopyLeavesTheOriginalHeldAndNotStopping(t *testing.T) {
 
 func TestProcessThatGetsTheCommandsIsNotTheOneThatStops(t *testing.T) {
 	h := newHistoryOf(t, DuplicateSchema)
-	original, copied := h.registerHeld("a", "n", false), h.registerHeld("a", "n", false)
+	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.must(stepAsideCommand(copied))
 	equal(t, "the mark before", h.node("a/n").Aside.State, Stopping)

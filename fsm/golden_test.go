@@ -370,18 +370,18 @@ func (h *history) goldenMaintenance() {
 // goldenHold leaves a held node, one that is cut off, and one whose sidecar has lost it.
 func (h *history) goldenHold() {
 	h.must(holdSessionCommand(h.register("held", "upgraded")))
-	h.registerHeld("held", "continued", true)
-	h.lose(h.registerHeld("held", "cut-off", false))
-	h.must(goneCommand("held/gone", h.registerHeld("held", "gone", false)))
+	h.registerWithSidecar("held", "continued", true)
+	h.lose(h.registerWithSidecar("held", "cut-off", false))
+	h.must(goneCommand("held/gone", h.registerWithSidecar("held", "gone", false)))
 }
 
 // goldenAside leaves a node in each state of a step aside, and a group whose only node is drained.
 func (h *history) goldenAside() {
-	h.must(stepAsideCommand(h.registerHeld("stopping", "n", false)))
-	h.must(stepAsideCommand(h.registerHeld("returning", "n", false)))
-	h.registerHeld("returning", "n", false)
-	h.must(setAsideCommand("unreachable/n", h.registerHeld("unreachable", "n", false), Unreachable, 0))
-	hold := setAsideCommand("held-down/n", h.registerHeld("held-down", "n", false), Returning, 0)
+	h.must(stepAsideCommand(h.registerWithSidecar("stopping", "n", false)))
+	h.must(stepAsideCommand(h.registerWithSidecar("returning", "n", false)))
+	h.registerWithSidecar("returning", "n", false)
+	h.must(setAsideCommand("unreachable/n", h.registerWithSidecar("unreachable", "n", false), Unreachable, 0))
+	hold := setAsideCommand("held-down/n", h.registerWithSidecar("held-down", "n", false), Returning, 0)
 	hold.GetSetAside().HoldMs = 30_000
 	h.must(hold)
 	h.holdAndLose("held-and-lost")
@@ -391,14 +391,14 @@ func (h *history) goldenAside() {
 
 // goldenGoodbye leaves no record of a node that has a successor, and that of the last node of its group.
 func (h *history) goldenGoodbye() {
-	first, last := h.registerHeld("pods", "first", false), h.registerHeld("pods", "last", false)
+	first, last := h.registerWithSidecar("pods", "first", false), h.registerWithSidecar("pods", "last", false)
 	h.must(goodbyeCommand("pods/first", first))
 	h.must(goodbyeCommand("pods/last", last))
 }
 
 // goldenDuplicates leaves a node with a half-open session, and two processes of which the later has lost the commands.
 func (h *history) goldenDuplicates() {
-	dead, original, copied := h.registerHeld("copied", "n", false), h.registerHeld("copied", "n", true), h.registerHeld("copied", "n", false)
+	dead, original, copied := h.registerWithSidecar("copied", "n", false), h.registerWithSidecar("copied", "n", true), h.registerWithSidecar("copied", "n", false)
 	h.must(markSessionsCommand("copied/n", false, dead))
 	h.must(markSessionsCommand("copied/n", true, original, copied))
 	h.must(passCommand("copied/n", copied))

@@ -13,19 +13,19 @@ func TestGoodbyeCountsOnlyForTheLastSession(t *testing.T) {
 			h.must(goodbyeCommand("a/n", s))
 		}, true},
 		"the node has returned before the news": {func(h *history, s SessionName) {
-			h.registerHeld("a", "n", false)
+			h.registerWithSidecar("a", "n", false)
 			h.must(goodbyeCommand("a/n", s))
 		}, false},
 		"the node has returned, and is cut off before the news": {func(h *history, s SessionName) {
 			h.lose(s)
-			h.lose(h.registerHeld("a", "n", false))
+			h.lose(h.registerWithSidecar("a", "n", false))
 			h.must(goodbyeCommand("a/n", s))
 		}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHistoryOf(t, goodbyeSchema)
 			h.register("a", "sibling")
-			c.end(h, h.registerHeld("a", "n", false))
+			c.end(h, h.registerWithSidecar("a", "n", false))
 			node, known := h.view().Node("a/n")
 			if known == c.dropped || known && node.LastSession.Goodbye {
 				t.Errorf("the record is %+v", node)
@@ -36,7 +36,7 @@ func TestGoodbyeCountsOnlyForTheLastSession(t *testing.T) {
 
 func TestLastPodThatDepartsBesideANewOneLeavesNoRecord(t *testing.T) {
 	h := newHistoryOf(t, goodbyeSchema)
-	last := h.registerHeld("a", "last", false)
+	last := h.registerWithSidecar("a", "last", false)
 	h.must(goodbyeCommand("a/last", last))
 	h.register("a", "new")
 	h.must(departCommand("a/last", last))

@@ -44,7 +44,7 @@ func dialsTenant(t *testing.T, schema uint32, endpoint string) *history {
 	return h
 }
 
-func TestGuardTurnsALinkOnlyWhenItIsEnforced(t *testing.T) {
+func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
 	h := dialsTenant(t, GuardSchema, "h.test:1")
 	old, ofTenants := h.between("a", "h"), h.between("a", "c")
 	h.must(h.guardCommand(true, "h"))

@@ -78,7 +78,7 @@ func TestNewInstanceEndsOnlyTheLossOfItsService(t *testing.T) {
 	}
 }
 
-func TestDoubtedInstanceOfAConnectedNodePreventsALoss(t *testing.T) {
+func TestUnverifiedWithdrawalOfAConnectedNodePreventsALoss(t *testing.T) {
 	h := newHistoryOf(t, SchemaVersion)
 	own, other := h.register("a", "n"), h.register("b", "n")
 	h.announce(own, appName("x", 1))

@@ -232,7 +232,7 @@ func TestAMalformedNameIsPassedOver(t *testing.T) {
 
 // A node withdraws a name when one of its applications ends, also if another
 // serves it still: what the node's own table says decides.
-func TestADoubtfulWithdrawalWaitsForAnAudit(t *testing.T) {
+func TestUnverifiedWithdrawalWaitsForAnAudit(t *testing.T) {
 	x := appName("x", 1)
 	begin := map[string]func(h *history) SessionName{
 		"announced more than once": func(h *history) SessionName {

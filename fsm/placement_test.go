@@ -138,7 +138,7 @@ func TestADrainedHubWaitsForBothGatewaysOfASite(t *testing.T) {
 }
 
 // Each look at a gateway costs its links, so a hub of several nodes would cost the square of its sites.
-func TestAGatewayWithSeveralLinksIsLookedAtOnce(t *testing.T) {
+func TestAGatewayWithSeveralLinksIsCheckedOnce(t *testing.T) {
 	h := newHistoryOf(t, PlacementSchema)
 	h.twoPods()
 	h.stand()

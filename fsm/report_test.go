@@ -94,7 +94,7 @@ func TestALinkReportedAsOutgoingIsNotClaimed(t *testing.T) {
 	equal(t, "link", *h.between("a", "b"), *link)
 }
 
-func TestAReportedLinkThatASiblingHoldsIsDisputed(t *testing.T) {
+func TestAReportedLinkThatASiblingHasIsDisputed(t *testing.T) {
 	h, link := pairOfNodes(t)
 	changes := h.changesOf(func() { h.register("a", "n2", incoming(link)) })
 	disputed := h.between("a", "b")
@@ -153,7 +153,7 @@ func TestTheReportOfASessionThatIsNotTheNewestIsNotUsed(t *testing.T) {
 }
 
 // A link that was deleted while its source was away is not held by it any more.
-func TestARegisteringSourceHoldsNoDeletedLink(t *testing.T) {
+func TestARegisteringSourceHasNoDeletedLink(t *testing.T) {
 	h, link := pairOfNodes(t)
 	h.must(topologyCommand())
 	if deleted := h.link(link.ID); deleted.Live() || deleted.Gone {

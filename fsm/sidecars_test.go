@@ -9,7 +9,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func (h *history) registerHeld(group, node string, continued bool) SessionName {
+func (h *history) registerWithSidecar(group, node string, continued bool) SessionName {
 	name := h.sessionName()
 	command := registerCommand(name, group, node, group+"-"+node+".test:1")
 	command.GetRegisterNode().Held, command.GetRegisterNode().Continued = true, continued
@@ -46,7 +46,7 @@ func TestDeprecatedHeldEqualsHasSidecar(t *testing.T) {
 	}
 }
 
-func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {
+func TestOnlyTheSidecarsReportEndsTheHoldTime(t *testing.T) {
 	for name, c := range map[string]struct {
 		end  func(h *history, session SessionName)
 		held bool
@@ -58,23 +58,23 @@ func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {
 			h.must(goneCommand("a/n", s))
 		}, false},
 		"an older session outlasts the news": {func(h *history, s SessionName) {
-			h.must(goneCommand("a/n", h.registerHeld("a", "n", true)))
+			h.must(goneCommand("a/n", h.registerWithSidecar("a", "n", true)))
 			h.lose(s)
 		}, false},
 		"the node has returned before the news": {func(h *history, s SessionName) {
-			newer := h.registerHeld("a", "n", false)
+			newer := h.registerWithSidecar("a", "n", false)
 			h.must(goneCommand("a/n", s))
 			h.lose(newer)
 		}, true},
 		"the node has returned, and is cut off before the news": {func(h *history, s SessionName) {
 			h.lose(s)
-			h.lose(h.registerHeld("a", "n", false))
+			h.lose(h.registerWithSidecar("a", "n", false))
 			h.must(goneCommand("a/n", s))
 		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHistoryOf(t, WitnessSchema)
-			if c.end(h, h.registerHeld("a", "n", false)); h.held("a/n") != c.held {
+			if c.end(h, h.registerWithSidecar("a", "n", false)); h.held("a/n") != c.held {
 				t.Errorf("the node is held: %v", !c.held)
 			}
 		})
@@ -82,9 +82,9 @@ func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {
 }
 
 // A replica of the version before ignores the marks, and must compute the same state.
-func TestNobodyIsHeldBeforeSchema6(t *testing.T) {
+func TestNobodyHasASidecarBeforeSchema6(t *testing.T) {
 	marked, plain := newHistoryOf(t, FlowSchema), newHistoryOf(t, FlowSchema)
-	session := marked.registerHeld("a", "n", true)
+	session := marked.registerWithSidecar("a", "n", true)
 	plain.must(registerCommand(plain.sessionName(), "a", "n", "a-n.test:1"))
 	marked.must(goneCommand("a/n", session))
 	plain.lose(session)
@@ -97,9 +97,9 @@ func TestNobodyIsHeldBeforeSchema6(t *testing.T) {
 }
 
 // The commands would go on calling it cut off, and say that its links may work.
-func TestDepartedNodeIsNotHeld(t *testing.T) {
+func TestDepartedNodeHasNoSidecar(t *testing.T) {
 	h := newHistoryOf(t, WitnessSchema)
-	session := h.registerHeld("a", "n", false)
+	session := h.registerWithSidecar("a", "n", false)
 	h.lose(session)
 	if h.depart("a/n", session); h.held("a/n") {
 		t.Error("the node is held")
@@ -109,8 +109,8 @@ func TestDepartedNodeIsNotHeld(t *testing.T) {
 // The old replica proposes x late. The sidecar has sent x again through the new session, and then its end.
 func TestAnAnnouncementOfASessionThatTheSidecarHasLeftHasTheListRead(t *testing.T) {
 	h, x := newHistoryOf(t, WitnessSchema), appName("x", 1)
-	left := h.registerHeld("a", "n", false)
-	present := h.registerHeld("a", "n", true)
+	left := h.registerWithSidecar("a", "n", false)
+	present := h.registerWithSidecar("a", "n", true)
 	changes := h.changesOf(func() {
 		h.announce(present, x)
 		h.withdraw(present, x)

@@ -202,7 +202,7 @@ func TestRedactedSnapshotHasNoOldSecretAndNoFingerprint(t *testing.T) {
 	}
 }
 
-func TestLockoutsAreBoundedAndStrangersMakeRoomFirst(t *testing.T) {
+func TestLockoutsAreBoundedAndUnauthenticatedOnesAreDroppedFirst(t *testing.T) {
 	h, _ := twoSites(t, SchemaVersion)
 	h.must(lockoutsCommand(&slimcppb.Lockout{NodeId: "a/1", Index: h.view().Index()}))
 	for i := range 2 * maxLockouts {

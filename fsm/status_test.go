@@ -52,7 +52,7 @@ func TestAnAnswerWithoutAnIndexConfirmsNoRoute(t *testing.T) {
 	h.expectStatus("b/n1", "a/n1", x, RoutePending)
 }
 
-func TestANewSessionConfirmsItsRoutesAnew(t *testing.T) {
+func TestANewSessionConfirmsItsRoutesAgain(t *testing.T) {
 	x := appName("x", 1)
 	h, _ := routed(t, x)
 	h.confirm("b/n1")
@@ -110,7 +110,7 @@ func TestAGroupThatJoinsAtTheEdgeDisturbsNoRoute(t *testing.T) {
 	h.expectStatus("s3/n1", "s1/n1", x, RoutePending)
 }
 
-func TestAGroupThatChangesPathsHasAllRoutesConfirmedAnew(t *testing.T) {
+func TestAGroupThatChangesPathsHasAllRoutesConfirmedAgain(t *testing.T) {
 	h := newHistory(t)
 	h.must(topologyCommand(linksSegment(DefaultSegment, append(chainPairs("a", "b", "c", "d"), [2]string{"a", "x"}, [2]string{"x", "d"})...)))
 	sessions := h.fleetOf("a", "b", "c", "d")
@@ -126,7 +126,7 @@ func TestAGroupThatChangesPathsHasAllRoutesConfirmedAnew(t *testing.T) {
 
 // A path may change to a link that stands and a name that is known since long: what
 // the node confirmed before does not count for the new route.
-func TestANewPathOverOldLinksIsConfirmedAnew(t *testing.T) {
+func TestANewPathOverOldLinksIsConfirmedAgain(t *testing.T) {
 	ring := [][2]string{{"a", "b"}, {"a", "c"}, {"b", "d"}, {"c", "d"}}
 	for what, change := range map[string]func(h *history, sessions map[string]SessionName){
 		"an edge goes": func(h *history, _ map[string]SessionName) {

@@ -54,13 +54,13 @@ func TestRefusedRouteIsNoConfirmation(t *testing.T) {
 
 func TestLinkWithAGroupThatIsDownIsNotLacking(t *testing.T) {
 	h, _ := hubsAndSites(t, SchemaVersion)
-	h.registerHeld("z", "n", false)
+	h.registerWithSidecar("z", "n", false)
 	equal(t, "a link is lacking while z is connected", h.view().LacksLink(h.node("a/n")), true)
 	h.lose(h.commandSession("z/n"))
 	equal(t, "a link is lacking while z is down", h.view().LacksLink(h.node("a/n")), false)
 }
 
-func TestDrainedGroupStillJoinsOthersIfTheWayAroundIsTooLong(t *testing.T) {
+func TestDrainedGroupStillJoinsOthersIfTheDetourIsTooLong(t *testing.T) {
 	for ring, tooLong := range map[string]bool{"abcdefg": false, "abcdefgh": true} {
 		h := newHistoryOf(t, SchemaVersion)
 		var pairs [][2]string

@@ -101,7 +101,7 @@ func TestUsedTokensAreBounded(t *testing.T) {
 }
 
 // Judged by one secret, applied when the group has another one.
-func TestARegistrationJudgedByAnOldSecretIsSentBack(t *testing.T) {
+func TestARegistrationVerifiedByAnOldSecretIsSentBack(t *testing.T) {
 	h := newHistory(t)
 	h.requireSecret("a")
 	secret, _ := h.view().Secret("a")
@@ -120,7 +120,7 @@ func TestARegistrationJudgedByAnOldSecretIsSentBack(t *testing.T) {
 }
 
 // Read while nobody had to prove anything, applied after that has changed.
-func TestARegistrationThatNobodyJudgedIsSentBack(t *testing.T) {
+func TestARegistrationThatNobodyVerifiedIsSentBack(t *testing.T) {
 	h := newHistory(t)
 	h.requireSecret("a")
 	name := h.sessionName()

@@ -141,7 +141,7 @@ func TestAnInspectionListsAllProblems(t *testing.T) {
 
 // A file that is far from the cluster that it is restored into would use up its
 // numbers; one of a cluster that lived longer, or less long, does not.
-func TestAFileIsJudgedByTheCluster(t *testing.T) {
+func TestAFileIsValidatedByTheCluster(t *testing.T) {
 	h := wholeFleet(t)
 	fresh := &history{t: t, store: New(), clock: h.clock, spoken: map[SessionName]uint64{}}
 	created := initCommand("fresh")

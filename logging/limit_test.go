@@ -19,7 +19,7 @@ func textLogger() (hclog.Logger, *bytes.Buffer) {
 
 // A line that comes back each second with another error each time is logged a few
 // times, then once a minute with the number of those that were not.
-func TestRepeatsAreLimitedByPlaceAndPeer(t *testing.T) {
+func TestRepeatsAreLimitedBySourceAndPeer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		plain, text := textLogger()
 		limited := Limit(plain, hclog.Warn)

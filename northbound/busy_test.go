@@ -100,7 +100,7 @@ func TestStuckNodeIsFoundUnderChurn(t *testing.T) {
 	}
 }
 
-func TestOldNamesAreNotOverdueOnANewWay(t *testing.T) {
+func TestOldNamesAreNotOverdueOnANewPath(t *testing.T) {
 	for name, change := range map[string]func(*fleet){
 		"a new site":     func(f *fleet) { f.register("d/1"); f.claim("a/1", f.link("a", "d")) },
 		"a new dial":     func(f *fleet) { f.cutLink("a", "b"); f.claim("a/1", f.link("a", "b")) },

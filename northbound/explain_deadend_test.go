@@ -78,7 +78,7 @@ func TestARefusedInstanceDoesNotHideThatTheOthersHaveNoPath(t *testing.T) {
 }
 
 // Sessions from e pass c on their way to the hub b. An instance in the process of c's node takes them.
-func TestAnInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
+func TestAnInstanceOnThePathWithoutAPathBackIsNamed(t *testing.T) {
 	f := newFleet(t, spokes("one", "c", "a", "b"), spokes("two", "e", "a", "b")).withService("abce", "abce")
 	var said string
 	for _, group := range []string{"c", "e"} {
@@ -93,7 +93,7 @@ func TestAnInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
 }
 
 // A rule takes the routes to an instance away, but not the messages that pass its node anyway.
-func TestARefusedInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
+func TestARefusedInstanceOnThePathWithoutAPathBackIsNamed(t *testing.T) {
 	segments := []*slimcppb.Segment{spokes("one", "c", "a", "b"), spokes("two", "e", "a", "b")}
 	f := newFleet(t, segments...).withService("abce", "abc")
 	config := ruled(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: &slimcppb.GroupList{Groups: []string{"a", "b"}}})

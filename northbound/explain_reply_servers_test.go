@@ -18,7 +18,7 @@ func (f *fleet) waysBack(t *testing.T, name string) []string {
 	return slices.DeleteFunc(answer.GetLines(), func(line string) bool { return !strings.HasPrefix(line, "the way back") })
 }
 
-func TestNoWayBackIsCheckedFromAGroupThatARuleRefuses(t *testing.T) {
+func TestNoPathBackIsCheckedFromAGroupThatARuleRefuses(t *testing.T) {
 	f := chainWithSiblings(t)
 	f.announce("c/1", "a1")
 	config := ruled(false, &slimcppb.NameRule{Match: "org/ns/a1", Announce: &slimcppb.GroupList{Groups: []string{"a"}}})
@@ -29,7 +29,7 @@ func TestNoWayBackIsCheckedFromAGroupThatARuleRefuses(t *testing.T) {
 	}
 }
 
-func TestNoWayBackIsCheckedFromAnInstanceThatWasNotAskedFor(t *testing.T) {
+func TestNoPathBackIsCheckedFromAnInstanceThatWasNotAskedFor(t *testing.T) {
 	f := chainWithSiblings(t)
 	if got := f.waysBack(t, "org/ns/a1/00000000-0000-0000-0000-000000000001"); len(got) > 0 {
 		t.Errorf("explain says %q", got)

@@ -161,7 +161,7 @@ func TestApplyFleetConfigThatTakesTooMuchAway(t *testing.T) {
 }
 
 // A replica's own copy may lack the nodes that would lose their authentication.
-func TestApplyFleetConfigIsJudgedByTheNewestState(t *testing.T) {
+func TestApplyFleetConfigIsValidatedByTheNewestState(t *testing.T) {
 	f := newFleet(t)
 	f.setTopology(mesh())
 	options := f.options()

@@ -156,7 +156,7 @@ func TestSinglePointOfFailureAdvisesByItsCause(t *testing.T) {
 }
 
 // The links of the node that is cut off still stand, and its peer has yet to take them over.
-func TestLinksThatRoutesAvoidAreNoWayAround(t *testing.T) {
+func TestLinksThatRoutesAvoidAreNoDetour(t *testing.T) {
 	f := twoHubs(t)
 	f.register("i/2", gateway("i-ext:2"))
 	f.cutOff("i/1")

@@ -44,7 +44,7 @@ func TestSiteThatIsDownIsOneFinding(t *testing.T) {
 	}
 }
 
-func TestExplainChecksTheWayBackToACaller(t *testing.T) {
+func TestExplainChecksThePathBackToACaller(t *testing.T) {
 	f := serviceFleet(t, "abh", "b", star("h"))
 	f.announce("a/1", "client", "private")
 	f.announce("b/1", "elsewhere")

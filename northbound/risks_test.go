@@ -132,7 +132,7 @@ func TestRiskOfAPathOfMoreThanSixNodes(t *testing.T) {
 	f.wantVerdict(t, "behind", "g2", slimcppb.Reason_REASON_PATH_TOO_LONG)
 }
 
-func TestAStaleRouteOfAnyNodeOnTheWayIsARisk(t *testing.T) {
+func TestAStaleRouteOfAnyNodeOnThePathIsARisk(t *testing.T) {
 	f := chainWithSiblings(t)
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
 		NodeId: "a/2", Session: f.sessions["a/2"].name, StaleLinks: []string{f.link("a", "c").ID},

@@ -44,7 +44,7 @@ func (f *fleet) setSiblingFaults(id string, faults fsm.SiblingFaults) {
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetSiblingFaults{SetSiblingFaults: &slimcppb.SetSiblingFaults{NodeId: id, Faults: faults.Proto()}}})
 }
 
-func TestExplainFailsWhereASiblingRouteOnTheWayIsFaulty(t *testing.T) {
+func TestExplainFailsWhereASiblingRouteOnThePathIsFaulty(t *testing.T) {
 	type faults = fsm.SiblingFaults
 	const intoA3 = " a>a3 a/1>a3 b>a3" // After a cut, a/1 would keep its routes to a/3, and look well.
 	for name, c := range map[string]struct {
@@ -81,7 +81,7 @@ func TestExplainFailsWhereASiblingRouteOnTheWayIsFaulty(t *testing.T) {
 	}
 }
 
-func TestExplainChecksTheWayBackInsideAGroup(t *testing.T) {
+func TestExplainChecksThePathBackInsideAGroup(t *testing.T) {
 	f := chainWithSiblings(t)
 	f.setSiblingFaults("a/1", fsm.SiblingFaults{Missing: f.faulty("a/2", 0, "a2")})
 	f.wantVerdict(t, "a1", "a/2", slimcppb.Reason_REASON_UNSPECIFIED)
@@ -94,7 +94,7 @@ func TestExplainChecksTheWayBackInsideAGroup(t *testing.T) {
 	}
 }
 
-func TestExplainChecksTheWayBackToTheCallerOnTheNamedNode(t *testing.T) {
+func TestExplainChecksThePathBackToTheCallerOnTheNamedNode(t *testing.T) {
 	f := chainWithSiblings(t)
 	request := &slimcppb.ExplainRouteRequest{Name: "org/ns/a1", Group: "a/3", Caller: "org/ns/a2"}
 	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), request)
@@ -104,7 +104,7 @@ func TestExplainChecksTheWayBackToTheCallerOnTheNamedNode(t *testing.T) {
 }
 
 // No look finds a cut between two siblings while one of them does not answer.
-func TestExplainDoubtsAStepFromOrToASilentSibling(t *testing.T) {
+func TestExplainWarnsOfAStepFromOrToASilentSibling(t *testing.T) {
 	f := chainWithSiblings(t)
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: &slimcppb.Observed{NodeId: "a/1", Session: f.sessions["a/1"].name, Silent: new(true)}}})
 	f.wantVerdict(t, "a3", "b", slimcppb.Reason_REASON_NODE_SILENT)
@@ -150,7 +150,7 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	}
 }
 
-func TestAFullListOfSiblingsMayLackTheOneOnTheWay(t *testing.T) {
+func TestAFullListOfSiblingsMayLackTheOneOnThePath(t *testing.T) {
 	for count, want := range map[int]slimcppb.Reason{
 		fsm.MaxFaultyRoutes - 1: slimcppb.Reason_REASON_UNSPECIFIED, fsm.MaxFaultyRoutes: slimcppb.Reason_REASON_SIBLING_ROUTES,
 	} {

@@ -136,7 +136,7 @@ func (l strangers) Accept() (net.Conn, error) {
 
 func (stranger) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2), Port: 9} }
 
-func TestStrangersCanOnlyRedeemAndAreBounded(t *testing.T) {
+func TestUnauthenticatedClientsCanOnlyRedeemAndAreBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := fleetWithSecret(t)
 		server, listener, before := grpc.NewServer(grpc.InTapHandle(budget.Opened)), bufconn.Listen(1<<16), f.view().Index()

@@ -59,7 +59,7 @@ func TestAFullStateWeighsItsRoutesUpToTheBudget(t *testing.T) {
 	})
 }
 
-func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
+func TestADialThatFindsNoQuotaIsTestedAgainOnlyWhenItHasSome(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d, view := l.routed(), l.view()
 		link, _ := l.pair()
@@ -82,7 +82,7 @@ func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
 	})
 }
 
-func TestADialGetsItsTurnWhileALargerListOfItsNodeWaits(t *testing.T) {
+func TestADialGetsItsQuotaWhileALargerListOfItsNodeWaits(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d, budget := l.routed(), resync.MemoryBudget(l.view())
 		large, small := resync.PermitKey{NodeID: "large"}, resync.PermitKey{NodeID: "small"}
@@ -136,7 +136,7 @@ func TestAListThatNobodyWantsHoldsUpNoFullState(t *testing.T) {
 	}
 }
 
-func TestOnlyTheRequestInFlightKeepsItsRoom(t *testing.T) {
+func TestOnlyTheRequestInFlightKeepsItsQuota(t *testing.T) {
 	for _, isList := range []bool{true, false} {
 		lag(t, func(l *lagging) {
 			d, budget := l.routed(), resync.MemoryBudget(l.view())
@@ -191,7 +191,7 @@ func (l *lagging) fillBudget() (release func() (isUnused bool)) {
 	}
 }
 
-func TestARequestedListHasRoomFromItsTurnUntilItsAnswer(t *testing.T) {
+func TestARequestedListHasQuotaFromItsGrantUntilItsAnswer(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		release := l.fillBudget()
@@ -214,7 +214,7 @@ func TestARequestedListHasRoomFromItsTurnUntilItsAnswer(t *testing.T) {
 	})
 }
 
-func TestAFullStateThatIsNoLongerNeededPassesItsTurnOn(t *testing.T) {
+func TestAFullStateThatIsNoLongerNeededPassesItsQuotaOn(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		release := l.fillBudget()
@@ -227,7 +227,7 @@ func TestAFullStateThatIsNoLongerNeededPassesItsTurnOn(t *testing.T) {
 	})
 }
 
-func TestAListAndALookAtTheRoutesLeaveADialItsRoom(t *testing.T) {
+func TestAListAndAPassOverTheRoutesLeaveADialItsQuota(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d, budget, other := l.routed(), resync.MemoryBudget(l.view()), resync.PermitKey{NodeID: "other"}
 		defer l.memoryLimiter.Release(other)

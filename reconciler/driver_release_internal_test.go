@@ -72,7 +72,7 @@ func TestReportOfALossDoesNotCountForTheNextConnection(t *testing.T) {
 	})
 }
 
-func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHoldsThemAll(t *testing.T) {
+func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHasThemAll(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		sibling, _ := view.Node(fsm.NodeID(link.SourceGroup, "x"))
 		session, _ := sibling.CommandSession()

@@ -358,7 +358,7 @@ func TestDeletionsWaitForTheWholeOfALongList(t *testing.T) {
 
 // A withdrawal that no list has settled is put into the log once, however late the
 // leader learns that it is there.
-func TestADoubtIsSettledOnceWhileTheLeaderLags(t *testing.T) {
+func TestUnverifiedWithdrawalIsSettledOnceWhileTheLeaderLags(t *testing.T) {
 	lag(t, func(l *lagging) {
 		settled := 0
 		l.hold = func(command *slimcppb.Command) {

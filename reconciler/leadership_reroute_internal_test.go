@@ -75,7 +75,7 @@ func walk(t *testing.T, store *fsm.Store) (kinds []string, attempts map[string]i
 	return nil, nil
 }
 
-func TestOtherWaysToMakeALinkTakeTurns(t *testing.T) {
+func TestOtherOptionsToMakeALinkAlternate(t *testing.T) {
 	kinds, attempts := walk(t, failingPair(t, "n1", "n2"))
 	if len(kinds) < 3 || kinds[0] != "source" || kinds[1] != "endpoint" || kinds[2] != "direction" {
 		t.Errorf("the ways were %v", kinds)
@@ -90,7 +90,7 @@ func TestOtherWaysToMakeALinkTakeTurns(t *testing.T) {
 	}
 }
 
-func TestTheWaysThatAreTriedAreBounded(t *testing.T) {
+func TestTheOptionsThatAreTriedAreBounded(t *testing.T) {
 	kinds, _ := walk(t, failingPair(t, "n1", "n2", "n3", "n4", "n5", "n6"))
 	if len(kinds) != maxTriedPairs {
 		t.Errorf("%d ways were tried, the bound is %d", len(kinds), maxTriedPairs)

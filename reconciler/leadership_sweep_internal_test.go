@@ -148,7 +148,7 @@ func (d *driver) isSettledBySums() bool {
 	return settled && !unconfirmed
 }
 
-func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
+func TestSumsTellWhetherANodeHasItsRoutes(t *testing.T) {
 	own, other := timerName.Key(), fsm.Name{C0: "other"}.Key()
 	for what, test := range map[string]struct {
 		routes  map[string][]fsm.NameKey // by link id; "" is the link of the pair
@@ -182,7 +182,7 @@ func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
 	}
 }
 
-func TestHeldRoutesAreSummedOnceUntilTheNextRequest(t *testing.T) {
+func TestInstalledRoutesAreSummedOnceUntilTheNextRequest(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		link, _ := l.pair()

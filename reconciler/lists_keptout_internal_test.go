@@ -9,7 +9,7 @@ import (
 )
 
 // No replica remembers a name that the state itself has kept out (protocol A12).
-func TestNewLeaderReadsAFullNodeWhenThereIsRoom(t *testing.T) {
+func TestNewLeaderReadsAFullNodeWhenThereIsCapacity(t *testing.T) {
 	store := fsm.New()
 	apply := func(command *slimcppb.Command) {
 		t.Helper()

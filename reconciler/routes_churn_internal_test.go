@@ -94,7 +94,7 @@ func (d *driver) makeBusy() {
 	d.routes.churn.namesPerSecond, d.routes.churn.lastPassAt = 2*busyNamesPerSecond, time.Now()
 }
 
-func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
+func TestABusyDriverSleepsUntilItsTickAndNoLonger(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		l.changeSecond(3, false)
@@ -151,7 +151,7 @@ func TestAPassOverAllNamesIsConfirmedAtOnceDespiteChurn(t *testing.T) {
 	})
 }
 
-func TestALaterRouteThatWaitsHoldsBackNoEarlierConfirmation(t *testing.T) {
+func TestALaterRouteThatWaitsDelaysNoEarlierConfirmation(t *testing.T) {
 	lag(t, func(l *lagging) {
 		d := l.routed()
 		confirmed := l.deferConfirmation(d)

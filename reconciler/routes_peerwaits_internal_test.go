@@ -16,8 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-// withHeldSource is withSource for a node that may get bulk steps.
-func withHeldSource(t *testing.T, play func(t *testing.T, d *driver, log *lone, link *fsm.Link)) {
+// withSidecarSource is withSource for a node that may get bulk steps.
+func withSidecarSource(t *testing.T, play func(t *testing.T, d *driver, log *lone, link *fsm.Link)) {
 	withSource(t, func(t *testing.T, d *driver, _ *fsm.View, link *fsm.Link) {
 		log := &lone{t: t, store: d.l.Store}
 		log.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
@@ -37,7 +37,7 @@ func numberedRoutes(linkID, text string, count int) (routes []mirror.Key) {
 	return routes
 }
 
-func TestWhatRulesOutABulkStep(t *testing.T) {
+func TestWhatRulesOutAFullSync(t *testing.T) {
 	for name, change := range map[string]func(*mirror.Mirror, *routeChanges){
 		"the changes are too few":     func(_ *mirror.Mirror, c *routeChanges) { c.sets = c.sets[1:] },
 		"the routes are only assumed": func(m *mirror.Mirror, _ *routeChanges) { m.RoutesAreGuessed = true },
@@ -51,7 +51,7 @@ func TestWhatRulesOutABulkStep(t *testing.T) {
 			c.sets = numberedRoutes(c.sets[0].LinkID, strings.Repeat("x", 250), 5000)
 		},
 	} {
-		withHeldSource(t, func(t *testing.T, d *driver, _ *lone, link *fsm.Link) {
+		withSidecarSource(t, func(t *testing.T, d *driver, _ *lone, link *fsm.Link) {
 			c := routeChanges{sets: numberedRoutes(link.ID, "x", minFullSyncChanges)}
 			if !d.routes.shouldSendAsFullState(d.l.view(), c) {
 				t.Fatalf("%d new routes are no bulk step", minFullSyncChanges)
@@ -63,8 +63,8 @@ func TestWhatRulesOutABulkStep(t *testing.T) {
 	}
 }
 
-func TestNamesAreComparedAgainIfTheirFullStateFindsNoRoom(t *testing.T) {
-	withHeldSource(t, func(t *testing.T, d *driver, _ *lone, link *fsm.Link) {
+func TestNamesAreComparedAgainIfTheirFullStateFindsNoQuota(t *testing.T) {
+	withSidecarSource(t, func(t *testing.T, d *driver, _ *lone, link *fsm.Link) {
 		view := d.l.view()
 		node, _ := view.Node(d.id)
 		d.routes.openBatch(view, node, view.ForwardingLinks(d.id))
@@ -78,8 +78,8 @@ func TestNamesAreComparedAgainIfTheirFullStateFindsNoRoom(t *testing.T) {
 }
 
 // The names are compared twice, and the registry of channels names the other node only the first time.
-func TestAStepThatIsTooSmallForBulkStillAsksOthersAboutACircle(t *testing.T) {
-	withHeldSource(t, func(t *testing.T, d *driver, log *lone, link *fsm.Link) {
+func TestAStepThatIsTooSmallForAFullSyncStillAsksOthersAboutACircle(t *testing.T) {
+	withSidecarSource(t, func(t *testing.T, d *driver, log *lone, link *fsm.Link) {
 		data := fsm.Name{C0: "org", C1: "ns", C2: "room", ID: fsm.InstanceID{1}}
 		control := fsm.Name{C0: "org", C1: "ns", C2: "room", ID: fsm.InstanceID{2}}
 		for _, member := range []string{"first", "second"} {

@@ -109,7 +109,7 @@ long)
   run -run "^($(calling 'suite.Long[(]t' "${files[@]}")|$(calling '^func' "$long_package"/*_test.go))\$" "${packages[@]}"
   ;;
 pairs)
-  run ./test/scenarios -run "^($(calling 'with(EachShape|HeldHub)[(]t,' test/scenarios/*_test.go))\$" -pairs
+  run ./test/scenarios -run "^($(calling 'with(EachShape|HeldDownHub)[(]t,' test/scenarios/*_test.go))\$" -pairs
   ;;
 race-sample)
   use_detector

@@ -199,7 +199,7 @@ func TestTokenOpensOneSession(t *testing.T) {
 }
 
 // A stream that lives on keeps its credentials, whatever became of them.
-func TestNewSessionOfAStreamIsNotJudgedAgain(t *testing.T) {
+func TestNewSessionOfAStreamIsNotVerifiedAgain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
 		n, _ := r.ask(proven("a", "n", token(t, secretOfA, "a", "n", 0)))
@@ -251,7 +251,7 @@ func TestLostSessionDoesNotUseUpTheToken(t *testing.T) {
 	}
 }
 
-func TestProvisionalRegistrationIsJudgedByTheLeader(t *testing.T) {
+func TestProvisionalRegistrationIsVerifiedByTheLeader(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
 		r.replica.setLeader(false)

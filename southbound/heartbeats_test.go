@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
-var withBeats = []string{note.Header, note.New, note.BeatsHeader, note.BeatsVersion}
+var withHeartbeats = []string{note.Header, note.New, note.BeatsHeader, note.BeatsVersion}
 
 // behindSidecar registers a node on a stream with these headers.
 func (r *rig) behindSidecar(group string, headers []string, details ...*controllerpb.ConnectionDetails) *node {
@@ -44,46 +44,46 @@ func (n *node) beatsWithin(seconds int) (spelt string) {
 	return spelt
 }
 
-func (n *node) expectBeats(seconds int, want string) {
+func (n *node) expectHeartbeats(seconds int, want string) {
 	n.t.Helper()
 	if got := n.beatsWithin(seconds); got != want {
 		n.t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-func TestBeatsFollowARegistrationAndEachAnnouncement(t *testing.T) {
+func TestHeartbeatsFollowARegistrationAndEachAnnouncement(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
-		n := r.behindSidecar("a", withBeats)
-		n.expectBeats(10, "Tbbl")
+		n := r.behindSidecar("a", withHeartbeats)
+		n.expectHeartbeats(10, "Tbbl")
 		n.announce("x")
-		n.expectBeats(2, "bb")
+		n.expectHeartbeats(2, "bb")
 		n.withdraw("x")
-		n.expectBeats(10, "bbl")
+		n.expectHeartbeats(10, "bbl")
 	})
 }
 
-func TestGatewayHasBeatsAllTheTimeUnlessItsSidecarIsOld(t *testing.T) {
+func TestGatewayHasHeartbeatsAllTheTimeUnlessItsSidecarIsOld(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
 		r.join("hub", "1", external("hub.example.org:443"))
-		gateway, old := r.behindSidecar("a", withBeats), r.behindSidecar("b", []string{note.Header, note.New})
-		gateway.expectBeats(8, "Tbbbbbbbb")
+		gateway, old := r.behindSidecar("a", withHeartbeats), r.behindSidecar("b", []string{note.Header, note.New})
+		gateway.expectHeartbeats(8, "Tbbbbbbbb")
 		old.announce("x")
-		old.expectBeats(5, "")
+		old.expectHeartbeats(5, "")
 	})
 }
 
-func TestBeatsGoOnWhileAListMayHideAnAnnouncement(t *testing.T) {
+func TestHeartbeatsGoOnWhileAListMayHideAnAnnouncement(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
-		n := r.behindSidecar("a", withBeats)
-		n.expectBeats(5, "Tbbl")
+		n := r.behindSidecar("a", withHeartbeats)
+		n.expectHeartbeats(5, "Tbbl")
 		r.call(southbound.Call{NodeID: "a/1", Session: r.session("a/1"), Term: 1, ListRoutes: true})
-		n.expectBeats(5, "bbbbb")
+		n.expectHeartbeats(5, "bbbbb")
 	})
 }
 
-func TestBeatTellsTheRoundTripOfAnEarlierOne(t *testing.T) {
+func TestHeartbeatTellsTheRoundTripOfAnEarlierOne(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
-		n := r.behindSidecar("a", withBeats)
+		n := r.behindSidecar("a", withHeartbeats)
 		nextBeat := func() (beat *slimcppb.Beat) {
 			for beat == nil {
 				beat = note.OfReplicaAck((<-n.inbox).GetAck()).GetBeat()
@@ -106,7 +106,7 @@ func TestProbeIsGreetedAndRegistersNothing(t *testing.T) {
 		greeted := func(headers ...string) *controllerpb.Ack { return r.open(true, headers...).next().GetAck() }
 		for _, want := range []bool{false, true} {
 			ready.Store(want)
-			if greeting := note.OfReplicaAck(greeted(withBeats...)).GetGreeting(); greeting.GetReplicaId() != "cp-1" || greeting.GetReady() != want {
+			if greeting := note.OfReplicaAck(greeted(withHeartbeats...)).GetGreeting(); greeting.GetReplicaId() != "cp-1" || greeting.GetReady() != want {
 				t.Errorf("the greeting is %v, want ready: %t", greeting, want)
 			}
 		}
@@ -124,7 +124,7 @@ func TestReplicaThatDrainsIsNotReadyForAProbe(t *testing.T) {
 		if err := r.service.Drain(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		if greeting := note.OfReplicaAck(r.open(true, withBeats...).next().GetAck()).GetGreeting(); greeting == nil || greeting.GetReady() {
+		if greeting := note.OfReplicaAck(r.open(true, withHeartbeats...).next().GetAck()).GetGreeting(); greeting == nil || greeting.GetReady() {
 			t.Errorf("the greeting is %v", greeting)
 		}
 	})

@@ -49,7 +49,7 @@ func TestIdleStreamIsKeptOpen(t *testing.T) {
 
 // A node that does not answer is not sent one command after the other: it would have
 // to work them all off.
-func TestIdleNodeOwesOneAnswer(t *testing.T) {
+func TestIdleNodeHasOneAnswerOutstanding(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		n := r.join("a", "n")
 		var asked []*controllerpb.ControlMessage

@@ -39,7 +39,7 @@ func TestAnOutdatedSumOfNamesHasTheListRead(t *testing.T) {
 	}
 }
 
-func TestAWithdrawalAfterAMoveIsDoubtedOnlyIfTheNameWasAnnouncedAgain(t *testing.T) {
+func TestAWithdrawalAfterAMoveIsUnverifiedOnlyIfTheNameWasAnnouncedAgain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.join("a", "1").announce("once", "twice")
 		synctest.Wait()

@@ -77,7 +77,7 @@ func (r *rig) asks(group, id string) (n *node, answered func()) {
 	return n, func() { n.registered(sent) }
 }
 
-func TestLimitsOfSessionsHoldHeadersBack(t *testing.T) {
+func TestLimitsOfSessionsDelayHeaders(t *testing.T) {
 	runWith(t, southbound.Options{Limits: southbound.Limits{SessionsPerHost: 1, SessionsPerReplica: 2}}, func(t *testing.T, r *rig) {
 		first := r.from(1).join("a", "1")
 		overHost := r.open(true)
@@ -170,7 +170,7 @@ func TestLimitsOfTheFleetLetANodeWait(t *testing.T) {
 }
 
 // Another replica may take the last place while a registration is on its way to the log.
-func TestLimitReachedOnTheWayRefusesNobody(t *testing.T) {
+func TestLimitReachedOnThePathRefusesNobody(t *testing.T) {
 	for _, provisional := range []bool{false, true} {
 		run(t, func(t *testing.T, r *rig) {
 			r.join("a", "1")

@@ -26,7 +26,7 @@ func (a *absent) Authenticate(*fsm.View, southbound.Credentials) (auth.Proof, er
 
 // A node whose credentials cannot be judged yet is answered and waits: it would not come
 // back after a refusal.
-func TestNodeWaitsUntilItCanBeJudged(t *testing.T) {
+func TestNodeWaitsUntilItCanBeVerified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		judge := &absent{}
 		playIn(t, southbound.Options{Authenticator: judge}, func(t *testing.T, r *rig) {

@@ -13,7 +13,7 @@ import (
 
 // A registration is read while nobody has to prove anything, and applied when
 // nodes have to: it is judged by what counts then, with what the node sent.
-func TestRegistrationIsJudgedAgainWhenAuthenticationBegins(t *testing.T) {
+func TestRegistrationIsVerifiedAgainWhenAuthenticationBegins(t *testing.T) {
 	for what, c := range map[string]struct {
 		secret string // that the node signs with; empty: it sends no token
 		group  string
@@ -75,7 +75,7 @@ func TestRegistrationIsJudgedAgainWhenAuthenticationBegins(t *testing.T) {
 }
 
 // A token is judged by the group's secret, and applied when the group has another.
-func TestRegistrationIsJudgedAgainWhenTheSecretChanges(t *testing.T) {
+func TestRegistrationIsVerifiedAgainWhenTheSecretChanges(t *testing.T) {
 	for what, c := range map[string]struct {
 		after  string
 		admits bool
@@ -120,7 +120,7 @@ func (n *node) hasEnded() bool {
 }
 
 // The token's age is that of when it was read, however long the log took.
-func TestTokenThatIsJudgedLateHasTheAgeOfWhenItWasRead(t *testing.T) {
+func TestTokenThatIsVerifiedLateHasTheAgeOfWhenItWasRead(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.replica.setLeader(false)
 		n, success := r.ask(proven("a", "n", token(t, secretOfA, "a", "n", 0)))

@@ -343,7 +343,7 @@ func TestQuarantine(t *testing.T) {
 	})
 }
 
-func TestFullQuarantineHoldsHeadersBack(t *testing.T) {
+func TestFullQuarantineDelaysHeaders(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {
 		r.replica.setLeader(false)
 		for range 100 {

@@ -19,7 +19,7 @@ import (
 
 // Whoever reaches the port, and has no certificate, keeps nobody else out.
 // See CVE-2010-5107.
-func TestStrangersKeepNoMemberOut(t *testing.T) {
+func TestUnauthenticatedClientsKeepNoMemberOut(t *testing.T) {
 	suite.Slow(t)
 	secure := newSecurity(t)
 	for _, c := range []struct {

@@ -65,7 +65,7 @@ func TestAskBelievesOnlyAProof(t *testing.T) {
 	}
 }
 
-func TestProofHoldsForOneTLSSession(t *testing.T) {
+func TestProofIsValidForOneTLSSession(t *testing.T) {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	prove := func() []byte {

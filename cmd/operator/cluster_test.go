@@ -161,7 +161,7 @@ func (s *stub) RestoreSnapshot(stream grpc.ClientStreamingServer[slimcppb.Restor
 	return stream.SendAndClose(&slimcppb.RestoreSnapshotResponse{Info: &slimcppb.SnapshotInfo{ClusterId: "c1", Generation: 2, Index: 5}})
 }
 
-func TestClusterStatusOfAStranger(t *testing.T) {
+func TestClusterStatusOfANonMember(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{empty: true}))
 	if got.code != ExitDone || !strings.HasPrefix(got.stdout, "Replica cp-1 is not a member of a cluster: ") {

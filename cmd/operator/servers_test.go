@@ -65,8 +65,8 @@ func serveUnix(t *testing.T, s services) string {
 	return "unix://" + path
 }
 
-// TestServersAreAskedInTurn: the first one that is available answers.
-func TestServersAreAskedInTurn(t *testing.T) {
+// TestServersAreAskedRoundRobin: the first one that is available answers.
+func TestServersAreAskedRoundRobin(t *testing.T) {
 	suite.Slow(t)
 	const silent = "it says nothing"
 	for name, first := range map[string]func(*testing.T) string{

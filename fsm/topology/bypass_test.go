@@ -128,7 +128,7 @@ func TestRelays(t *testing.T) {
 	}
 }
 
-func TestLeafCanMakeTheWayAroundTooLong(t *testing.T) {
+func TestLeafCanMakeTheDetourTooLong(t *testing.T) {
 	const ring, twoHubs = "a~b b~c c~d d~e e~f f~g g~a", "a~b a~c a~d a~e a~f a~x b~c b~d b~e b~f b~x"
 	drained := topology.Bypassed{"a": {Degree: 1}}
 	for links, long := range map[string]bool{ring: false, ring + " g~x": true, twoHubs: false} {
@@ -150,7 +150,7 @@ func TestSharedTreeOfAServiceBeginsAtAGroupThatIsNotBypassed(t *testing.T) {
 }
 
 // A site with an instance of its own does not miss that of its only hub.
-func TestGroupWithoutAWayReachesItself(t *testing.T) {
+func TestGroupWithoutAPathReachesItself(t *testing.T) {
 	ways := graphOfText("a~x a~y", "").Ways(func(string, string) bool { return false })
 	sites := []string{"x", "y"}
 	if !ways.EachReachesOne(sites, sites) || ways.EachReachesOne(sites, sites[:1]) {

@@ -68,8 +68,8 @@ func TestGapsNameOnlyWhatIsBetweenTwoGroups(t *testing.T) {
 	}
 }
 
-// BenchmarkWays asks about each of 1,500 groups.
-func BenchmarkWays(b *testing.B) {
+// BenchmarkPaths asks about each of 1,500 groups.
+func BenchmarkPaths(b *testing.B) {
 	groups, chain := make([]string, 1500), &slimcppb.Segment{Name: "chain"}
 	for i := range groups {
 		if groups[i] = fmt.Sprintf("g%04d", i); i > 0 {

@@ -76,7 +76,7 @@ func TestTenantIsALeafOnTheBestHub(t *testing.T) {
 	}
 }
 
-func TestPathsAndWaysPassNoTenant(t *testing.T) {
+func TestPathsAndDetoursPassNoTenant(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		groups, open := drawGraph(t)
 		g := open.Trusting(rapid.SliceOfN(rapid.SampledFrom(groups), 1, 4).Draw(t, "trusted"))

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-func TestHoldWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
+func TestHoldTimeWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		var mu sync.Mutex

@@ -49,7 +49,7 @@ func (l slowLine) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func withBeats(t *testing.T, terms *slimcppb.HoldTerms, play func(*testing.T, *movingRig)) {
+func withHeartbeats(t *testing.T, terms *slimcppb.HoldTerms, play func(*testing.T, *movingRig)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := &movingRig{rig: &rig{t: t, listener: bufconn.Listen(64 << 10), streams: make(chan *end, 64)}}
@@ -141,7 +141,7 @@ func (r *movingRig) expectDropped(probe *end) {
 }
 
 func TestSidecarMovesToTheReplicaThatAnswersItsProbe(t *testing.T) {
-	withBeats(t, beating(), func(t *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 		for range 5 {
 			r.expectNoProbe(time.Second)
 			r.beat(&slimcppb.Beat{RoundTripMs: 100})
@@ -173,7 +173,7 @@ func TestSidecarStaysUnlessAnotherReplicaIsReady(t *testing.T) {
 		"one of 0.4.0":       {Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}}},
 	} {
 		t.Run(what, func(t *testing.T) {
-			withBeats(t, beating(), func(t *testing.T, r *movingRig) {
+			withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 				for range 10 {
 					probe := within(t, r.streams)
 					probe.send(first)
@@ -187,7 +187,7 @@ func TestSidecarStaysUnlessAnotherReplicaIsReady(t *testing.T) {
 }
 
 func TestSidecarStaysIfItsReplicaSpeaksBeforeTheProbeIsAnswered(t *testing.T) {
-	withBeats(t, beating(), func(_ *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(_ *testing.T, r *movingRig) {
 		probe := r.expectProbe(limit)
 		r.beat(&slimcppb.Beat{})
 		probe.send(greeting("cp-2", true))
@@ -197,22 +197,22 @@ func TestSidecarStaysIfItsReplicaSpeaksBeforeTheProbeIsAnswered(t *testing.T) {
 }
 
 func TestProbesThatHangAreBounded(t *testing.T) {
-	withBeats(t, beating(), func(t *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 		if pass(limit + 14*time.Second); len(r.streams) != 6 {
 			t.Errorf("%d probes are under way", len(r.streams))
 		}
 	})
 }
 
-func TestReplicaWithoutBeatsIsNeverSuspected(t *testing.T) {
-	withBeats(t, &slimcppb.HoldTerms{}, func(_ *testing.T, r *movingRig) {
+func TestReplicaWithoutHeartbeatsIsNeverSuspected(t *testing.T) {
+	withHeartbeats(t, &slimcppb.HoldTerms{}, func(_ *testing.T, r *movingRig) {
 		r.announce(1)
 		r.expectNoProbe(20 * time.Second)
 	})
 }
 
 func TestSidecarThatIsNoGatewayWatchesOnlyAfterAnAnnouncement(t *testing.T) {
-	withBeats(t, beating(), func(_ *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(_ *testing.T, r *movingRig) {
 		r.beat(&slimcppb.Beat{Last: true})
 		r.expectNoProbe(5 * time.Second)
 		r.announce(1)
@@ -229,12 +229,12 @@ func TestSidecarThatIsNoGatewayWatchesOnlyAfterAnAnnouncement(t *testing.T) {
 
 func TestLimitGrowsWithTheRoundTripUpToABound(t *testing.T) {
 	for roundTripMs, want := range map[uint32]time.Duration{1200: limit + 2400*time.Millisecond, 1 << 31: limit + 10*time.Second} {
-		withBeats(t, beating(), func(_ *testing.T, r *movingRig) {
+		withHeartbeats(t, beating(), func(_ *testing.T, r *movingRig) {
 			r.beat(&slimcppb.Beat{RoundTripMs: roundTripMs})
 			r.expectProbe(want)
 		})
 	}
-	withBeats(t, beating(), func(_ *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(_ *testing.T, r *movingRig) {
 		r.beat(&slimcppb.Beat{RoundTripMs: 4000})
 		pass(2 * time.Second)
 		r.beat(&slimcppb.Beat{})
@@ -243,7 +243,7 @@ func TestLimitGrowsWithTheRoundTripUpToABound(t *testing.T) {
 }
 
 func TestEachByteOfALongMessageCountsAsLife(t *testing.T) {
-	withBeats(t, beating(), func(t *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 		r.bytesPerSecond.Store(2000)
 		r.replica.send(&message{MessageId: strings.Repeat("x", 20_000), Payload: &controllerpb.ControlMessage_ConfigCommand{}})
 		began := time.Now()
@@ -256,7 +256,7 @@ func TestEachByteOfALongMessageCountsAsLife(t *testing.T) {
 
 // The test's server stands for a proxy that terminates HTTP/2: it reads on, and renews the window.
 func TestWindowUpdatesOfAProxyAreNoLife(t *testing.T) {
-	withBeats(t, beating(), func(t *testing.T, r *movingRig) {
+	withHeartbeats(t, beating(), func(t *testing.T, r *movingRig) {
 		for range 8 {
 			r.announce(1000)
 			pass(limit / 7)

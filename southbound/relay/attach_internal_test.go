@@ -344,7 +344,7 @@ func TestAttachmentKeepsBursts(t *testing.T) {
 	}
 }
 
-func TestLeaderHearsOfEachMissedBeatAtAFollower(t *testing.T) {
+func TestLeaderHearsOfEachMissedHeartbeatAtAFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		own := &lone{id: "follower", store: fsm.New()}
 		service := southbound.New(southbound.Options{Proposer: own, Store: own.store})

@@ -112,7 +112,7 @@ func TestALateAnswerThatOvertakesTheTimeout(t *testing.T) {
 }
 
 // When an answer has no room its caller learns so, and the others are not lost with it.
-func TestAnAnswerWithoutRoomIsToldInShort(t *testing.T) {
+func TestAnAnswerWithoutQuotaIsToldInShort(t *testing.T) {
 	u := newUplink(t.Context(), nil, "leader")
 	u.answers = newMessageQueue[*slimcppb.RelayAnswer](1000)
 	long := func(id uint64, size int) *slimcppb.RelayAnswer {

@@ -81,7 +81,7 @@ func (n *network) saturate(a, b *host) {
 // A site of two nodes, of which one is the gateway.
 var siteAndHub = held(layout{fleet: "a1@1 a2@2 b1@3", links: "ab", diallers: "a"})
 
-func TestTrafficOnASlowLineMovesNoSidecar(t *testing.T) {
+func TestTrafficOnASlowNetworkMovesNoSidecar(t *testing.T) {
 	prepare(t)
 	for name, c := range map[string]struct {
 		shape
@@ -111,7 +111,7 @@ func TestTrafficOnASlowLineMovesNoSidecar(t *testing.T) {
 //
 // The other nodes are spared the line. Its pauses also outlast their keepalives, which would end a link whether or
 // not the sidecar moves.
-func TestTrafficLosesNothingWhileASidecarsLineDropsPackets(t *testing.T) {
+func TestTrafficLosesNothingWhileASidecarsNetworkDropsPackets(t *testing.T) {
 	prepare(t)
 	l := startLab(t, variant{drill{layout: siteAndHub}, secure, standard})
 	gateway := l.gateway("a")

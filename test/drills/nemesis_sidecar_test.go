@@ -29,7 +29,7 @@ func (n *nemesis) loseAllReplicas() bool {
 		kill(n.lab, r)
 		n.pause(20 * time.Millisecond)
 	}
-	pick(n, []func() bool{n.toggleService, n.restartApp, n.restartHeld, n.restartSidecar})()
+	pick(n, []func() bool{n.toggleService, n.restartApp, n.restartWithSidecar, n.restartSidecar})()
 	n.pause(pick(n, spells))
 	n.note("the replicas start again")
 	for _, r := range n.replicas {
@@ -41,8 +41,8 @@ func (n *nemesis) loseAllReplicas() bool {
 	return true
 }
 
-// restartHeld needs no replica, since the sidecar answers the node.
-func (n *nemesis) restartHeld() bool {
+// restartWithSidecar needs no replica, since the sidecar answers the node.
+func (n *nemesis) restartWithSidecar() bool {
 	m := pick(n, n.heldNodes())
 	if m == nil {
 		return false

@@ -45,7 +45,7 @@ var steps = []step{
 	{1, (*nemesis).finalize},
 	{3, (*nemesis).loseAllReplicas},
 	{3, (*nemesis).restartSidecar},
-	{1, (*nemesis).restartHeld},
+	{1, (*nemesis).restartWithSidecar},
 	{2, (*nemesis).freeze},
 	{2, (*nemesis).pingDuringFaults},
 	{6, (*nemesis).mendOldest},

@@ -255,7 +255,7 @@ func waitLinks(tb testing.TB, network *dataplane.Network, want int) {
 	})
 }
 
-func TestSidecarHoldsThroughASlipAndNotThroughAnEviction(t *testing.T) {
+func TestSidecarKeepsTheStreamThroughASlipAndNotThroughAnEviction(t *testing.T) {
 	t.Parallel()
 	r, network := replicaWith(t, plainTLS, "topology: {registration_auth: {type: shared_secret}}"), dataplane.NewNetwork(dataplane.NetworkOptions{})
 	secret := fileWith(t, sidecarSecret+"\n")

@@ -87,7 +87,7 @@ func TestJoinRefusesAHubThatCouldNotWork(t *testing.T) {
 	e.shows("invitation list", "OPEN")
 }
 
-func TestJoinJudgesACertificateAsANodeWould(t *testing.T) {
+func TestJoinValidatesACertificateAsANodeWould(t *testing.T) {
 	e := formInviting(t, secretsFile(""))
 	line, _ := e.invite("hub")
 	dir := t.TempDir()

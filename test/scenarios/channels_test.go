@@ -212,7 +212,7 @@ func TestChannelOfAHubAndItsTenantsClosesWithoutANewLink(t *testing.T) {
 	})
 }
 
-func TestChannelIsInDoubtAfterAnElection(t *testing.T) {
+func TestChannelIsUncertainAfterAnElection(t *testing.T) {
 	suite.Long(t)
 	for name, c := range map[string]struct {
 		stay     []string

@@ -96,7 +96,7 @@ func TestAnInstanceBehindTheFailingLinkOfASpokeGetsNoSessions(t *testing.T) {
 	}
 }
 
-func TestExplainDoubtsAnInstanceWhoseEndNobodyWouldLearnOf(t *testing.T) {
+func TestExplainWarnsOfAnInstanceWhoseEndNobodyWouldLearnOf(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "n").Announce(instanceIn("a"))
 		held := w.Join("b", "n", world.WithSidecar)

@@ -115,7 +115,7 @@ func TestFullStateForRoutesRepeatsNoForgottenRoute(t *testing.T) {
 	})
 }
 
-func TestIncrementsAreTheRuleAgainLongAfterASiblingHasLeft(t *testing.T) {
+func TestDeltasAreTheRuleAgainLongAfterASiblingHasLeft(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		b, _ := podsAndNames(s, "a")
 		sibling := failOver(s)
@@ -161,7 +161,7 @@ func TestOneQuickFullStateShowsThatNoPeerIsDead(t *testing.T) {
 	})
 }
 
-func TestASlowIncrementShowsThatASiblingWithoutAStreamHasDied(t *testing.T) {
+func TestASlowDeltaShowsThatASiblingWithoutAStreamHasDied(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		var cut atomic.Bool
 		s.changes = append(s.changes, func(options *dataplane.NodeOptions) {

@@ -111,9 +111,9 @@ func TestADetourOutlivesTheLeader(t *testing.T) {
 	})
 }
 
-// TestEveryWayIsTriedBeforeADetour: while another node of the group may reach the
+// TestEveryOptionIsTriedBeforeADetour: while another node of the group may reach the
 // endpoint, names are not led around the pair.
-func TestEveryWayIsTriedBeforeADetour(t *testing.T) {
+func TestEveryOptionIsTriedBeforeADetour(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		w.Join("c", "n")
 		dead, live := w.Join("b", "n1"), w.Join("b", "n2", world.NoExternal)

@@ -14,7 +14,7 @@ func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
 	for group, peer := range map[string]string{"a": "b", "b": "a"} {
 		for what, withSidecar := range map[string]bool{"node": false, "machine": true} {
 			t.Run(what+" of "+group, func(t *testing.T) {
-				withHeldSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
+				withSidecarSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
 					twoByTwo(s)
 					gateway := s.gateway(group, peer)
 					survivors := []string{s.other(gateway), s.gateway(peer, group).ID()}
@@ -33,7 +33,7 @@ func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
 
 func TestANewLeaderAvoidsATransitGroupWhoseLinksAreDown(t *testing.T) {
 	suite.Long(t)
-	withHeldSites(t, []string{"a~b", "b~c", "a~d", "d~c"}, func(_ *testing.T, s *sites) {
+	withSidecarSites(t, []string{"a~b", "b~c", "a~d", "d~c"}, func(_ *testing.T, s *sites) {
 		s.addGroups("a", "b", "c", "d")
 		transit := "b"
 		if !s.View().Transit(transit) {

@@ -146,7 +146,7 @@ func TestTransitGroupIsKilled(t *testing.T) {
 	})
 }
 
-func TestDetourWaitsForTheHoldOnlyIfTheLeaderFoundTheGroupAway(t *testing.T) {
+func TestDetourWaitsForTheElectionGraceOnlyIfTheLeaderFoundTheGroupAway(t *testing.T) {
 	for _, found := range []bool{false, true} {
 		withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
 			b := transitRing(s)

@@ -16,7 +16,7 @@ func (f *hubFleet) startNextPod() {
 	f.Join("a", "next", world.WithSidecar, withTLS, withServerKeepalive)
 }
 
-func TestElectionNeverShortensAHold(t *testing.T) {
+func TestElectionNeverShortensAHoldDown(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	var (
@@ -39,7 +39,7 @@ func TestElectionNeverShortensAHold(t *testing.T) {
 		"while a successor registers":         {kill, (*hubFleet).Resign, nextPod, (*hubFleet).Lead},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHeldHub(t, func(t *testing.T, f *hubFleet) {
+			withHeldDownHub(t, func(t *testing.T, f *hubFleet) {
 				until := f.Record("a/n").Aside.HeldUntil
 				for _, step := range steps {
 					step(f)
@@ -56,9 +56,9 @@ func TestElectionNeverShortensAHold(t *testing.T) {
 	}
 }
 
-func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
+func TestHoldDownGrowsIfAHeldDownHubLosesPower(t *testing.T) {
 	suite.Long(t)
-	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
+	withHeldDownHub(t, func(_ *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
 		pass(15 * time.Second)
 		f.Start(f.a)
@@ -67,9 +67,9 @@ func TestHoldGrowsIfAHeldHubLosesPower(t *testing.T) {
 	})
 }
 
-func TestHoldGrowsIfTheLeaderChangesWhileTheHubIsDown(t *testing.T) {
+func TestHoldDownGrowsIfTheLeaderChangesWhileTheHubIsDown(t *testing.T) {
 	suite.Long(t)
-	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
+	withHeldDownHub(t, func(_ *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)
 		pass(15 * time.Second)
 		f.elect()

@@ -30,7 +30,7 @@ func (f *hubFleet) expectHold(want time.Duration) {
 	}
 }
 
-func withHeldHub(t *testing.T, play func(*testing.T, *hubFleet)) {
+func withHeldDownHub(t *testing.T, play func(*testing.T, *hubFleet)) {
 	t.Helper()
 	withEachShape(t, world.Options{Journal: true}, func(t *testing.T, f *hubFleet) {
 		for _, hold := range []time.Duration{0, 30 * time.Second, 2 * time.Minute} {
@@ -44,7 +44,7 @@ func withHeldHub(t *testing.T, play func(*testing.T, *hubFleet)) {
 
 func TestHubInACrashLoopIsHeldDownForLongerEachTime(t *testing.T) {
 	suite.Long(t)
-	withHeldHub(t, func(t *testing.T, f *hubFleet) {
+	withHeldDownHub(t, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			for _, minutes := range []time.Duration{8, 32, 32} {
 				f.crash(f.a)
@@ -60,7 +60,7 @@ func TestHubInACrashLoopIsHeldDownForLongerEachTime(t *testing.T) {
 	})
 }
 
-func TestLogWarnsOfAHoldOnlyFromTheSecondFailure(t *testing.T) {
+func TestLogWarnsOfAHoldDownOnlyFromTheSecondFailure(t *testing.T) {
 	var log lockedLog
 	withHubs(t, world.Options{Log: &log}, func(t *testing.T, f *hubFleet) {
 		for i, want := range []bool{false, true} {
@@ -72,7 +72,7 @@ func TestLogWarnsOfAHoldOnlyFromTheSecondFailure(t *testing.T) {
 	})
 }
 
-func TestHoldOfAHubEnds(t *testing.T) {
+func TestHoldDownOfAHubEnds(t *testing.T) {
 	suite.Long(t)
 	for name, end := range map[string]func(*hubFleet){
 		"by an undrain":      func(f *hubFleet) { f.setDrained(f.a, false) },
@@ -85,7 +85,7 @@ func TestHoldOfAHubEnds(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHeldHub(t, func(t *testing.T, f *hubFleet) {
+			withHeldDownHub(t, func(t *testing.T, f *hubFleet) {
 				f.losesNothing(func() { end(f) })
 				f.expectCarrier("a")
 			})
@@ -93,9 +93,9 @@ func TestHoldOfAHubEnds(t *testing.T) {
 	}
 }
 
-func TestHeldHubCarriesWhatHasNoOtherWay(t *testing.T) {
+func TestHeldDownHubCarriesWhatHasNoOtherPath(t *testing.T) {
 	suite.Long(t)
-	withHeldHub(t, func(t *testing.T, f *hubFleet) {
+	withHeldDownHub(t, func(t *testing.T, f *hubFleet) {
 		f.losesNothing(func() {
 			f.stepAside(f.b, "has stepped aside", 5*time.Second)
 			f.ShutDown(f.b)
@@ -169,7 +169,7 @@ func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
 	})
 }
 
-func TestNodesThatAreMarkedInTurnAreOneFailure(t *testing.T) {
+func TestNodesThatBecomeUnreachableOneByOneAreOneFailure(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		nodes := []*dataplane.Node{f.a, f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)}
@@ -191,7 +191,7 @@ func TestNodesThatAreMarkedInTurnAreOneFailure(t *testing.T) {
 
 func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
 	suite.Long(t)
-	withHeldHub(t, func(_ *testing.T, f *hubFleet) {
+	withHeldDownHub(t, func(_ *testing.T, f *hubFleet) {
 		f.ShutDown(f.a)
 		f.Start(f.a)
 		pass(15 * time.Second)
@@ -200,7 +200,7 @@ func TestCleanRestartEndsASeriesOfFailures(t *testing.T) {
 	})
 }
 
-func TestHubThatRecoversBeforeTheWitnessesAnswerIsNotSetAside(t *testing.T) {
+func TestHubThatRecoversBeforeTheProbesEndIsNotSetAside(t *testing.T) {
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
 			return func(*southbound.Answer) { pass(4 * time.Second) }
@@ -215,7 +215,7 @@ func TestHubThatRecoversBeforeTheWitnessesAnswerIsNotSetAside(t *testing.T) {
 	})
 }
 
-func TestWitnessesAreNotAskedForEverAboutAHubThatIsCutOff(t *testing.T) {
+func TestNeighboursDoNotProbeForEverAHubThatIsCutOff(t *testing.T) {
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.Isolate(f.a, true)
 		for _, want := range []bool{true, false} {

@@ -189,7 +189,7 @@ func TestTheSpareStopsAtOnceBesideTwoGateways(t *testing.T) {
 
 // A node gives its next connection the number of the one that it has lost. Until it has reported that loss, it
 // takes the routes of a full state for set.
-func TestAPodGetsIncrementsAfterAFullStateWithoutEffect(t *testing.T) {
+func TestAPodGetsDeltasAfterAFullStateWithoutEffect(t *testing.T) {
 	suite.Long(t)
 	onBothKinds(t, []string{"a~*"}, func(t *testing.T, s *sites) {
 		f := &hubFleet{sites: s}
@@ -208,7 +208,7 @@ func TestAPodGetsIncrementsAfterAFullStateWithoutEffect(t *testing.T) {
 }
 
 // A sidecar of 0.5.0 passes the whole answer on.
-func TestNoBulkStepIsLargerThanTheBudget(t *testing.T) {
+func TestNoFullSyncIsLargerThanTheBudget(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 1500)
@@ -255,7 +255,7 @@ func (f *hubFleet) journalOf(steps func()) string {
 	return rest
 }
 
-func TestTheAnswerToABulkStepListsNoRoute(t *testing.T) {
+func TestTheAnswerToAFullSyncListsNoRoute(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{Journal: true}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 20)

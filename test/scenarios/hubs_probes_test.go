@@ -37,7 +37,7 @@ func (f *hubFleet) expectNoMark() {
 	}
 }
 
-func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
+func TestSlowProbeCanClearAHub(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
@@ -52,7 +52,7 @@ func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
 	})
 }
 
-func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
+func TestEveryNeighbourOfAHubGetsToProbeIt(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		for i := range 4 {

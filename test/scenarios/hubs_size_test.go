@@ -97,7 +97,7 @@ func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
 
 // Late withdrawals make the leader doubt that the node can delete its routes over the spare. It must not leave
 // a name without a route while it finds that out for all the others. The node has no sidecar, so it gets increments.
-func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
+func TestMaybeUndeletableRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
 	suite.Long(t)
 	const roundTrip = 50 * time.Millisecond
 	withHubsAnd(t, world.Options{}, func(*dataplane.NodeOptions) {}, func(t *testing.T, f *hubFleet) {
@@ -167,7 +167,7 @@ func (f *hubFleet) limitMemory() {
 
 // The lists of two slow nodes leave room for one full state at a time, but not for a third list. So x finds no
 // room for its dial at first, unless it is the first site to dial.
-func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
+func TestADialDoesNotWaitForAListThatWaitsForQuota(t *testing.T) {
 	suite.Long(t)
 	for _, isFirst := range []bool{true, false} {
 		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
@@ -233,7 +233,7 @@ func TestSitesThatSeeFewNamesAreListedTogether(t *testing.T) {
 }
 
 // Each full state takes more than half of the smallest budget. The first one is answered only after a long time.
-func TestFullStatesTakeTurnsAndPassASlowSite(t *testing.T) {
+func TestFullStatesQueueAndOvertakeASlowSite(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("a/n", 2700)

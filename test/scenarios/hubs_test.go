@@ -467,7 +467,7 @@ func TestNeighbourThatLosesPowerTooDelaysNothing(t *testing.T) {
 	})
 }
 
-func TestMissingBeatsAloneMoveNoRoute(t *testing.T) {
+func TestMissingHeartbeatsAloneMoveNoRoute(t *testing.T) {
 	suite.Long(t)
 	for name, more := range map[string]func(*hubFleet){
 		"its neighbours reach it": func(*hubFleet) {},
@@ -494,7 +494,7 @@ func TestMissingBeatsAloneMoveNoRoute(t *testing.T) {
 	}
 }
 
-func TestHubIsNotSuspectedWithoutWitnessesOrBeforeTheUpgrade(t *testing.T) {
+func TestHubIsNotSuspectedWithoutNeighboursThatProbeOrBeforeTheUpgrade(t *testing.T) {
 	suite.Long(t)
 	check := func(t *testing.T, f *hubFleet) {
 		f.PowerOff(f.a)

@@ -53,7 +53,7 @@ func TestHubOutlastsTheMessagesThatAreUnderWay(t *testing.T) {
 	})
 }
 
-func TestNewLeaderEndsTheMarkOfAHubThatDoesNotStop(t *testing.T) {
+func TestNewLeaderEndsTheAsideStateOfAHubThatDoesNotStop(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.stepAside(f.a, "has stepped aside", 3*time.Second)

@@ -162,7 +162,7 @@ func TestAnUnconfirmedNoticeIsSentAgainHoweverOld(t *testing.T) {
 	})
 }
 
-func TestConfirmedNoticesLeaveRoomForFurtherOnes(t *testing.T) {
+func TestConfirmedNoticesLeaveCapacityForFurtherOnes(t *testing.T) {
 	suite.Long(t)
 	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
 		for i := range 200 {

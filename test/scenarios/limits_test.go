@@ -16,7 +16,7 @@ import (
 
 // A node announces a name once. If a limit keeps it out, the node's own list brings it in
 // when there is room.
-func TestLimitLetsANameInWhenThereIsRoom(t *testing.T) {
+func TestLimitLetsANameInWhenThereIsCapacity(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		limit := func(names uint32) {
 			config := proto.CloneOf(w.View().Fleet())
@@ -100,7 +100,7 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 	}
 }
 
-func TestLimitLetsAllNamesInAtOnceThatHaveRoom(t *testing.T) {
+func TestLimitLetsAllNamesInAtOnceThatFit(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	const waiting = 6

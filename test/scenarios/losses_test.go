@@ -92,7 +92,7 @@ func TestLossesThatANodeOrReplicaCausesMakeNoLinkUnstable(t *testing.T) {
 	}
 }
 
-func TestLineIsNotBlamedForALastLossThatItsDiallerCaused(t *testing.T) {
+func TestNetworkIsNotBlamedForALastLossThatItsDiallerCaused(t *testing.T) {
 	withPods(t, world.Options{}, func(t *testing.T, s *sites) {
 		for range 2 {
 			s.Network.Break(s.Link("a", "b").ID)

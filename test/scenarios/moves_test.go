@@ -40,7 +40,7 @@ func TestOldRouteStaysWhileItsSuccessorIsRefused(t *testing.T) {
 }
 
 // Group b turns to a for the name of e. It may do so only when a no longer sends it to b.
-func TestNameThatMovesToASiblingWaitsForItsTurn(t *testing.T) {
+func TestNameThatMovesToASiblingWaitsForItsHopDelay(t *testing.T) {
 	chain := []string{"a~b", "b~c", "c~d", "d~e"}
 	withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
 		s.addGroups("a", "d", "e")

@@ -226,7 +226,7 @@ func TestDialOfANewLeaderRemovesNoPinAtPods(t *testing.T) {
 	}
 }
 
-func TestBulkStepOfANewLeaderPinsTheMovedRoutes(t *testing.T) {
+func TestFullSyncOfANewLeaderPinsTheMovedRoutes(t *testing.T) {
 	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 30)
 		f.each(room.Join, "y/n", "x/second", "x/n")

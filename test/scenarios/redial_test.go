@@ -85,7 +85,7 @@ func TestSiteWithoutAWorkingLinkTriesAgainWithinFiveSeconds(t *testing.T) {
 }
 
 // Without a sidecar's word each of these dials takes 8 s, so the others are always due.
-func TestRedialsOfAnIsolatedSiteTakeTurns(t *testing.T) {
+func TestRedialsOfAnIsolatedSiteAlternate(t *testing.T) {
 	hubs := []string{"h1", "h2", "h3"}
 	for _, cured := range hubs {
 		withSites(t, world.Options{}, []string{"a~h1", "a~h2", "a~h3"}, func(_ *testing.T, s *sites) {

@@ -99,7 +99,7 @@ func TestSecondReleaseOfALinkIsWaitedFor(t *testing.T) {
 }
 
 // The sibling that is asked for its list may be the one that has to take the link and its routes.
-func TestSlowWitnessHasTimeBetweenItsLists(t *testing.T) {
+func TestSlowSiblingHasTimeBetweenItsLists(t *testing.T) {
 	withSites(t, world.Options{}, []string{"hub~a"}, func(t *testing.T, s *sites) {
 		old := s.add("hub", "gateway", withSlowKeepalive)
 		s.add("a", "n")

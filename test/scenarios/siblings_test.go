@@ -221,7 +221,7 @@ func TestACrowdOfSiblingsIsLeftToTheSweeps(t *testing.T) {
 }
 
 // Lists that are read while a large fleet starts differ between siblings, and so would any look.
-func TestSiblingsThatStartInACrowdAreNotLookedAt(t *testing.T) {
+func TestSiblingsThatStartInACrowdAreNotPolled(t *testing.T) {
 	suite.Long(t)
 	world.Run(t, world.Options{DialTime: 5 * time.Second}, func(t *testing.T, w *world.World) {
 		var looks atomic.Int32
@@ -395,7 +395,7 @@ func TestAFaultThatALaterChangeBringsOutIsReported(t *testing.T) {
 	}
 }
 
-func TestChangesOfNamesCostALargeFleetNoLook(t *testing.T) {
+func TestChangesOfNamesCostALargeFleetNoPoll(t *testing.T) {
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "1", "2")
 		var looks atomic.Int32
@@ -413,7 +413,7 @@ func TestChangesOfNamesCostALargeFleetNoLook(t *testing.T) {
 }
 
 // a/1 lists its connection to a dead static peer, so that node is held, and its names stay.
-func TestExplainDoesNotVouchForAHeldNodeThatMayBeDead(t *testing.T) {
+func TestExplainDoesNotVouchForANodeWithASidecarThatMayBeDead(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "1")
 		dead := w.Join("a", "2", withStaticPeers, world.WithSidecar)
@@ -429,7 +429,7 @@ func TestExplainDoesNotVouchForAHeldNodeThatMayBeDead(t *testing.T) {
 }
 
 // The state keeps no record of a node that has deregistered, so it returns as a new one.
-func TestANodeThatReturnsAsANewOneJustBeforeAnElectionIsLookedAt(t *testing.T) {
+func TestANodeThatReturnsAsANewOneJustBeforeAnElectionIsPolled(t *testing.T) {
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: time.Hour}}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "2", "1")
 		node := w.Network.Node("a/1")
@@ -445,7 +445,7 @@ func TestANodeThatReturnsAsANewOneJustBeforeAnElectionIsLookedAt(t *testing.T) {
 	})
 }
 
-func TestARouteToAnEndedInstanceOfAHeldSiblingIsReported(t *testing.T) {
+func TestARouteToAnEndedInstanceOfASiblingWithASidecarIsReported(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "1")
 		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
@@ -492,7 +492,7 @@ func TestARestartInOrderLeavesNoStaleRouteIfEachNodeIsDrainedFirst(t *testing.T)
 	}
 }
 
-func TestTheLastNodeOfAGroupIsLookedAtAfterItsSiblingWasForgotten(t *testing.T) {
+func TestTheLastNodeOfAGroupIsPolledAfterItsSiblingWasForgotten(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		staticGroup(w, "1", "2")
 		w.Network.Node("a/2").Kill()
@@ -506,7 +506,7 @@ func TestTheLastNodeOfAGroupIsLookedAtAfterItsSiblingWasForgotten(t *testing.T) 
 	})
 }
 
-func TestALookThatGetsNoListsEndsNoFinding(t *testing.T) {
+func TestPollThatGetsNoListsEndsNoFinding(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		staticGroup(w, "2", "1")
 		restartInTurn(w, "2", "1")
@@ -584,7 +584,7 @@ func TestAFaultThatTheLateEndOfAConnectionBringsOutIsReported(t *testing.T) {
 }
 
 // The member that leaves is out of the group's reach, so no list of the group changes.
-func TestTheSameListsAreJudgedAgainWhenNamesHaveChanged(t *testing.T) {
+func TestTheSameListsAreEvaluatedAgainWhenNamesHaveChanged(t *testing.T) {
 	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("pair", "a~b")}, Reconciler: reconciler.Options{LongList: 1}}
 	world.Run(t, options, func(t *testing.T, w *world.World) {
 		room := world.Name("room")
@@ -605,7 +605,7 @@ func TestTheSameListsAreJudgedAgainWhenNamesHaveChanged(t *testing.T) {
 	})
 }
 
-func TestAFindingStaysWhenItsLinkIsDialledAgainDuringALook(t *testing.T) {
+func TestAFindingStaysWhenItsLinkIsDialledAgainDuringAPoll(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		staticGroup(w, "3", "1", "2")
 		w.Network.Node("a/3").Kill()

@@ -196,7 +196,7 @@ func TestAnOlderReplicaAnswersWithTheRoutes(t *testing.T) {
 	})
 }
 
-func TestANodeWithoutLinksIsListedOnlyIfANameIsInDoubt(t *testing.T) {
+func TestANodeWithoutLinksIsListedOnlyIfAWithdrawalIsUnverified(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
 		node, wantLists := w.AddNode("a", "other"), countLists(t, w)
 		node.Announce(world.Name("z"))
@@ -215,7 +215,7 @@ func TestANodeWithoutLinksIsListedOnlyIfANameIsInDoubt(t *testing.T) {
 	})
 }
 
-func TestTheHoldOnSilenceIsShown(t *testing.T) {
+func TestSuspendedDetectionOfSilenceIsShown(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		held := func(cause string) bool {
 			return scrape.Collect(t, w.Reconciler().Collectors()...).Series[fmt.Sprintf("slimcp_reconciler_silence_held{cause=%q}", cause)] == 1

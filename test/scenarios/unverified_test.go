@@ -81,7 +81,7 @@ func TestServedNameComesBackWithALateList(t *testing.T) {
 
 // Each name has its own time: that of one withdrawal is not up because that of
 // another one is.
-func TestEachDoubtHasItsOwnTime(t *testing.T) {
+func TestEachUnverifiedWithdrawalHasItsOwnTime(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		w.Join("b", "n")
 		a := w.Join("a", "n")
@@ -116,7 +116,7 @@ func TestEachDoubtHasItsOwnTime(t *testing.T) {
 
 // A name is announced anew after its doubted withdrawal was let stand. What was known
 // of the withdrawal makes no storm of lists then.
-func TestADoubtMakesNoStormOfLists(t *testing.T) {
+func TestUnverifiedWithdrawalMakesNoStormOfLists(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a, _, x := servedByBoth(w)
 		slowLists(w, 9*time.Second)
@@ -160,7 +160,7 @@ func TestServedNamesComeBackAfterALogThatStoodStill(t *testing.T) {
 
 // While the log stands still, a withdrawal that no list has settled is not proposed
 // again and again.
-func TestADoubtIsSettledOnceWhileTheLogStandsStill(t *testing.T) {
+func TestUnverifiedWithdrawalIsSettledOnceWhileTheLogStandsStill(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a, _, x := servedByBoth(w)
 		slowLists(w, time.Minute)
@@ -191,7 +191,7 @@ func TestADoubtIsSettledOnceWhileTheLogStandsStill(t *testing.T) {
 
 // A leader may change while a withdrawal is doubted. The next one asks the node for the
 // name, also if the link that it was withdrawn over has gone for good.
-func TestALeaderChangeSettlesADoubtByTheNodesAnswer(t *testing.T) {
+func TestALeaderChangeSettlesAnUnverifiedWithdrawalByTheNodesAnswer(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a, b, x := servedByBoth(w)
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {

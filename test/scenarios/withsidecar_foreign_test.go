@@ -8,7 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
-func TestHeldNodeKeepsAConnectionThatNoClusterMade(t *testing.T) {
+func TestNodeWithASidecarKeepsAConnectionThatNoClusterMade(t *testing.T) {
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		const id = "5f3c2b1a-8d4e-4f60-9a7b-1c2d3e4f5a6b" // A cluster's ids are of version 8.
 		dialBehindItsBack(t, s.World, a.ID(), id)

@@ -56,7 +56,7 @@ func TestALinkIsDownIfItsOnlyConnectionIsNotThatOfItsCutOffSource(t *testing.T) 
 }
 
 // A cut-off node keeps its route to an instance that has ended, and that route takes first messages.
-func TestExplainDoubtsSessionsThatPassACutOffGroup(t *testing.T) {
+func TestExplainWarnsOfSessionsThatPassACutOffGroup(t *testing.T) {
 	withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
 		s.addGroups("hub", "a", "b", "c", "d")

@@ -10,14 +10,14 @@ import (
 )
 
 // The models judge a fleet at rest. Here only the control plane fails, so no message may be lost at any time.
-func TestStormInTheClusterCostsHeldNodesNothing(t *testing.T) {
+func TestStormInTheClusterCostsNodesWithSidecarsNothing(t *testing.T) {
 	suite.Long(t)
 	suite.Heavy(t)
 	t.Parallel()
 	ids := []string{"a/n", "b/n", "c/n"}
 	for _, seed := range modelSeeds(5) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
-			withHeldSites(t, chain, func(t *testing.T, s *sites) {
+			withSidecarSites(t, chain, func(t *testing.T, s *sites) {
 				random := rand.New(rand.NewPCG(seed, 4))
 				some := func() time.Duration { return time.Duration(random.IntN(1<<random.IntN(15))) * time.Millisecond }
 				s.addGroups("a", "b", "c")

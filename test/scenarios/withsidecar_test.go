@@ -25,8 +25,8 @@ import (
 
 var chain = []string{"a~b", "b~c"}
 
-// withHeldSites plays a test with both kinds of links, in a fleet whose nodes all have sidecars.
-func withHeldSites(t *testing.T, links []string, play func(*testing.T, *sites)) {
+// withSidecarSites plays a test with both kinds of links, in a fleet whose nodes all have sidecars.
+func withSidecarSites(t *testing.T, links []string, play func(*testing.T, *sites)) {
 	t.Helper()
 	onBothKinds(t, links, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
@@ -83,7 +83,7 @@ func (s *sites) steady(fault func(), ids ...string) {
 	}
 }
 
-func TestFaultsOfTheClusterCostHeldNodesNothing(t *testing.T) {
+func TestFaultsOfTheClusterCostNodesWithSidecarsNothing(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	isolate := func(groups ...string) func(*sites) {
@@ -119,7 +119,7 @@ func TestFaultsOfTheClusterCostHeldNodesNothing(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHeldSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
+			withSidecarSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
 				twoByTwo(s)
 				s.steady(func() { fault(s) }, "a/n1", "a/n2", "b/n1", "b/n2")
 			})
@@ -147,7 +147,7 @@ func TestResumedNodeIsSentNoRouteThatItHas(t *testing.T) {
 func TestNamesOfAnHourWithoutReplicasAreRightWithinFiveSeconds(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	withHeldSites(t, chain, func(t *testing.T, s *sites) {
+	withSidecarSites(t, chain, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
 		nodes := []*dataplane.Node{s.Network.Node("a/n"), s.Network.Node("b/n"), s.Network.Node("c/n")}
 		name := func(i int) string { return fmt.Sprint("passing-", i) }
@@ -196,7 +196,7 @@ func TestDeadGatewayCostsNoMoreWithASidecar(t *testing.T) {
 	} {
 		for _, groups := range [][2]string{{"a", "b"}, {"b", "a"}} {
 			t.Run(name+"/"+groups[0], func(t *testing.T) {
-				withHeldSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
+				withSidecarSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
 					twoByTwo(s)
 					gateway, far := s.gateway(groups[0], groups[1]), s.gateway(groups[1], groups[0])
 					sibling := s.other(gateway)
@@ -253,7 +253,7 @@ func TestCutOffNodeWithoutLinksStaysWhileItsSiblingSeesIt(t *testing.T) {
 
 func TestLinkLeavesACutOffGatewayWhenItNeedsNewRoutes(t *testing.T) {
 	suite.Long(t)
-	withHeldSites(t, []string{"a~b"}, func(t *testing.T, s *sites) {
+	withSidecarSites(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		twoByTwo(s)
 		for _, groups := range [][2]string{{"a", "b"}, {"b", "a"}} {
 			gateway, far := s.gateway(groups[0], groups[1]), s.gateway(groups[1], groups[0])
@@ -274,7 +274,7 @@ func TestLinkLeavesACutOffGatewayWhenItNeedsNewRoutes(t *testing.T) {
 	})
 }
 
-func TestHoldEnds(t *testing.T) {
+func TestHoldTimeEnds(t *testing.T) {
 	t.Parallel()
 	withHold(t, holdFor(time.Hour), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)
@@ -293,7 +293,7 @@ func TestHoldEnds(t *testing.T) {
 }
 
 // No link goes down and no sibling tells, so only the leaders' own count ends this hold.
-func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
+func TestHoldTimeOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
 	withHold(t, holdFor(10*time.Minute), func(t *testing.T, s *sites, _, _ *dataplane.Node) {
 		lone := s.add("c", "n")
 		s.Settle()
@@ -310,7 +310,7 @@ func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
 	})
 }
 
-func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
+func TestHoldTimeWithoutALimitDoesNotEnd(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	// A firewall that drops the dials spares the test most of a day's attempts.
@@ -336,7 +336,7 @@ func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
 	})
 }
 
-func TestForgettingANodeEndsItsHold(t *testing.T) {
+func TestForgettingANodeEndsItsHoldTime(t *testing.T) {
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
 		s.Isolate(a, true)
 		pass(time.Minute)
@@ -349,7 +349,7 @@ func TestForgettingANodeEndsItsHold(t *testing.T) {
 	})
 }
 
-func TestAnotherClusterReplacesOrRemovesHeldLinks(t *testing.T) {
+func TestAnotherClusterReplacesOrRemovesTheLinksOfNodesWithSidecars(t *testing.T) {
 	for name, c := range map[string]struct {
 		schema uint32
 		links  []string
@@ -366,7 +366,7 @@ func TestAnotherClusterReplacesOrRemovesHeldLinks(t *testing.T) {
 	}
 }
 
-func TestRestoreKeepsACutOffNodeHeld(t *testing.T) {
+func TestRestoreKeepsTheSidecarOfACutOffNode(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, _ *dataplane.Node) {
@@ -381,7 +381,7 @@ func TestRestoreKeepsACutOffNodeHeld(t *testing.T) {
 	})
 }
 
-func TestSidecarHoldsOnlyAfterTheUpgrade(t *testing.T) {
+func TestSidecarKeepsTheStreamOnlyAfterTheUpgrade(t *testing.T) {
 	withHold(t, world.Options{Schema: fsm.FlowSchema}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
 		s.Outage(func() {
 			if pass(time.Minute); len(s.Network.Links()) > 0 {
@@ -395,7 +395,7 @@ func TestSidecarHoldsOnlyAfterTheUpgrade(t *testing.T) {
 	})
 }
 
-func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
+func TestShorterHoldTimeAppliesToANodeThatIsCutOffAlready(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
 	withHold(t, holdFor(0), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
@@ -410,7 +410,7 @@ func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
 	})
 }
 
-func TestAttachedSidecarLearnsOfALongerHold(t *testing.T) {
+func TestAttachedSidecarLearnsOfALongerHoldTime(t *testing.T) {
 	withHold(t, holdFor(time.Minute), func(_ *testing.T, s *sites, _, _ *dataplane.Node) {
 		fleet := proto.CloneOf(s.View().Fleet())
 		fleet.Graces = holdFor(time.Hour).Graces
@@ -421,7 +421,7 @@ func TestAttachedSidecarLearnsOfALongerHold(t *testing.T) {
 }
 
 // No link and no sibling would ever tell that this node is dead.
-func TestNodeThatEndsWhileItsSidecarRegistersIsNotHeld(t *testing.T) {
+func TestNodeThatEndsWhileItsSidecarRegistersHasNoSidecar(t *testing.T) {
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
 		lone := s.add("c", "n")
 		s.Settle()

@@ -49,7 +49,7 @@ func TestAuditIsBoundedForEachTenant(t *testing.T) {
 	wantCounts(t, log, map[string]int{"tenant=acme": maxLoggedServices, "list_full=tenant": 1, "tenant=globex": 1})
 }
 
-func TestAuditBeginsAnewWithOtherRulesOrAfterAQuietDay(t *testing.T) {
+func TestAuditRestartsWithOtherRulesOrAfterAQuietDay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v, log := audited()
 		for _, next := range []func(){

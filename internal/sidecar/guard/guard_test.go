@@ -138,7 +138,7 @@ func TestOnlyALinkIsAdmitted(t *testing.T) {
 	}
 }
 
-func TestNewRulesEndAConnectionThatHoldsWhatTheyForbid(t *testing.T) {
+func TestNewRulesEndAConnectionThatHasWhatTheyForbid(t *testing.T) {
 	check := func(t *testing.T, play func(*visit), want reason) {
 		t.Helper()
 		v := newVisit(nil, "acme", 1<<16)

@@ -10,7 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-func TestKernelBearsAStalledLineOnceBeatsAreAgreed(t *testing.T) {
+func TestKernelBearsAStalledNetworkOnceHeartbeatsAreAgreed(t *testing.T) {
 	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)

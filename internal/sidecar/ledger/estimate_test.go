@@ -20,7 +20,7 @@ func (r *rig) wantLacks(want bool, names ...string) {
 	}
 }
 
-func TestWhatTheNodeLacksIsKnownThroughAllDoubts(t *testing.T) {
+func TestWhatTheNodeLacksIsKnownWhileTheLedgerIsStale(t *testing.T) {
 	r := &rig{Ledger: ledger.New(), t: t}
 	r.wantLacks(false, "any")
 	r.answerList(r.askForList(), []string{"own", "room"}, []string{"far", "room", "ending"})

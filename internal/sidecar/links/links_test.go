@@ -142,7 +142,7 @@ func withStar(t *testing.T, play func(t *testing.T, hub, a, b *site)) {
 	})
 }
 
-func TestStrangersOnlyRaiseACounter(t *testing.T) {
+func TestUnknownClientsOnlyRaiseACounter(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, _ *site) {
 		logged, stranger := hub.log.Len(), newSite(t, "c", t.TempDir()).security().Certificates
 		for who, change := range map[string]func(*tls.Config){

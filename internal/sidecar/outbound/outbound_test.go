@@ -173,14 +173,14 @@ func TestAnswersToFailedDialsGetTheStep(t *testing.T) {
 	}
 }
 
-func TestProbeThatOutlastsTheNodesTimeoutShowsASlowWay(t *testing.T) {
+func TestProbeThatOutlastsTheNodesTimeoutShowsASlowPath(t *testing.T) {
 	slow := probeResult{took: 5 * time.Second}
 	if first, later := slow.explainFailure(2*time.Second), slow.explainFailure(8*time.Second); first.Kind != dialfailure.Slow || later.Kind != dialfailure.OnlyNodeFails {
 		t.Errorf("got %q and %q", first, later)
 	}
 }
 
-func TestOnlyIncrementsAreGivenTheTunnel(t *testing.T) {
+func TestOnlyDeltasAreGivenTheTunnel(t *testing.T) {
 	for _, tunnel := range []bool{false, true} {
 		for _, fullState := range []bool{false, true} {
 			command := dialOf("https://"+hub, fullState)

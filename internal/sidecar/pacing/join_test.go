@@ -184,7 +184,7 @@ func ask(t *testing.T, site *http.ClientConn, path string, send, expect int) {
 	}
 }
 
-func TestPingsOvertakeALargeMessageOnASlowLine(t *testing.T) {
+func TestPingsOvertakeALargeMessageOnASlowNetwork(t *testing.T) {
 	const message, pingTimeout = 3_500_000, 5 * time.Second
 	for _, rate := range []int{512 * kbit, 1 * mbit, 2 * mbit} {
 		for _, x := range []transfer{{up: message}, {down: message}} {

@@ -332,7 +332,7 @@ func TestStallEndsWithItsConnection(t *testing.T) {
 	})
 }
 
-func TestShortWaitForTheLineIsNoSaturation(t *testing.T) {
+func TestShortWaitForTheNetworkIsNoSaturation(t *testing.T) {
 	withLink(t, func(t *testing.T, l *link) {
 		l.line.wait = 3 * time.Second
 		l.pass(sent, data(1, message(1000)))

@@ -77,7 +77,7 @@ func TestDecide(t *testing.T) {
 }
 
 // A node whose replica is lost may be about to return, whatever has become of its links (protocol D3).
-func TestWhichFailuresOfAHeldNodeAreWitnessed(t *testing.T) {
+func TestWhichFailuresOfANodeWithASidecarAreCorroborated(t *testing.T) {
 	const ended, unreachable = slimcppb.LossReason_LOSS_REASON_ENDED, slimcppb.LossReason_LOSS_REASON_UNREACHABLE
 	down := linkReport{count: 1, down: []*fsm.Link{{ID: "x"}}}
 	lists, lost := siblingReport{answered: true}, siblingReport{answered: true, hasNoConnectionToNode: true}

@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
 )
 
-func TestGraceStartsAfterTheHoldOfANewLeader(t *testing.T) {
+func TestGraceStartsAfterTheElectionGrace(t *testing.T) {
 	for lostAfter, want := range map[time.Duration]time.Duration{4 * time.Second: 9 * time.Second, time.Minute: 3 * time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			log, _ := statetest.NewLinked(t, &slimcppb.Graces{DepartureMs: 3000})

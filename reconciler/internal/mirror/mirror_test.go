@@ -158,7 +158,7 @@ func TestARouteThatOutlivesItsDeletionIsNotTrusted(t *testing.T) {
 }
 
 // A link may be dialled again between the two lists.
-func TestARouteOverAnotherConnectionOfItsLinkIsNotHeld(t *testing.T) {
+func TestARouteOverAnotherConnectionOfItsLinkIsNotInstalled(t *testing.T) {
 	over := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
 	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: over}}
 	for number, want := range map[uint64]bool{1: true, 2: false} {
@@ -213,7 +213,7 @@ func TestAMatchingDigestLeavesTheRoutesThatTheNodeHas(t *testing.T) {
 	}
 }
 
-func TestARouteThatIsBeingSetIsNotHeldYet(t *testing.T) {
+func TestARouteThatIsBeingSetIsNotInstalledYet(t *testing.T) {
 	m, name := New(), statetest.Name.Key()
 	m.GetOrAddLink("x")
 	links := maps.Collect(m.LinksAfterSetting([]Key{{LinkID: "x", Name: name}}))

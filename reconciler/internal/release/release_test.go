@@ -87,7 +87,7 @@ func TestEachLossOfAnUnreadNodeIsWaitedFor(t *testing.T) {
 	})
 }
 
-func TestAWitnessEndsAWaitOnlyByItsList(t *testing.T) {
+func TestSiblingEndsAWaitOnlyByItsList(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		waits := func(group, id, peer string, answers ...listing) bool {
 			record, _ := view.Node(fsm.NodeID(group, id))
@@ -113,7 +113,7 @@ func TestAWitnessEndsAWaitOnlyByItsList(t *testing.T) {
 	})
 }
 
-func TestAnUnreadNodeHoldsEveryNameBackFromItsSiblings(t *testing.T) {
+func TestAnUnreadNodeDelaysEveryNameAtItsSiblings(t *testing.T) {
 	unread := fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: "a/1"}
 	plan := Plan{pendingReleases: []Pending{{RouteWait: unread, deadline: time.Now().Add(time.Hour)}}}
 	if got := plan.waitForSiblings("a/2", statetest.Name.Key()); got.Left <= 0 {

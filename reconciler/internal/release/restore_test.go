@@ -25,7 +25,7 @@ func TestDeletionsAfterARestoreWaitForTheLastNode(t *testing.T) {
 	}
 }
 
-func TestANewNodeDoesNotRenewAHoldThatIsOver(t *testing.T) {
+func TestANewNodeDoesNotRenewAHoldDownThatIsOver(t *testing.T) {
 	var hold RestoreFreeze
 	hold.Begin(0)
 	hold.DeletionWait()

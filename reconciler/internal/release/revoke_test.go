@@ -15,7 +15,7 @@ type offering struct{ listing }
 
 func (offering) Offers(fsm.NameKey) bool { return true }
 
-func TestALinkIsKeptForASiblingWithARecalledNameUntilTheWaitEnds(t *testing.T) {
+func TestALinkIsKeptForASiblingWithARevokedNameUntilTheWaitEnds(t *testing.T) {
 	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
 		releases := []Pending{{
 			RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: link.SourceNode, LinkID: link.ID},

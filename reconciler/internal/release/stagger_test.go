@@ -8,7 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-func TestChangesWithoutEndDoNotHoldRoutesBackForEver(t *testing.T) {
+func TestChangesWithoutEndDoNotDelayRoutesForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clock MoveClock
 		view := fsm.New().View()
@@ -23,7 +23,7 @@ func TestChangesWithoutEndDoNotHoldRoutesBackForEver(t *testing.T) {
 }
 
 // Messages are lost until the routes have moved, so none of them waits.
-func TestNoTurnsAreTakenAfterALinkIsLost(t *testing.T) {
+func TestNoMoveIsStaggeredAfterALinkIsLost(t *testing.T) {
 	var clock MoveClock
 	lost := fsm.LinkChange{LinkID: "lost", Before: &fsm.Link{ID: "lost", Status: fsm.LinkApplied}}
 	clock.Follow(fsm.Changes{Trees: true, Links: []fsm.LinkChange{lost}}, fsm.New().View())
@@ -32,7 +32,7 @@ func TestNoTurnsAreTakenAfterALinkIsLost(t *testing.T) {
 	}
 }
 
-func TestTurnsAreTakenAgainAfterAQuietTime(t *testing.T) {
+func TestMovesAreStaggeredAgainAfterAQuietTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clock MoveClock
 		for hour := range 2 {

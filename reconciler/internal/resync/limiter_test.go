@@ -154,7 +154,7 @@ func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
 	})
 }
 
-func TestADriverThatYieldsWhileItWaitsKeepsItsPlace(t *testing.T) {
+func TestADriverThatYieldsWhileItWaitsKeepsItsPosition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(maxLists+2)
 		for _, reader := range fleet {
@@ -170,7 +170,7 @@ func TestADriverThatYieldsWhileItWaitsKeepsItsPlace(t *testing.T) {
 }
 
 // Under churn a driver often has a command in flight when its turn comes.
-func TestADriverThatMissesItsTurnIsNext(t *testing.T) {
+func TestADriverThatMissesItsPermitIsNext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(4)
 		for _, reader := range fleet {
@@ -202,7 +202,7 @@ func TestAReadThatGrowsWhileItWaitsCountsInFull(t *testing.T) {
 	})
 }
 
-func TestAReadThatGrowsAfterItsTurnHasComeCountsInFull(t *testing.T) {
+func TestAReadThatGrowsAfterItsPermitIsGrantedCountsInFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2)
 		l.Acquire(fleet[0], rankOther, 1)
@@ -347,7 +347,7 @@ func TestAListThatBecomesHugeWaitsForAnotherOne(t *testing.T) {
 	})
 }
 
-func TestAPlaceThatShrinksLetsAHugeListPass(t *testing.T) {
+func TestPermitThatShrinksLetsAHugeListPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2)
 		l.Acquire(fleet[0], RankOnDemand, 2*maxListBytes+1)

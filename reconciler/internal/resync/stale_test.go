@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestADoubtLastsUntilALaterRouteListIsTaken(t *testing.T) {
+func TestStaleMirrorLastsUntilALaterRouteListIsTaken(t *testing.T) {
 	var s Schedule
 	want := func(when string, doubts ...Reason) {
 		t.Helper()

@@ -8,7 +8,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-func TestANameThatChangedDuringTheLookIsNoFault(t *testing.T) {
+func TestANameThatChangedDuringThePollIsNoFault(t *testing.T) {
 	name, offers := instance("x", 1), newGroupOffers("a")
 	offers.add("a/2", []*controllerpb.RouteEntry{route(name, "app")})
 	offers.add("a/3", nil)

@@ -23,7 +23,7 @@ func newEmptyGroup(t *testing.T, period time.Duration) *heldGroup {
 	return g
 }
 
-func newHeldGroup(t *testing.T) *heldGroup {
+func newSidecarGroup(t *testing.T) *heldGroup {
 	g := newEmptyGroup(t, time.Hour)
 	g.register("1", false)
 	g.register("2", false)
@@ -68,7 +68,7 @@ func (g *heldGroup) isLookedAt() bool {
 	return begun
 }
 
-func TestASidecarThatOnlyMovesCausesNoLook(t *testing.T) {
+func TestASidecarThatOnlyMovesCausesNoPoll(t *testing.T) {
 	for name, c := range map[string]struct {
 		event func(*heldGroup)
 		want  bool
@@ -82,7 +82,7 @@ func TestASidecarThatOnlyMovesCausesNoLook(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				g := newHeldGroup(t)
+				g := newSidecarGroup(t)
 				c.event(g)
 				if got := g.isLookedAt(); got != c.want {
 					t.Errorf("the group is looked at: %t", got)
@@ -93,7 +93,7 @@ func TestASidecarThatOnlyMovesCausesNoLook(t *testing.T) {
 }
 
 // Its first list is left to its driver in a large fleet. Without sweeps every fleet of few nodes counts as small.
-func TestLoneNodeIsLookedAtIfItsListHasAPeer(t *testing.T) {
+func TestLoneNodeIsPolledIfItsListHasAPeer(t *testing.T) {
 	for name, period := range map[string]time.Duration{"sweeps": time.Hour, "no sweeps": 0} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-func TestAGroupThatNeverRestsIsLookedAt(t *testing.T) {
+func TestAGroupThatNeverRestsIsPolled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, begun := &groupState{timer: time.NewTimer(time.Hour)}, time.Now()
 		for range 100 {

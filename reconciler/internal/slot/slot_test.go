@@ -359,7 +359,7 @@ func TestRoutesBeingSetAreSeenUntilTheSlotIsFree(t *testing.T) {
 }
 
 // Otherwise a slow node would be read for ever, and told nothing.
-func TestCommandsGetATurnAfterSlowLists(t *testing.T) {
+func TestCommandsGetTimeAfterSlowLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig()
 		r.given(r.asksLists(Done(Nothing)), passes(time.Second), r.ends(0, nil), r.ends(1, nil))

@@ -11,7 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func TestListIsOfferedUntilTheStreamHasRoom(t *testing.T) {
+func TestListIsOfferedUntilTheStreamHasCapacity(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		directory := New(fsm.New().View, keyring.Keyring{})
 		go directory.Run(t.Context())

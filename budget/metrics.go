@@ -32,7 +32,7 @@ func (c *Connections) Collectors(listener string) []prometheus.Collector {
 	return []prometheus.Collector{
 		gauge("connections", "Connections that are open.", func() int { return c.Counters().Open }),
 		gauge("connections_limit", "Connections that may be open.", func() int { return c.maxConns }),
-		gauge("unfinished_bytes", "Bytes that connections without a registration hold above their own allowance.", func() int { return c.Counters().Unfinished }),
+		gauge("unfinished_bytes", "Bytes that connections without a registration buffer beyond their own allowance.", func() int { return c.Counters().Unfinished }),
 		gauge("unfinished_limit_bytes", "Their limit, from which on their reads wait; 0: there is none.", func() int { return c.maxUnregisteredBytes }),
 		metrics.Counter(subsystem, "closed_connections_total", closed, with("idle"), counted(func(n Counters) uint64 { return n.Idle })),
 		metrics.Counter(subsystem, "closed_connections_total", closed, with("too_much"), counted(func(n Counters) uint64 { return n.TooMuch })),

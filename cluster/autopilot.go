@@ -163,7 +163,7 @@ func (p *autopilotDelegate) proposeHealthChange(status MemberStatus, sinceLastAn
 		defer cancel()
 		command := &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_MarkReplica{MarkReplica: mark}}
 		if err := p.leader.proposeInCurrentTerm(ctx, command); err != nil {
-			p.logger.Debug("could not note the health of a replica yet", "replica", status.ReplicaID, "error", err)
+			p.logger.Debug("could not record the health of a replica yet", "replica", status.ReplicaID, "error", err)
 		}
 	})
 }

@@ -287,7 +287,7 @@ func TestDamagedLogFileIsRefused(t *testing.T) {
 		_, recovered := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: dir, Advertise: "a:1"})
 		for _, err := range []error{opened, planned, recovered} {
 			text := fmt.Sprint(err)
-			if !errors.Is(err, cluster.ErrStoreFailed) || strings.Contains(text, "\n") || strings.Count(text, path) != 1 || !strings.Contains(text, "join anew") {
+			if !errors.Is(err, cluster.ErrStoreFailed) || strings.Contains(text, "\n") || strings.Count(text, path) != 1 || !strings.Contains(text, "join again") {
 				t.Errorf("%s: %v", name, err)
 			}
 		}

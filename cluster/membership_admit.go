@@ -67,7 +67,7 @@ func (m *membership) validateJoin(ctx context.Context, request *slimcppb.JoinReq
 	case !replicaIDPattern.MatchString(id):
 		return fmt.Errorf("%w: %.100q is not a replica id", ErrMembership, id)
 	case view.ReplicaRemoved(id):
-		return fmt.Errorf("%w: %s was removed from cluster %s: set its data directory aside and let it join anew", ErrMembership, id, m.dir.ClusterID())
+		return fmt.Errorf("%w: %s was removed from cluster %s: set its data directory aside and let it join again", ErrMembership, id, m.dir.ClusterID())
 	case request.GetSchema() < view.ActiveSchema():
 		return fmt.Errorf("%w: %s (version %s) knows schema %d, the cluster uses %d: upgrade it first",
 			ErrMembership, id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())

@@ -45,7 +45,7 @@ func newCommandMetrics() commandMetrics {
 		}, []string{"type", "outcome"}),
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: metrics.Namespace, Subsystem: "cluster", Name: "command_duration_seconds",
-			Help:    "Time from the proposal of a command by this replica to its result, with the way to the leader and the wait for one.",
+			Help:    "Time from the proposal of a command by this replica to its result, including forwarding and the wait for a leader.",
 			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10},
 		}, []string{"type"}),
 	}

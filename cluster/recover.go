@@ -111,7 +111,7 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 }
 
 func errRecoverRemoved(found Recovery) error {
-	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join anew", ErrRemoved, found.ClusterID, found.ReplicaID)
+	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join again", ErrRemoved, found.ClusterID, found.ReplicaID)
 }
 
 // replayResult is the result of replaying a replica's snapshot and log.

@@ -97,7 +97,7 @@ func TestRemovedReplicaIsNotRecovered(t *testing.T) {
 		e.kill("c")
 		before := contentOf(t, e.dirs["c"])
 		_, err := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: e.dirs["c"], Advertise: "c:1"})
-		if !errors.Is(err, cluster.ErrRemoved) || !strings.Contains(err.Error(), "join anew") {
+		if !errors.Is(err, cluster.ErrRemoved) || !strings.Contains(err.Error(), "join again") {
 			t.Errorf("recovery of a removed replica: %v", err)
 		}
 		if !maps.Equal(before, contentOf(t, e.dirs["c"])) {

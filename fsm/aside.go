@@ -153,7 +153,7 @@ func (a *applier) asideOfNewNode(group string) Aside {
 func (v *validator) validateAsideAndDrain(node *Node) {
 	v.requireSchema(HoldDownSchema, node.IsHeldDown() || !node.StartedAt.IsZero(), "node %q is held down, or has the time of its start", node.ID)
 	keepsHold := !node.Aside.HeldUntil.IsZero() && node.Aside.State != Returning
-	v.requireSchema(lastingHoldDownSchema, keepsHold, "node %q keeps a hold for its return", node.ID)
+	v.requireSchema(lastingHoldDownSchema, keepsHold, "node %q keeps a hold-down for its return", node.ID)
 	if keepsHold && node.Aside.State != Unreachable {
 		v.addProblem("node %q is held down, and is not returning", node.ID)
 	}

@@ -18,7 +18,7 @@ var (
 	// ErrReauthenticate means that authentication was turned on, or the group's secret changed, after
 	// the replica had verified the registration. The replica must verify it again against a state that
 	// has the change, and propose it with the verified token (protocol A6).
-	ErrReauthenticate = errors.New("registration was judged by what nodes had to prove before")
+	ErrReauthenticate = errors.New("registration was verified with outdated authentication settings")
 )
 
 // checkSecretAndToken makes those checks of a registration's credentials that depend on the order of

@@ -155,7 +155,7 @@ func (v *validator) validateNodes() {
 		}
 		v.requireSchema(WitnessSchema, node.SiblingFaults != nil, "node %q has faulty routes to siblings", node.ID)
 		hasSidecar := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
-		v.requireSchema(WitnessSchema, hasSidecar || node.LastSession.Held, "node %q is held", node.ID)
+		v.requireSchema(WitnessSchema, hasSidecar || node.LastSession.Held, "node %q has a sidecar", node.ID)
 		v.requireSchema(goodbyeSchema, node.LastSession.Goodbye, "node %q has said goodbye", node.ID)
 		v.validateLastNames(node)
 		v.validateLostServices(node)
@@ -173,7 +173,7 @@ func (v *validator) validateNodes() {
 			v.validateDetails(session.Details, node.ID)
 			v.requireSchema(WitnessSchema, session.Credential != "", "a session of node %q has a credential", node.ID)
 			v.requireSchema(LinkKeySchema, session.LinkKey, "a session of node %q has a link key", node.ID)
-			v.requireSchema(DuplicateSchema, session.Duplicate || session.HalfOpen || session.Demoted, "a session of node %q has a mark", node.ID)
+			v.requireSchema(DuplicateSchema, session.Duplicate || session.HalfOpen || session.Demoted, "a session of node %q has a flag", node.ID)
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			v.validateSessionName(last.Name, node.ID)
@@ -224,7 +224,7 @@ func (v *validator) validateLinks() {
 		v.checkIndex(link.DestRevision, "the revision of link %s at its end", link.ID)
 		v.checkIndex(link.HungAt, "the hung dial of link %s", link.ID)
 		if (link.Avoided || link.Tested || link.HungAt > 0 || link.MovedFrom != "" || link.LastResort) && !v.hasFlowSchema() {
-			v.addProblem("link %s has marks that schema %d does not know", link.ID, v.meta.ActiveSchema)
+			v.addProblem("link %s has flags that schema %d does not know", link.ID, v.meta.ActiveSchema)
 		}
 		v.requireSchema(WitnessSchema, link.Losses != Losses{}, "link %s has losses", link.ID)
 		v.requireSchema(goodbyeSchema, link.Losses.Source != "", "link %s names the source of its last loss", link.ID)
@@ -254,7 +254,7 @@ func (v *validator) validateNames() {
 func (v *validator) validateAnnouncer(announcer *Announcer, name Name) {
 	v.checkIndex(announcer.First.Index, "the first announcement of name %s by node %q", name, announcer.NodeID)
 	v.checkIndex(announcer.SaidAt, "the last announcement of name %s by node %q", name, announcer.NodeID)
-	v.checkIndex(announcer.DoubtedAt, "the doubted withdrawal of name %s by node %q", name, announcer.NodeID)
+	v.checkIndex(announcer.DoubtedAt, "the unverified withdrawal of name %s by node %q", name, announcer.NodeID)
 	v.checkBound(announcer.Epoch, "the epoch of name %s at node %q", name, announcer.NodeID)
 }
 

@@ -104,7 +104,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 	groups := gauges.Add("state", "groups", "Groups that have nodes in this replica's state.")
 	links := gauges.Add("state", "links", "Links by status.", "status")
 	unlinked := gauges.Add("state", "unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link.")
-	routes := gauges.Add("state", "routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status")
+	routes := gauges.Add("state", "routes", "Routes that nodes should have, by status: applied, pending, or refused by the node (failed).", "status")
 	risks := gauges.Add("state", "delivery_risks", "Findings of status for which messages are lost or may be, by reason.", "reason")
 	hubs := gauges.Add("state", "hubs_down", "Hubs without a connected node, by the impact: none (messages go around it), unknown (it is cut off) or loss.", "impact")
 	overdue := gauges.Add("state", "overdue_nodes", "Nodes that have refused a route, or have not confirmed a route or a removal for 30 s.")
@@ -114,7 +114,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 	memory := gauges.Add("state", "names_memory_ratio", "Names as a share of those that fit into the memory of the replicas; 0: no memory limit is known.")
 	names := gauges.Add("state", "names", "Names that nodes announce.")
 	refusals := gauges.Add("state", "refused_announcements", "Announcements that a rule for names does not allow, by the mode of the rules.", "mode")
-	tombstones := gauges.Add("state", "tombstones", "Withdrawn names whose routes nodes may still hold, or that are still listed.")
+	tombstones := gauges.Add("state", "tombstones", "Withdrawn names whose routes nodes may still have, or that are still listed.")
 	gauges.Find = func(show metrics.Show) {
 		if c, ok := state.Get(); ok {
 			show(nodes, float64(c.nodes[fsm.NodePresent]), "present")

@@ -59,7 +59,7 @@ func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialf
 	ahead := d.routes.pinPreexistingCalls(view, kept)
 	state := d.routes.encodeFullState(kept, nil, sets, dial)
 	if state.omittedRouteCount > 0 {
-		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", state.omittedRouteCount)
+		d.logger.Warn("full state is too large: some routes are missing until later commands set them", "routes", state.omittedRouteCount)
 	}
 	return d.sendRequest(slot.Request{
 		Calls: append(ahead, southbound.Call{Encoded: state.encoded, Brief: true}), UnboundedDialLinkID: link.ID, KeepsMemoryQuota: true,

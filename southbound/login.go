@@ -16,7 +16,7 @@ import (
 
 // ErrAuthUnavailable is wrapped by errors about credentials that cannot be validated yet. The node
 // waits, since it would not come back after a refusal.
-var ErrAuthUnavailable = errors.New("credentials cannot be judged yet")
+var ErrAuthUnavailable = errors.New("credentials cannot be verified yet")
 
 // ErrLoginExpired is wrapped by a Login's error about an expired token.
 var ErrLoginExpired = errors.New("the login has expired")

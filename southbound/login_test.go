@@ -24,7 +24,7 @@ func (a *absent) Authenticate(*fsm.View, southbound.Credentials) (auth.Proof, er
 	return auth.Proof{}, nil
 }
 
-// A node whose credentials cannot be judged yet is answered and waits: it would not come
+// A node whose credentials cannot be verified yet is answered and waits: it would not come
 // back after a refusal.
 func TestNodeWaitsUntilItCanBeVerified(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

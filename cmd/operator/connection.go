@@ -11,7 +11,7 @@ import (
 
 func (t *commandTree) connectionCommand() *cobra.Command {
 	var nodeID string
-	list := listCommand("List the connections that a node holds now", func(command *cobra.Command) error {
+	list := listCommand("List the connections that a node has now", func(command *cobra.Command) error {
 		return t.listConnections(command, nodeID)
 	})
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")

@@ -35,7 +35,7 @@ func (t *commandTree) drainCommand() *cobra.Command {
 	command.Long = command.Short + ".\n\n" +
 		"The links move one at a time, and the node gets no new ones while a peer can take them. Its applications keep their names. " +
 		"A hub whose nodes are all drained keeps its links, and routes lead around it wherever they can. " +
-		"The mark stays until \"node undrain\", also if the node or the cluster restarts.\n\n" +
+		"The node stays drained until \"node undrain\", also if the node or the cluster restarts.\n\n" +
 		"The command returns when no link is left, or when the neighbours of a hub have their new routes. " +
 		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +

@@ -32,12 +32,12 @@ func (t *commandTree) explainCommand() *cobra.Command {
 			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, explainRoute)
 		},
 	}
-	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
+	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the return path to it is checked too")
 	completeFlag(route, "caller", completeWith(t.serviceNames))
 	route.ValidArgsFunction = completeArgs(t.serviceNames, t.groupNames)
 	for _, command := range []*cobra.Command{link, route} {
 		t.addStaleFlag(command)
-		t.addVerboseFlag(command, "also list history, other possible causes and each step of a way that fails")
+		t.addVerboseFlag(command, "also list history, other possible causes and each step of a path that fails")
 	}
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",

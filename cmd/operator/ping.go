@@ -38,7 +38,7 @@ func (t *commandTree) pingCommand() *cobra.Command {
 	}
 	command.Flags().StringArrayVar(&names, "name", nil, "the `name` of both applications; given twice, that at FROM and that at TO (default GROUP/slim-cp/ping)")
 	command.Flags().Uint32Var(&request.Count, "count", 10, "how many messages are sent, 20 a second")
-	t.addVerboseFlag(command, "if messages are lost, also list each step of both ways")
+	t.addVerboseFlag(command, "if messages are lost, also list each step in both directions")
 	completeFlag(command, "name", cobra.NoFileCompletions)
 	return command
 }

@@ -20,7 +20,7 @@ func (t *commandTree) routeCommand() *cobra.Command {
 		nodeID string
 		filter filterFlags
 	)
-	list := listCommand("List the routes of the control plane, or with -n those that one node holds now", func(command *cobra.Command) error {
+	list := listCommand("List the routes of the control plane, or with -n those that one node has installed", func(command *cobra.Command) error {
 		if !command.Flags().Changed(nodeIDFlag) {
 			return t.listRoutes(command, filter)
 		}
@@ -34,7 +34,7 @@ func (t *commandTree) routeCommand() *cobra.Command {
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
 	completeFlag(list, nodeIDFlag, completeWith(t.nodeNames))
 	filter.define(list, t)
-	t.addGroupFlag(list, "only the routes that this `group` holds, and the names that it announces")
+	t.addGroupFlag(list, "only the routes that this `group` has, and the names that it announces")
 	t.addSortFlag(list, routeListing())
 	return nounCommand(&cobra.Command{Use: "route", Short: "Routes to application names"}, list)
 }

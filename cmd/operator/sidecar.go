@@ -21,7 +21,7 @@ func NewSidecarCommand(version string) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "sidecar",
 		Short: "Keep a node's links while no replica answers",
-		Long: "Keep a node's links while no replica answers. The sidecar runs beside one node, holds its stream and passes it on to any replica. " +
+		Long: "Keep a node's links while no replica answers. The sidecar runs beside one node, keeps its stream open and passes it on to any replica. " +
 			"The flags replace keys of the file.\n\nExit codes: 0 stopped, 1 did not start, 2 wrong command line.",
 		Example: "  slim-cp sidecar --config /etc/slim/sidecar.yaml\n  slim-cp sidecar --dir ./sidecar --server http://127.0.0.1:50052,http://127.0.0.1:50062",
 		Args:    cobra.NoArgs,
@@ -47,7 +47,7 @@ func newStepAsideCommand() *cobra.Command {
 		Long: "Wait until the messages of other groups no longer pass a hub that is about to stop. " +
 			"This is the hub's graceful shutdown. Run the command on the hub's machine, before its node is stopped; " +
 			"the node's systemd unit does. The command waits for up to 80 s while routes or queued messages move, and otherwise for 30 s at most. " +
-			"It returns at once if no messages pass the node, or if they have no other way. " +
+			"It returns at once if no messages pass the node, or if they have no other path. " +
 			"The hub steps back (failback) by itself after its restart, or after two minutes without a restart.\n\n" +
 			"Exit codes: 0 there is nothing more to wait for, 1 no sidecar answers, 2 wrong command line, 4 the wait has run out.",
 		Example: "  slim-cp sidecar step-aside\n  slim-cp sidecar step-aside --dir ./sidecar",

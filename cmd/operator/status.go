@@ -36,8 +36,8 @@ func (t *commandTree) statusCommand() *cobra.Command {
 	var expected statusCriteria
 	command := &cobra.Command{
 		Use:   "status",
-		Short: "Say whether every node holds what it should, or what is missing",
-		Long: "Say whether every node holds what it should, or what is missing.\n\n" +
+		Short: "Say whether every node has its links and routes, or what is missing",
+		Long: "Say whether every node has its links and routes, or what is missing.\n\n" +
 			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
 			"Where names come and go all the time, it returns once the nodes have all changes from before the wait.\n\n" +
 			"A note names each node whose loss would separate other groups, and fails no check. " +

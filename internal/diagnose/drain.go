@@ -153,6 +153,6 @@ func asideStateText(state slimcppb.AsideState) string {
 	return map[slimcppb.AsideState]string{
 		fsm.Returning:   "it is back, and waits for its links and routes",
 		fsm.Stopping:    "it is about to stop",
-		fsm.Unreachable: "it does not say that it is well, and its neighbours do not reach it",
+		fsm.Unreachable: "it does not report that it is healthy, and its neighbours do not reach it",
 	}[state]
 }

@@ -206,7 +206,7 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	},
 	slimcppb.Reason_REASON_ROUTE_STALE: {
 		impact: Loss, helpSection: helpMessages,
-		remedy: "wait until the link is made anew or, after a restore, until all nodes have been read",
+		remedy: "wait until the link is replaced or, after a restore, until all nodes have been read",
 	},
 	slimcppb.Reason_REASON_PATH_TOO_LONG: {
 		impact: Loss, helpSection: helpMessages,

@@ -45,7 +45,7 @@ var (
 	errEvicted      = errors.New("the node is evicted")
 	errDeregistered = errors.New("the node has deregistered")
 	errNoAnswer     = errors.New("the replica has not answered in time")
-	errNoHoldTerms  = errors.New("the cluster cannot hold nodes before schema 6")
+	errNoHoldTerms  = errors.New("the cluster does not support sidecars before schema 6")
 )
 
 // stayAttached registers the node at a replica, and again after each failure, until the node's own stream ends.

@@ -59,7 +59,7 @@ func (h *holdTimer) expire() {
 		h.beforeRelease()
 	}
 	if _, detachedFor, limit := h.status(); limit > 0 && detachedFor >= limit {
-		h.releaseOnce("the sidecar has been cut off for sessions.hold: restore its way to the cluster")
+		h.releaseOnce("the sidecar has been cut off for sessions.hold: restore its connection to the cluster")
 	}
 }
 

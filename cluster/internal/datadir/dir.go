@@ -17,7 +17,7 @@ import (
 
 // SetAsideAdvice is the advice in error messages about a data directory that cannot be used any more:
 // move it away, and join again.
-const SetAsideAdvice = "set the data directory aside and let the replica join anew"
+const SetAsideAdvice = "set the data directory aside and let the replica join again"
 
 // retainedSnapshots is how many of Raft's snapshots the data directory keeps.
 const retainedSnapshots = 2

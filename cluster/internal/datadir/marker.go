@@ -107,7 +107,7 @@ func (d *Dir) MarkCorrupt(reason string) {
 		return
 	}
 	d.diverged.set(reason, func(content []byte) {
-		d.logger.Error("this replica is out of service: remove it, set its data directory aside and let it join anew", "reason", reason)
+		d.logger.Error("this replica is out of service: remove it, set its data directory aside and let it join again", "reason", reason)
 		if err := d.root.write(distrustedFile, content); err != nil {
 			d.logger.Error("could not persist that this replica is out of service: do not restart it, remove it", "error", err)
 		}

@@ -84,7 +84,7 @@ func (a *limiter) wait(ctx context.Context, size int) error {
 	case a.closedCtx.Err() != nil:
 		return context.Cause(a.closedCtx)
 	default:
-		return fmt.Errorf("%w: waited for room: %w", errs.ErrOverloaded, ctx.Err())
+		return fmt.Errorf("%w: waited for capacity: %w", errs.ErrOverloaded, ctx.Err())
 	}
 }
 

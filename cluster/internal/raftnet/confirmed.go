@@ -141,14 +141,14 @@ func (g *Gate) checkFollowerLog(id raft.ServerID, request *raft.AppendEntriesReq
 // a new entry since its own start, since all disks may have been restored from images.
 func (g *Gate) ReportLostEntries(id string, required, last uint64) error {
 	reason := fmt.Sprintf("%s has confirmed entries up to index %d, and its log ends at index %d: it has lost entries and votes, "+
-		"as after its disk was put back to an older image; set its data directory aside and let it join anew", id, required, last)
+		"as after its disk was put back to an older image; set its data directory aside and let it join again", id, required, last)
 	current := g.appliedEntrySinceStart()
 	if !current {
 		g.outdatedReplicas.add(id)
 	}
 	if g.confirmed.lossNoticeDue(id) {
 		if fresh, _ := g.setAlarm(reason); fresh {
-			g.Logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join anew", "replica", id, "confirmed", required, "last", last)
+			g.Logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join again", "replica", id, "confirmed", required, "last", last)
 		}
 		if current {
 			g.NotifyLostEntries(id, reason, required)

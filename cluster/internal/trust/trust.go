@@ -112,7 +112,7 @@ func (t *Trust) checkCluster(hello *slimcppb.Hello) error {
 		return fmt.Errorf("%w: %s belongs to %s, %s to %s", peer.ErrWrongCluster,
 			t.Dir.ReplicaID(), own, hello.GetReplicaId(), cmp.Or(theirs, "none"))
 	case t.Store.View().ReplicaRemoved(hello.GetReplicaId()):
-		return fmt.Errorf("%w: set the data directory of %s aside and let it join anew", peer.ErrRemoved, hello.GetReplicaId())
+		return fmt.Errorf("%w: set the data directory of %s aside and let it join again", peer.ErrRemoved, hello.GetReplicaId())
 	}
 	return nil
 }
@@ -176,7 +176,7 @@ func (t *Trust) checkBootCount(id string, boots uint64, bootID string) error {
 		return nil
 	}
 	return fmt.Errorf("%w: this is start %d of %s, and start %d is known: its data directory was copied, or put back from an older image; "+
-		"set it aside and let the replica join anew", peer.ErrDuplicate, boots, id, last)
+		"set it aside and let the replica join again", peer.ErrDuplicate, boots, id, last)
 }
 
 // IsMember reports whether a caller is a member of this replica's cluster. A replica that has just

@@ -44,7 +44,7 @@ func (g *Guard) SetTerms(terms *slimcppb.GuardTerms) {
 	}
 	for c := range g.conns {
 		if c.setPolicy(policy, newRules) {
-			g.log.Info("closing the connection of a group", "group", c.authorizer.group, "reason", "it may hold what the guard no longer allows")
+			g.log.Info("closing the connection of a group", "group", c.authorizer.group, "reason", "it may have a subscription or link id that the guard no longer allows")
 			delete(g.conns, c)
 		}
 	}

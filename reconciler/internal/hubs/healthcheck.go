@@ -223,7 +223,7 @@ func (w *Watcher) setUnreachable(nodes []*fsm.Node) {
 	view := w.View()
 	for _, node := range nodes {
 		if now, ok := view.Node(node.ID); ok && now.Aside == node.Aside && now.HasSidecar() {
-			w.setAsideState(node, fsm.Unreachable, "routes lead around a hub that is not well, and that its neighbours do not reach")
+			w.setAsideState(node, fsm.Unreachable, "routes lead around a hub that is unhealthy, and that its neighbours do not reach")
 		}
 	}
 }

@@ -144,5 +144,6 @@ func (c *Changes) merge(more *Changes) {
 }
 
 func (c *Changes) size() int {
-	return len(c.Names) + len(c.Links) + len(c.Nodes) + len(c.Resync) + len(c.Doubts) + len(c.Forgotten) + len(c.Disputes) + len(c.KeptOut)
+	return len(c.Names) + len(c.Services) + len(c.Links) + len(c.Nodes) +
+		len(c.Resync) + len(c.Doubts) + len(c.Forgotten) + len(c.Disputes) + len(c.KeptOut)
 }

@@ -116,6 +116,20 @@ func TestAFeedThatFallsBehindKeepsTheHints(t *testing.T) {
 	}
 }
 
+// A node that is marked as away changes services, and no name.
+func TestFeedThatFallsBehindBoundsChangedServices(t *testing.T) {
+	h := meshed(t)
+	changes := h.changesOf(func() {
+		for range 3 {
+			for feed := range h.store.feeds {
+				feed.push(&Changes{Services: make([]Name, maxFeedChanges/2)}, h.view())
+			}
+		}
+	})
+	equal(t, "services", len(changes.Services), 0)
+	equal(t, "anything may have changed", changes.All, true)
+}
+
 // Hints are bounded, too.
 func TestAFeedThatFallsBehindKeepsSoManyHints(t *testing.T) {
 	h := meshed(t)

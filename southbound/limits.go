@@ -196,7 +196,7 @@ func (p *sessionProposer) nextBatch() *batch {
 		if limit == "" {
 			return next
 		}
-		kept := next.changes[:0]
+		kept, keptNames := next.changes[:0], next.names[:0]
 		for i, change := range next.changes {
 			switch announced := view.Announces(node.ID, next.names[i]); {
 			case change.GetWithdraw() && announced:
@@ -207,13 +207,13 @@ func (p *sessionProposer) nextBatch() *batch {
 			default:
 				capacity--
 			}
-			kept = append(kept, change)
+			kept, keptNames = append(kept, change), append(keptNames, next.names[i])
 		}
 		if over := len(next.changes) - len(kept); over > 0 {
 			p.recordLimitHit(string(limit), over, "names get no routes")
 			p.onNamesOverLimit()
 		}
-		if next.changes = kept; len(kept) > 0 {
+		if next.changes, next.names = kept, keptNames; len(kept) > 0 {
 			return next
 		}
 	}

@@ -56,7 +56,7 @@ type queueEntry struct {
 // batch is the content of one proposal: name changes, or one claim.
 type batch struct {
 	changes   []*slimcppb.NameChange
-	names     []fsm.Name // the parsed name of each change, as takeBatch returns them
+	names     []fsm.Name // the parsed name of each change
 	linkID    string
 	messageID string
 	arrivedAt time.Time // when the batch's first change arrived

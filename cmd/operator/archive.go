@@ -34,19 +34,30 @@ func archiveSnapshots(w io.Writer, directory string) error {
 	if err != nil {
 		return err
 	}
-	archive, found := tar.NewWriter(w), false
+	return archiveEntries(w, directory, entries)
+}
+
+// archiveEntries writes the snapshots among the listed entries of a directory to a tar archive. It fails
+// if it has written none, since an empty archive would pass for a backup.
+func archiveEntries(w io.Writer, directory string, entries []fs.DirEntry) error {
+	archive, listed, written := tar.NewWriter(w), 0, 0
 	for _, entry := range entries {
 		if !entry.Type().IsRegular() || !strings.HasSuffix(entry.Name(), ".snapshot") {
 			continue
 		}
-		// The replica may have pruned the file meanwhile.
-		if err := addFile(archive, filepath.Join(directory, entry.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		listed++
+		switch err := addFile(archive, filepath.Join(directory, entry.Name())); {
+		case err == nil:
+			written++
+		case !errors.Is(err, fs.ErrNotExist): // The replica may have pruned the file meanwhile.
 			return err
 		}
-		found = true
 	}
-	if !found {
+	if listed == 0 {
 		return fmt.Errorf("%s has no *.snapshot file: name the directory of cluster.snapshots.path", directory)
+	}
+	if written == 0 {
+		return fmt.Errorf("the snapshots in %s were pruned before they could be read: try again", directory)
 	}
 	return archive.Close()
 }

@@ -4,6 +4,7 @@ import (
 	"archive/tar"
 	"errors"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -32,5 +33,18 @@ func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 	}
 	if want := "-rw------- a.snapshot first\n-rw------- b.snapshot second\n"; got.code != ExitDone || files != want {
 		t.Errorf("exit code %d and\n%swant\n%s", got.code, files, want)
+	}
+}
+
+func TestSnapshotArchiveFailsIfItsOnlyFileIsPrunedMeanwhile(t *testing.T) {
+	folder := t.TempDir()
+	file := filepath.Join(folder, "a.snapshot")
+	writeFile(t, file, "first")
+	entries, err := os.ReadDir(folder)
+	if err := errors.Join(err, os.Remove(file)); err != nil {
+		t.Fatal(err)
+	}
+	if err := archiveEntries(io.Discard, folder, entries); err == nil {
+		t.Error("an empty archive was written without an error")
 	}
 }

@@ -25,7 +25,7 @@ func withUnknown[M proto.Message](message M, bytes int) M {
 	return message
 }
 
-// leaderClient is the connection of a member to its leader.
+// toLeader is the connection of a member to its leader.
 func (e *ensemble) toLeader(name string) *grpc.ClientConn {
 	e.tb.Helper()
 	var conn *grpc.ClientConn

@@ -162,7 +162,7 @@ func purgeCommand(tombstones []*Tombstone, linkIDs ...string) *slimcppb.Command 
 	return &slimcppb.Command{Term: testTerm, Payload: &slimcppb.Command_PurgeTombstones{PurgeTombstones: purge}}
 }
 
-// nodeOfCommandSession returns the session that a node is pushed to.
+// commandSession returns the session that a node is pushed to.
 func (h *history) commandSession(nodeID string) SessionName {
 	h.t.Helper()
 	session, ok := h.node(nodeID).CommandSession()

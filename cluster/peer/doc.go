@@ -3,6 +3,6 @@
 //
 // In the hello, the dialler sends its cluster, its identity and the kind of connection. The other side
 // answers with its own identity, or refuses with a one-line reason. Raft cannot distinguish the logs of
-// two clusters, so no Raft or gRPC data is read before the hello (protocol, design "Port"). With TLS
+// two clusters, so no Raft or gRPC data is read before the hello (docs/internals/cluster.md). With TLS
 // the hello follows the TLS handshake.
 package peer

@@ -11,7 +11,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// trafficFromProto has so many sites, of which the last does not take its messages.
+// trafficOf has so many sites, of which the last does not take its messages.
 func trafficOf(sites int) *slimcppb.TrafficReport {
 	report := &slimcppb.TrafficReport{}
 	for i := range sites {

@@ -9,7 +9,7 @@
 //
 // The data of format 5 has rules for names, a refused announcement, a service in three groups,
 // drained nodes, avoided links and scheduled snapshots. That of format 6 adds evictions,
-// invitations in each state, old secrets, settings of single groups, a held node and a context with
+// invitations in each state, old secrets, settings of single groups, a node with a sidecar and a context with
 // a token command. What is called early is in Raft's snapshot, and what is called late in the log.
 // Its invitations and the old secrets of "group add" are compared until they end in December 2027.
 // That of format 7 adds lost services, counts of evictions and hubs with mTLS. It also has a directory
@@ -18,7 +18,7 @@
 // removed operator and shared settings. One hub is drained, the other has stepped aside, a pod has said
 // goodbye, and a site has a tunnel and has learnt the replica's address. That of format 9 adds a guard, a hub
 // that is held down and a directory for port 443. That of format 10 adds two unreachable hubs that keep their
-// holds, one in Raft's snapshot and one in the log, and a sidecar that does not wait for routes.
+// hold-downs, one in Raft's snapshot and one in the log, and a sidecar that does not wait for routes.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

@@ -81,7 +81,7 @@ func connect(t *testing.T, there, back way) (near, far net.Conn) {
 
 func paced(line, node net.Conn) { pacing.Relay(line, node, func(run func()) { run() }) }
 
-// copyBothWays is what Join is compared with.
+// copyBothWays is what Relay is compared with.
 func copyBothWays(line, node net.Conn) {
 	go func() { _, _ = io.Copy(line, node) }()
 	_, _ = io.Copy(node, line)

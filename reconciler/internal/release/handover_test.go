@@ -11,7 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
 )
 
-// twoGateways adds the hub c to statetest.Linked. Its link is at a/x, which has yet to confirm a route over it.
+// twoGateways adds the hub c to statetest.NewLinked. Its link is at a/x, which has yet to confirm a route over it.
 func twoGateways(t *testing.T) *statetest.Log {
 	log, _ := statetest.NewLinked(t, nil)
 	segment := &slimcppb.Segment{Name: "default", Links: []*slimcppb.Adjacency{

@@ -24,7 +24,7 @@ func nodeOfA(id string) Node {
 	return Node{ID: id, Group: "a", Mirror: mirror.New(), LinkStates: linkstate.Table{}, Channels: noChannels{}}
 }
 
-// withSource plays a test in fake time, on the source of the link of statetest.Linked.
+// withSource plays a test in fake time, on the source of the link of statetest.NewLinked.
 func withSource(t *testing.T, play func(t *testing.T, n Node, view *fsm.View, link *fsm.Link)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {

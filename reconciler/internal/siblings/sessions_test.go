@@ -54,7 +54,7 @@ func (g *heldGroup) register(node string, continued bool) {
 	}}})
 }
 
-// cutOffNodes ends the stream of node 2.
+// cutOff ends the stream of node 2.
 func (g *heldGroup) cutOff() {
 	g.apply(&slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
 		Session: g.lastSession(), Reason: slimcppb.LossReason_LOSS_REASON_ENDED,

@@ -119,7 +119,7 @@ func (t *table) addNodeRows() {
 
 // addLinkRows adds a row for each pair of groups that has a link, or should have one.
 func (t *table) addLinkRows() {
-	for a, b := range t.requestedPairs() {
+	for a, b := range t.requestedGroupPairs() {
 		if !t.matchesArgument("group", a, b) {
 			continue
 		}
@@ -147,9 +147,9 @@ func (t *table) addLinkRows() {
 	}
 }
 
-// requestedPairs yields the pairs of linked groups for the node or segment that the URL arguments name.
+// requestedGroupPairs yields the pairs of linked groups for the node or segment that the URL arguments name.
 // Without such an argument it yields all pairs that the topology links.
-func (t *table) requestedPairs() iter.Seq2[string, string] {
+func (t *table) requestedGroupPairs() iter.Seq2[string, string] {
 	edges := func(pairs [][2]string) iter.Seq2[string, string] {
 		return func(yield func(string, string) bool) {
 			for _, pair := range pairs {

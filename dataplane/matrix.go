@@ -49,7 +49,7 @@ type Arrivals struct {
 // Senders selects which nodes of a group send in a Matrix.
 type Senders int
 
-// The choices of Senders.
+// Either every node of a group sends, or only one.
 const (
 	EveryNode Senders = iota
 	OneNode           // the group's running node with the lowest id

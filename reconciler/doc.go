@@ -22,6 +22,7 @@
 //   - liveness decides when a node without a session departs.
 //   - hubs decides when routes lead around a hub that has lost power, and when a hub steps back.
 //   - channels decides which unwanted routes of a channel may stay, if their node cannot delete them.
+//   - linger decides when the routes of a withdrawn name are deleted.
 //   - siblings finds wrong routes between the nodes of a group.
 //   - routequery notifies sidecars when the routes of a new name are set.
 //   - housekeeping removes old tombstones and other expired entries from the state.

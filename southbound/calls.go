@@ -88,8 +88,8 @@ type Answer struct {
 	// that the node offers its peers, and one of the names that it routes to each peer. It is set if
 	// Call.PeerSeed was, but never by an older replica.
 	PeerSums *slimcppb.PeerSums
-	// Recall is the summary from the sidecar's ledger, if Call.Recall was set. An older replica or
-	// sidecar never sends it.
+	// Recall is the sidecar's summary of the routes that its node has acknowledged (protocol H10). It is
+	// set if Call.Recall was, but never by an older replica or sidecar.
 	Recall *slimcppb.Recall
 }
 

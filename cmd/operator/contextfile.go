@@ -166,7 +166,7 @@ func (c *connectionFlags) applyContext() error {
 	// Keep the context's CA even if --tls.insecure_skip_verify=false overrides its settings: that flag
 	// names no CA, and must not turn TLS off.
 	c.caFile = cmp.Or(c.caFile, saved.TLS.CAFile)
-	c.contextTLS = saved.TLS.SkipVerify
+	c.savedContextUsesTLS = saved.TLS.SkipVerify
 	if saved.TLS.ServerName != "" && takes(serverNameFlag) {
 		c.serverName = saved.TLS.ServerName
 	}

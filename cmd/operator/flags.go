@@ -54,9 +54,9 @@ type connectionFlags struct {
 
 	// sources maps a flag's name to where its value came from: the command line, the environment or a context.
 	sources map[string]string
-	// contextTLS is true if the saved context turns TLS on (by insecure_skip_verify), even if flags
+	// savedContextUsesTLS is true if the saved context turns TLS on (by insecure_skip_verify), even if flags
 	// override all of its TLS settings.
-	contextTLS bool
+	savedContextUsesTLS bool
 	// loadContexts reads the contexts file only once, so that "context use" cannot switch a running
 	// watch to another cluster.
 	loadContexts func() (contextsFile, error)
@@ -217,7 +217,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 	if err != nil {
 		return nil, err
 	}
-	given := c.contextTLS || c.skipVerify || c.caFile != "" || c.certFile != "" || c.serverName != ""
+	given := c.savedContextUsesTLS || c.skipVerify || c.caFile != "" || c.certFile != "" || c.serverName != ""
 	common.ServerName = cmp.Or(c.serverName, file.ServerName)
 	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != dial.TLSSettings{})
 	var resolved []endpoint

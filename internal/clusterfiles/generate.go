@@ -142,7 +142,8 @@ func (r Result) Changed(folder string) bool {
 // IsGenerated reports whether Generate has written a directory.
 func IsGenerated(root string) bool { return (&directory{root: root}).has(inventoryFile) }
 
-// Generate creates or updates a directory. The caller must prevent concurrent runs in it.
+// Generate creates or updates the directory with a cluster's configuration files and certificates. The
+// caller must prevent concurrent runs in it.
 func Generate(ctx context.Context, root string, request Request) (Result, error) {
 	if err := request.Normalize(); err != nil {
 		return Result{}, err

@@ -106,7 +106,7 @@ func (c *checker) multiGroupServices() iter.Seq[fsm.Name] {
 }
 
 // isChannel reports whether a name belongs to a channel (protocol N13). Nobody opens a session to such
-// a name, so it has no first messages.
+// a name, so the checks of where a session's first message goes do not apply.
 func (c *checker) isChannel(name fsm.Name) bool {
 	return channelids.CountOf(c.view, name).IsChannel(c.now)
 }

@@ -24,10 +24,10 @@ func lacksRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{})
 
 // lastKnownRoutes returns the routes that a node is known to have had when it was cut off (protocol H3).
 //
-// Its last mirror is the best source, and also has the routes that it could not delete. Without a
+// Its last mirror is the best source, and also has the routes that the node could not delete. Without a
 // mirror, the routes are derived from the log index up to which the node has confirmed them. A new link
 // anywhere in the fleet makes all routes look newer than that index, though most of them stay as they
-// are. So the first result is cached.
+// are. So a later call would find fewer routes, and the first result is cached.
 func (t *Tracker) lastKnownRoutes(view *fsm.View, node *fsm.Node, away absence) map[mirror.Key]struct{} {
 	routes := away.knownRoutes
 	if routes == nil && away.loadRoutes != nil {

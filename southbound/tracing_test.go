@@ -34,7 +34,7 @@ func (c withdrawalCollector) Export(_ context.Context, request *collectorpb.Expo
 	return &collectorpb.ExportTraceServiceResponse{}, nil
 }
 
-func TestTraceNamesTheCommittedChangeAndNotOneThatALimitDropped(t *testing.T) {
+func TestTraceNamesNoDroppedChange(t *testing.T) {
 	listener, err := net.Listen("unix", t.TempDir()+"/s")
 	if err != nil {
 		t.Fatal(err)

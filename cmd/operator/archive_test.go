@@ -44,7 +44,7 @@ func TestSnapshotArchiveFailsIfItsOnlyFileIsPrunedMeanwhile(t *testing.T) {
 	if err := errors.Join(err, os.Remove(file)); err != nil {
 		t.Fatal(err)
 	}
-	if err := archiveEntries(io.Discard, folder, entries); err == nil {
-		t.Error("an empty archive was written without an error")
+	if err := archiveEntries(io.Discard, folder, entries); err == nil || !strings.Contains(err.Error(), "pruned") {
+		t.Errorf("the error does not name the cause: %v", err)
 	}
 }

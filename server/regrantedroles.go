@@ -22,8 +22,8 @@ type regrantedRoles struct {
 	// loweredNames has the names of the callers whose role a reload has lowered.
 	loweredNames map[string]bool
 	// regrantedAt is when each caller whose role was lowered got a higher role again. The name
-	// caller.Everybody stands for all callers without a role, who regain access if a listener's file
-	// defines no roles any more.
+	// caller.Everybody stands for all callers without a role, who regain access when a listener loses
+	// all its roles.
 	regrantedAt map[string]time.Time
 }
 

@@ -242,7 +242,7 @@ func (w *World) ShutDown(node *dataplane.Node) {
 	node.PowerOff()
 }
 
-// ExpectNodeEnd calls the hook of a node's pod, if its sidecar runs.
+// ExpectEnd calls the hook of a node's pod, if its sidecar runs.
 func (w *World) ExpectEnd(node *dataplane.Node) {
 	if p := w.sidecarOf(node); p != nil {
 		p.ExpectNodeEnd()

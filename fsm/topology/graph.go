@@ -104,7 +104,7 @@ func (g *Graph) Segments() []Segment { return g.segments() }
 // which one of them has an edge.
 func (g *Graph) SegmentCount(groups ...string) int {
 	if len(groups) == 0 {
-		return g.segmentIndex.segmentCount
+		return g.segmentCount
 	}
 	return len(g.segmentsOf(groups...))
 }
@@ -133,7 +133,7 @@ func (g *Graph) degreeUpTo(group string, enough int) (edges int) {
 
 // Allowed reports whether some segment links the two groups.
 func (g *Graph) Allowed(a, b string) bool {
-	if g.segmentIndex.segmentCount == 1 {
+	if g.segmentCount == 1 {
 		return g.Segments()[0].Graph.Adjacent(a, b)
 	}
 	const many = 4

@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// DraftPrefix, followed by an invitation's id, names the file that saves the secret made for that invitation.
+// DraftPrefix and an invitation's id name the file that saves the secret made for that invitation.
 const DraftPrefix = ".secret-"
 
 // privatePatterns are the .gitignore patterns for the files with secrets and keys, and for their .old

@@ -237,7 +237,7 @@ func (c *heldClock) now() time.Time {
 		return time.Now()
 	}
 	switch stack := string(debug.Stack()); {
-	case strings.Contains(stack, "(*Proposer).stamp") && c.armed.CompareAndSwap(true, false):
+	case strings.Contains(stack, "(*Proposer).encodeEntry") && c.armed.CompareAndSwap(true, false):
 		close(c.stamping)
 		c.armed.Store(true) // for the restore
 		select {

@@ -275,7 +275,7 @@ func TestPingsOvertakeAHeaderThatWaits(t *testing.T) {
 func TestALargeMessageIsNotBuffered(t *testing.T) {
 	v := linked(platform("enforce")).send(field(3, between(own, db), field(3, make([]byte, 4<<20))))
 	reader := reflect.ValueOf(v.conn.(*conn).reader).Elem()
-	held, header := reader.FieldByName("held").Cap(), reader.FieldByName("messages").FieldByName("header").Cap()
+	held, header := reader.FieldByName("buffered").Cap(), reader.FieldByName("scanner").FieldByName("header").Cap()
 	if held+header > 2*maxFrameBytes || !isBlank(v.arrived().messages[1]) {
 		t.Errorf("the buffers have %d and %d bytes", held, header)
 	}

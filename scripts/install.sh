@@ -29,7 +29,7 @@ put_pages() {
   local page
   for page in "$@"; do
     mkdir -p "$root/$manual/$(dirname "$page")"
-    sed -E 's,\]\((\.\./)*([^):]*\.go|test/README\.md)\),]('"$repository"'/\2),g' "$page" >"$root/$manual/$page"
+    sed -E 's,\]\((\.\./)*([^):]*\.go|test/README\.md(#[a-z-]+)?)\),]('"$repository"'/\2),g' "$page" >"$root/$manual/$page"
   done
 }
 

@@ -108,7 +108,9 @@ func TestHeadroomDoesNotGrowWithTheHeap(t *testing.T) {
 func TestHeadroomShrinksWithoutACollection(t *testing.T) {
 	withMemoryLimit(t, 4096*mebibyte)
 	tuned(t, "", "4GiB")
-	allocateUntil(t, 16, 65)
+	// The amount is fixed: far more garbage than maxHeadroom would keep the headroom at that cap for long.
+	allocate(56)
+	until(t, "the headroom grows", func() bool { return headroomNow() >= 16 })
 	runtime.GC()
 	highest := 0.0
 	until(t, "the headroom shrinks", func() bool {

@@ -17,9 +17,9 @@ import (
 // confirmTimeout is how long a leader waits for a majority to confirm its term.
 const confirmTimeout = time.Second
 
-// clusterReadPeers makes the calls to other replicas that a linearizable read needs: a leader confirms
+// grpcReadPeers makes the calls to other replicas that a linearizable read needs: a leader confirms
 // its term with a majority, and a follower fetches the read index. It implements readPeers.
-type clusterReadPeers struct {
+type grpcReadPeers struct {
 	leaderClient
 	life *lifetime
 	// useVerifyLeader makes reads use the library's VerifyLeader. Only tests set it, to reproduce the
@@ -29,15 +29,15 @@ type clusterReadPeers struct {
 	readIndexCalls batchedCall // batches the requests for the leader's read index
 }
 
-func (m *clusterReadPeers) leaderIndex(ctx context.Context) (uint64, error) {
+func (m *grpcReadPeers) leaderIndex(ctx context.Context) (uint64, error) {
 	return m.readIndexCalls.do(ctx)
 }
 
-func (m *clusterReadPeers) waitForRetry(ctx context.Context, changed <-chan struct{}) bool {
+func (m *grpcReadPeers) waitForRetry(ctx context.Context, changed <-chan struct{}) bool {
 	return m.leaderWatch.waitChange(ctx, changed)
 }
 
-func (m *clusterReadPeers) confirmLeadership(term uint64) error {
+func (m *grpcReadPeers) confirmLeadership(term uint64) error {
 	if m.useVerifyLeader {
 		return m.raft.verifyLeader()
 	}
@@ -48,7 +48,7 @@ func (m *clusterReadPeers) confirmLeadership(term uint64) error {
 
 // fetchReadIndex requests a read index from the leader. It blocks until the leader answers, another
 // replica leads, or 10 s have passed.
-func (m *clusterReadPeers) fetchReadIndex() (uint64, error) {
+func (m *grpcReadPeers) fetchReadIndex() (uint64, error) {
 	ctx, cancel := context.WithTimeout(m.life.ctx, defaultDeadline)
 	defer cancel()
 	var index uint64
@@ -73,7 +73,7 @@ func (m *clusterReadPeers) fetchReadIndex() (uint64, error) {
 //
 // The library's VerifyLeader is not safe for this. It accepts a heartbeat response that may have been
 // sent before the call, by a process that has been paused since, and it counts non-voters.
-func (m *clusterReadPeers) confirmTerm(ctx context.Context, term uint64) error {
+func (m *grpcReadPeers) confirmTerm(ctx context.Context, term uint64) error {
 	if now := m.raft.CurrentTerm(); now != term {
 		return fmt.Errorf("%w: this replica led term %d and is in %d", ErrNoLeader, term, now)
 	}
@@ -108,7 +108,7 @@ func (m *clusterReadPeers) confirmTerm(ctx context.Context, term uint64) error {
 }
 
 // checkVoterTerm returns nil if a voter answers that it is in the given term.
-func (m *clusterReadPeers) checkVoterTerm(ctx context.Context, voter string, term uint64) error {
+func (m *grpcReadPeers) checkVoterTerm(ctx context.Context, voter string, term uint64) error {
 	conn, err := m.network.ConnTo(voter, false)
 	if err != nil {
 		return err

@@ -99,7 +99,7 @@ func (r *Replica) startWithPeers(config *raft.Config) error {
 		return err
 	}
 
-	voters := &clusterReadPeers{leaderClient: r.leaderClient, life: r.life, useVerifyLeader: without.termCheckForReads}
+	voters := &grpcReadPeers{leaderClient: r.leaderClient, life: r.life, useVerifyLeader: without.termCheckForReads}
 	voters.readIndexCalls = batchedCall{calls: &r.life.blockingCalls, call: voters.fetchReadIndex}
 	r.createCommonParts(voters)
 	members := &membership{

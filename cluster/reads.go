@@ -35,7 +35,7 @@ type linearizableReader struct {
 }
 
 // readPeers is what a linearizable read needs from the other replicas. It is implemented by the types
-// clusterReadPeers and loneReplica.
+// grpcReadPeers and loneReplica.
 type readPeers interface {
 	// confirmLeadership returns nil if this replica certainly led in the term at some time after the call began.
 	confirmLeadership(term uint64) error

@@ -31,9 +31,9 @@ var wordsBeforeNames = map[string]bool{
 	"groups": true, "nodes": true, "segments": true,
 }
 
-// toDomainWording replaces "group" with "domain" in one of our texts, as slimctl expects. A group, node
+// replaceGroupWithDomain replaces "group" with "domain" in one of our texts, as slimctl expects. A group, node
 // or segment may itself be named "group", so a word in the position of a name stays unchanged.
-func toDomainWording(text string) string {
+func replaceGroupWithDomain(text string) string {
 	if !strings.Contains(text, "group") {
 		return text
 	}
@@ -64,7 +64,7 @@ func rewordStatus(err error) error {
 		return err
 	}
 	changed := answer.Proto()
-	changed.Message = toDomainWording(changed.GetMessage())
+	changed.Message = replaceGroupWithDomain(changed.GetMessage())
 	return status.ErrorProto(changed)
 }
 
@@ -73,14 +73,14 @@ func rewordStatus(err error) error {
 func rewordResponse(answer any) {
 	change := func(lines []string) {
 		for i, line := range lines {
-			lines[i] = toDomainWording(line)
+			lines[i] = replaceGroupWithDomain(line)
 		}
 	}
 	switch answer := answer.(type) {
 	case *controlplanepb.LinkEntry:
-		answer.StatusMsg = toDomainWording(answer.GetStatusMsg())
+		answer.StatusMsg = replaceGroupWithDomain(answer.GetStatusMsg())
 	case *controlplanepb.RouteEntry:
-		answer.StatusMsg = toDomainWording(answer.GetStatusMsg())
+		answer.StatusMsg = replaceGroupWithDomain(answer.GetStatusMsg())
 	case *controlplanepb.AddTopologyLinkResponse:
 		change(answer.GetWarnings())
 	case *slimcppb.Explanation:

@@ -31,7 +31,7 @@ func TestNamesAreNotReworded(t *testing.T) {
 		"the last node of group group left":                         "the last node of domain group left",
 		"link l of groups group and x is pending: group x waits":    "link l of domains group and x is pending: domain x waits",
 	} {
-		if got := toDomainWording(text); got != want {
+		if got := replaceGroupWithDomain(text); got != want {
 			t.Errorf("%q became %q, want %q", text, got, want)
 		}
 	}

@@ -95,7 +95,7 @@ func (d *driver) newSlot(silent bool) *slot.Slot {
 
 func (d *driver) start() {
 	d.l.enqueue(d.id)
-	d.setTimer(timerUnverified, unverifiedCheckInterval) // The state may have withdrawals of this node that its route list has yet to verify.
+	d.setTimer(timerUnverified, unverifiedCheckInterval) // The node may have withdrawn names that are not yet checked against its route list.
 	d.setTimer(timerReads, 0)                            // planFirstRead may have scheduled reads of the node's lists for later.
 }
 

@@ -135,8 +135,8 @@ func (d *linkDriver) isDialDue(view *fsm.View, link *fsm.Link, a *linkEffects) b
 		return false // The dialled hub is going down, and the dial would delay the routes around it. The driver is woken when that hub's state changes.
 	}
 	if link.NeedsCredentials() {
-		// The dial of a full state has no timeout, so an address at which nobody listens would block
-		// the node for ever.
+		// Such a link is dialled by a command with the node's full state. That dial has no timeout, so an
+		// address at which nobody listens would block the node for ever.
 		if !hasSession(view, link.EndpointNode) || view.Withheld(link) {
 			return false // the dialled node's next registration wakes the driver
 		}

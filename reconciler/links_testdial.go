@@ -13,15 +13,16 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// The dial of a full state has no timeout, and a node that waits in it takes no other command. So the
-// node is first sent a test dial with a timeout, and the full state only if the endpoint has just
-// answered that test (protocol C7).
+// A full state is a command with all links and routes of a node. The node dials its new links without
+// a timeout, and takes no other command while it waits. So the node is first sent a test dial with a
+// timeout, and the full state only if the endpoint has just answered that test (protocol C7).
 
 // testValidFor is how long a passed test dial is valid. An endpoint that stops in that time makes its
 // dialler hang.
 const testValidFor = 150 * time.Millisecond
 
-// dialByFullState dials a link that needs the node's own settings: first by a test dial, and then by a full state.
+// dialByFullState dials a link that needs settings from the node's own configuration, such as its
+// credentials. It first tests the endpoint, and then sends the link in a full-state command.
 func (d *linkDriver) dialByFullState(view *fsm.View, link *fsm.Link) slot.Next {
 	if d.mirror.RoutesAreGuessed { // The mirror is only a guess, and a full state would delete the routes that it lacks.
 		d.requestRead(resync.FullState)

@@ -45,17 +45,18 @@ func (r *listRequest) fail(err error) { r.deliver(southbound.Answer{Err: err}) }
 // ListConnections reads the connections of a node from the node itself. It blocks for up to 10 s; see
 // BusyError, ErrNotConnected and ErrNotLeading.
 func (r *Reconciler) ListConnections(ctx context.Context, nodeID string) ([]*controllerpb.ConnectionEntry, error) {
-	answer, err := r.list(ctx, nodeID, true)
+	answer, err := r.readNodeList(ctx, nodeID, true)
 	return answer.Connections, err
 }
 
 // ListRoutes reads the routing table of a node from the node itself. It blocks and fails as ListConnections does.
 func (r *Reconciler) ListRoutes(ctx context.Context, nodeID string) ([]*controllerpb.RouteEntry, error) {
-	answer, err := r.list(ctx, nodeID, false)
+	answer, err := r.readNodeList(ctx, nodeID, false)
 	return answer.Routes, err
 }
 
-func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) (southbound.Answer, error) {
+// readNodeList asks a node for its connections or else for its routes, and waits for the answer.
+func (r *Reconciler) readNodeList(ctx context.Context, nodeID string, wantsConnections bool) (southbound.Answer, error) {
 	d, err := r.driverOf(nodeID)
 	if err != nil {
 		return southbound.Answer{}, err
@@ -63,7 +64,7 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 	ctx, cancel := context.WithTimeout(ctx, passThroughTimeout)
 	defer cancel()
 	answers := make(chan southbound.Answer, 1)
-	request := &listRequest{why: resync.Operator, wantsConnections: connections, deliver: func(answer southbound.Answer) {
+	request := &listRequest{why: resync.Operator, wantsConnections: wantsConnections, deliver: func(answer southbound.Answer) {
 		select {
 		case answers <- answer:
 		default:

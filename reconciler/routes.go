@@ -40,7 +40,7 @@ type routeDriver struct {
 	// slow its commands down. It is 0 if no such index is known.
 	noDeadPeerAtIndex uint64
 	// lastStepWasLonePin is true if the last request only set one pinned route that the node had lost
-	// (see lostPinToSetAlone).
+	// (see nextLostPinnedRoute).
 	lastStepWasLonePin bool
 	// ackedIndexAtStart is the log index up to which the node had confirmed its routes when the driver
 	// began, or before its sidecar moved to another replica.
@@ -111,7 +111,7 @@ func (d *routeDriver) executeStep(view *fsm.View, node *fsm.Node, forwarding fsm
 	case d.movesRoutesOffFailedLink(view, next):
 		return d.deleteBeforeSetting(view, node, next)
 	}
-	pin, goesAlone := d.lostPinToSetAlone(next)
+	pin, goesAlone := d.nextLostPinnedRoute(next)
 	if d.lastStepWasLonePin = goesAlone; goesAlone {
 		alone := []mirror.Key{pin}
 		next = routeStep{routeChanges: routeChanges{sets: alone, pinnedSets: alone}} // Send only this route. No name of the batch counts as done by it.

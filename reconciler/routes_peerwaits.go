@@ -120,13 +120,13 @@ func (d *routeDriver) needsFullStateForDeadPeer(c routeChanges) bool {
 	return !isLone && !d.mirror.RoutesAreGuessed && push.SiblingMayBeDead(d.l.view(), d.id, d.noDeadPeerAtIndex) && !d.setsInstalledRoute(c)
 }
 
-// lostPinToSetAlone returns a pinned route that is to be set alone, by a delta, ahead of a step that would be a full state.
+// nextLostPinnedRoute returns a pinned route that is to be set alone, by a delta, ahead of a step that would be a full state.
 //
 // When a link is lost, a node reports its routes only under their listed names, which lack the pin's
 // suffix. So it believes its pinned routes to be set over the link's next connection, and skips them in
 // every full state, as its route list then shows. A delta sets such a route, but waits 5 s for a dead
 // peer. So while other names wait, these routes alternate with full states.
-func (d *routeDriver) lostPinToSetAlone(next routeStep) (_ mirror.Key, found bool) {
+func (d *routeDriver) nextLostPinnedRoute(next routeStep) (_ mirror.Key, found bool) {
 	if time.Since(d.routesFoundMissingAt) >= deltasOnlyAfterRouteLoss || !d.needsFullStateForDeadPeer(next.routeChanges) {
 		return mirror.Key{}, false
 	}

@@ -17,9 +17,9 @@ const (
 	Slimctl
 )
 
-// groupNaming has the spellings of one term for a group of nodes, "group" or "domain", and the upstream
+// groupTermAndRPCs has the spellings of one term for a group of nodes, "group" or "domain", and the upstream
 // RPCs that use this term.
-type groupNaming struct {
+type groupTermAndRPCs struct {
 	singular, capitalized, columnHeading, pluralHeading string
 
 	list   unaryMethod[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
@@ -29,7 +29,7 @@ type groupNaming struct {
 
 // vocabulary has the terms, flags and hints that differ between the dialects.
 type vocabulary struct {
-	groupNoun groupNaming
+	groupNoun groupTermAndRPCs
 
 	originFlag, originShorthand string
 	targetFlag                  string
@@ -89,9 +89,9 @@ func (v vocabulary) translate(text string) string {
 	return groupWords.Replace(text)
 }
 
-func groupNoun() groupNaming {
-	return groupNaming{singular: "group", capitalized: "Group", columnHeading: "GROUP", pluralHeading: "GROUPS", list: client.ListGroups, add: client.AddGroup, remove: client.RemoveGroup}
+func groupNoun() groupTermAndRPCs {
+	return groupTermAndRPCs{singular: "group", capitalized: "Group", columnHeading: "GROUP", pluralHeading: "GROUPS", list: client.ListGroups, add: client.AddGroup, remove: client.RemoveGroup}
 }
-func domainNoun() groupNaming {
-	return groupNaming{singular: "domain", capitalized: "Domain", columnHeading: "DOMAIN", pluralHeading: "DOMAINS", list: client.ListDomains, add: client.AddDomain, remove: client.RemoveDomain}
+func domainNoun() groupTermAndRPCs {
+	return groupTermAndRPCs{singular: "domain", capitalized: "Domain", columnHeading: "DOMAIN", pluralHeading: "DOMAINS", list: client.ListDomains, add: client.AddDomain, remove: client.RemoveDomain}
 }

@@ -33,7 +33,7 @@ func (t *commandTree) groupCommands() []*cobra.Command {
 	return []*cobra.Command{t.groupCommand(domainNoun()), group}
 }
 
-func (t *commandTree) groupCommand(word groupNaming) *cobra.Command {
+func (t *commandTree) groupCommand(word groupTermAndRPCs) *cobra.Command {
 	list := listCommand("List the "+word.singular+"s and their nodes", func(command *cobra.Command) error {
 		return t.listGroups(command, word)
 	})
@@ -54,7 +54,7 @@ func (t *commandTree) groupCommand(word groupNaming) *cobra.Command {
 // command's arguments.
 const secretFileFlag = "secret-file"
 
-func (t *commandTree) addGroupCommand(word groupNaming) *cobra.Command {
+func (t *commandTree) addGroupCommand(word groupTermAndRPCs) *cobra.Command {
 	var file string
 	var keepOld duration
 	add := verbCommand("add NAME [SECRET]", "Set the registration secret of a "+word.singular, func(command *cobra.Command, args []string) error {
@@ -94,7 +94,7 @@ func (t *commandTree) readSecret(command *cobra.Command, args []string, path str
 	return strings.TrimSuffix(strings.TrimSuffix(string(content), "\n"), "\r"), nil
 }
 
-func (t *commandTree) setGroupSecret(command *cobra.Command, word groupNaming, name, secret string, keepOld time.Duration) error {
+func (t *commandTree) setGroupSecret(command *cobra.Command, word groupTermAndRPCs, name, secret string, keepOld time.Duration) error {
 	action, text := "add "+word.singular+" "+name, fmt.Sprintf("%s '%s' added", word.capitalized, name)
 	if t.vocabulary.isSlimCP { // Print "set" and not "added": the response does not show whether the group already had a secret.
 		text = fmt.Sprintf("Secret of group '%s' set", name)
@@ -111,7 +111,7 @@ func (t *commandTree) setGroupSecret(command *cobra.Command, word groupNaming, n
 	return submitAndPrint(t, command, action, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, word.add, text, name)
 }
 
-func (t *commandTree) removeGroup(command *cobra.Command, word groupNaming, name string) error {
+func (t *commandTree) removeGroup(command *cobra.Command, word groupTermAndRPCs, name string) error {
 	action, text := "remove "+word.singular+" "+name, fmt.Sprintf("%s '%s' removed (all nodes disconnected)", word.capitalized, name)
 	before, err := t.fetchGroups(command, action, word)
 	if err != nil {
@@ -129,16 +129,16 @@ func (t *commandTree) removeGroup(command *cobra.Command, word groupNaming, name
 	return err
 }
 
-func (t *commandTree) fetchGroups(command *cobra.Command, action string, word groupNaming) ([]*controlplanepb.DomainEntry, error) {
+func (t *commandTree) fetchGroups(command *cobra.Command, action string, word groupTermAndRPCs) ([]*controlplanepb.DomainEntry, error) {
 	answer, err := fetch(t, command, action, &controlplanepb.ListDomainsRequest{}, word.list)
 	return answer.GetDomains(), err
 }
 
-func groupListing(word groupNaming) listing {
+func groupListing(word groupTermAndRPCs) listing {
 	return listing{documentKey: word.singular + "s", columns: word.columnHeading + " NODES NODE_COUNT", upstreamWideColumns: "NODE_COUNT", listColumns: "NODES"}
 }
 
-func (t *commandTree) listGroups(command *cobra.Command, word groupNaming) error {
+func (t *commandTree) listGroups(command *cobra.Command, word groupTermAndRPCs) error {
 	entries, err := t.fetchGroups(command, "list "+word.singular+"s", word)
 	if err != nil {
 		return err

@@ -64,8 +64,8 @@ func congestionOf(in Input, isHub func(group string) bool) congestion {
 }
 
 // downstreamHops returns the congested hops that may keep the receiver of h from reading more. It
-// returns none unless that receiver is a hub: if another group's own messages wait too, that is mostly
-// a consequence, as when its hung application was also sending.
+// returns none unless that receiver is a hub. If the messages that any other receiver sends wait too,
+// that is mostly an effect of its stall and not the cause, as when its hung application was also sending.
 func (c congestion) downstreamHops(h congestedHop) []congestedHop {
 	if h.saturated || !c.isHub(h.to) {
 		return nil

@@ -59,7 +59,7 @@ type attachment struct {
 	token                string
 	bootID               string
 	counterAtAttach      uint64
-	liveSessionsAtAttach map[uint64]struct{} // counters of the sessions that had not ended
+	liveSessionsAtAttach map[uint64]struct{} // the sessions that had not ended, by their number (session counter)
 
 	mu             sync.Mutex
 	closed         bool

@@ -44,7 +44,8 @@ type member struct{ name, sessionID uint64 }
 type exchangeKey struct {
 	sender    member
 	messageID uint64
-	// link is set for a message to a channel. Its copy on another link is not a retry, and is delayed separately.
+	// link is the connection that carries a message to a channel, and nil for other messages. A copy of
+	// the message on another link is not a retry, and is delayed separately.
 	link *conn
 }
 

@@ -137,13 +137,13 @@ func (w *Watcher) Check(nodeID string) {
 	age := time.Since(known.since)
 	switch node.Aside.State {
 	case fsm.Stopping:
-		if w.elapsedOrRequeue(nodeID, stopTimeout-age) {
+		if w.isDueElseRequeue(nodeID, stopTimeout-age) {
 			w.setAsideState(node, fsm.Returning, "a hub has stepped aside, and has not stopped")
 		}
 	case fsm.Unreachable:
 		w.probeRecovery(node)
 	case fsm.Returning:
-		if w.staysAsideForDuplicate(node) || w.awaitsPredecessor(view, node) || !w.elapsedOrRequeue(nodeID, holdDownLeft(node, age)) {
+		if w.staysAsideForDuplicate(node) || w.awaitsPredecessor(view, node) || !w.isDueElseRequeue(nodeID, holdDownLeft(node, age)) {
 			return
 		}
 		if time.Since(known.unreachableAt) >= minUnreachableTime && mayStepBack(view, node, age) {
@@ -226,8 +226,8 @@ func (w *Watcher) trackAside(node *fsm.Node) asideNode {
 	return known
 }
 
-// elapsedOrRequeue reports whether no time is left. Otherwise it schedules Check for the end of that time.
-func (w *Watcher) elapsedOrRequeue(nodeID string, left time.Duration) bool {
+// isDueElseRequeue reports whether no time is left. Otherwise it schedules Check for the end of that time.
+func (w *Watcher) isDueElseRequeue(nodeID string, left time.Duration) bool {
 	if left > 0 {
 		w.CheckAfter(nodeID, left)
 	}

@@ -28,7 +28,7 @@ func (t *Tracker) Check(nodeID string) {
 	if decision.failureCorroborated {
 		departs = away.since.Add(decision.grace)
 	}
-	switch due, leaving := t.elapsedOrRequeue(nodeID, departs), node.State == fsm.NodeLeaving; {
+	switch due, leaving := t.isDueElseRequeue(nodeID, departs), node.State == fsm.NodeLeaving; {
 	case due && leaving:
 		t.Propose(nodeID, &slimcppb.Command{Payload: &slimcppb.Command_NodeLeft{NodeLeft: &slimcppb.NodeLeft{NodeId: nodeID}}})
 	case due:
@@ -88,7 +88,7 @@ func (t *Tracker) proposeMarkAway(view *fsm.View, node *fsm.Node, away absence) 
 	if view.ActiveSchema() < fsm.WitnessSchema || node.LastSession.Away {
 		return
 	}
-	if t.elapsedOrRequeue(node.ID, t.graceEndsAt(away, gracesOf(view).departure)) {
+	if t.isDueElseRequeue(node.ID, t.graceEndsAt(away, gracesOf(view).departure)) {
 		mark := &slimcppb.MarkAway{NodeId: node.ID, LastSession: node.LastSession.Name.Proto()}
 		t.Propose(node.ID, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_MarkAway{MarkAway: mark}})
 	}
@@ -115,5 +115,5 @@ func (t *Tracker) failoverGraceElapsed(view *fsm.View, node *fsm.Node, away abse
 	if (away.mayBeOnlyDisconnected || away.beganBeforeElection) && !corroborated {
 		due = t.graceEndsAt(away, grace)
 	}
-	return t.elapsedOrRequeue(node.ID, due)
+	return t.isDueElseRequeue(node.ID, due)
 }

@@ -62,7 +62,7 @@ func (t *Tracker) gatherEvidence(view *fsm.View, node *fsm.Node, away absence) e
 	if away.beganBeforeElection { // sessions.hold does not restart with a new leader, so count from the time stamped in the log (protocol D6).
 		e.awayBeforeElection = max(0, away.since.Sub(node.LastSession.At))
 	}
-	if outlives := node.HasSidecar() && e.links.someLinkIsUp; outlives && t.elapsedOrRequeue(node.ID, away.since.Add(outliveTime)) {
+	if outlives := node.HasSidecar() && e.links.someLinkIsUp; outlives && t.isDueElseRequeue(node.ID, away.since.Add(outliveTime)) {
 		t.updateAbsence(node, func(a *absence) { a.linkOutlivedStream = true })
 	}
 	return e
@@ -135,7 +135,7 @@ func (t *Tracker) pollSibling(view *fsm.View, node *fsm.Node, away absence, link
 		t.CheckAfter(node.ID, siblingPollInterval)
 		return
 	}
-	if !t.elapsedOrRequeue(node.ID, next) {
+	if !t.isDueElseRequeue(node.ID, next) {
 		return
 	}
 	t.updateAbsence(node, func(a *absence) {

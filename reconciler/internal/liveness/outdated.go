@@ -6,9 +6,9 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
-// lacksRoutes reports whether an absent node should have a route that it has not confirmed. The rate
-// limit may have delayed the confirmation of a new name (protocol C8), so a route of such a name also
-// counts as set if it is in routes, the node's last known routes.
+// lacksRoutes reports whether an absent node should have a route that it has not confirmed.
+// Confirmations are written to the Raft log at a limited rate (protocol C8). So the route of a new name
+// also counts as confirmed if it is in routes, the node's last known routes.
 func lacksRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{}) bool {
 	for link, record := range view.NodeRoutes(node.ID) {
 		_, had := routes[mirror.Key{LinkID: link.ID, Name: record.Key}]

@@ -267,8 +267,8 @@ func (t *Tracker) graceEndsAt(away absence, grace time.Duration) time.Time {
 	return since.Add(grace)
 }
 
-// elapsedOrRequeue reports whether a time has come. If not, it schedules Check for that time.
-func (t *Tracker) elapsedOrRequeue(nodeID string, due time.Time) bool {
+// isDueElseRequeue reports whether a time has come. If not, it schedules Check for that time.
+func (t *Tracker) isDueElseRequeue(nodeID string, due time.Time) bool {
 	wait := time.Until(due)
 	if wait > 0 {
 		t.CheckAfter(nodeID, wait)

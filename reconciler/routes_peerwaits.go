@@ -136,7 +136,8 @@ func (d *routeDriver) nextLostPinnedRoute(next routeStep) (_ mirror.Key, found b
 	}
 	for _, route := range next.pinnedSets {
 		// A name's old route must go before its new one is set (E15), and a refused route has its own retries.
-		if _, refused := d.refusedRoutes[route]; !refused && !d.mirror.HasRouteOfName(route.Name) {
+		replacesRoute := slices.ContainsFunc(next.deletes, func(old mirror.Key) bool { return old.Name == route.Name })
+		if _, refused := d.refusedRoutes[route]; !refused && !replacesRoute {
 			return route, true
 		}
 	}

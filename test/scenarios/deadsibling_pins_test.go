@@ -92,3 +92,31 @@ func TestNewPinsBesideADeadPeerGoOutTogether(t *testing.T) {
 		}
 	})
 }
+
+// The channel's routes over the other link are no old routes, so the lost ones need not wait for their deletion.
+func TestPinnedRouteReturnsBesideADeadPeerIfItsChannelHasAnotherLink(t *testing.T) {
+	withSites(t, world.Options{}, []string{"x~a", "x~b"}, func(t *testing.T, s *sites) {
+		for _, group := range []string{"a", "b"} {
+			room.Join(s.add(group, "n", world.WithSidecar, withTLS, withServerKeepalive))
+		}
+		room.Join(s.add("x", "n", world.WithSidecar, asPod, world.NoExternal))
+		s.Settle()
+		second := s.add("x", "second", world.WithSidecar, asPod, world.NoExternal)
+		s.Settle()
+		s.PowerOff(second)
+		wait := func(length time.Duration) {
+			for range length / time.Second {
+				second.PowerOff() // This puts off the pod's removal.
+				pass(time.Second)
+			}
+		}
+		wait(30 * time.Second)
+		s.Network.Break(s.Link("x", "a").ID)
+		wait(100 * time.Second)
+		for _, member := range []string{"a/n", "b/n"} {
+			if arrivals(t, s.World, "x/n", room[0], member) != 1 {
+				t.Errorf("the channel does not reach %s after 100 s", member)
+			}
+		}
+	})
+}

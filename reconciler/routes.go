@@ -429,7 +429,7 @@ func (d *routeDriver) handleDeleteAck(key mirror.Key, ack *controllerpb.RouteAck
 	if ack.GetSuccess() || missing {
 		if route := installed.Routes[key.Name]; missing || d.mustVerifyDeletion(key.Name, route) {
 			d.readSchedule.Request(resync.DeletionUnproven) // Read the route list: a node that has set a route twice acknowledges its deletion, but keeps it.
-		} else if route.Preexisting || route.SetBeforeListWasRead {
+		} else if route.IsInherited() {
 			d.verifyInheritedDeletion(d.l.view(), key)
 		}
 		if missing {

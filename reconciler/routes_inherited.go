@@ -27,17 +27,19 @@ const (
 // put off until a remaining route would do harm, because a node takes no command while it makes the
 // list.
 func (d *routeDriver) verifyInheritedDeletion(view *fsm.View, route mirror.Key) {
+	service, isAtBound := fsm.ServiceOf(route.Name.Name()), len(d.mirror.UnprovenDeletions) >= maxUnprovenDeletions
+	if !isAtBound {
+		d.mirror.AddUnprovenDeletion(route, service) // Even a list that follows soon proves nothing if the route is set again before it.
+	}
 	isShort, hasMoved := view.NameCount() < d.l.LongList, desired.LookUp(view, route.Name).Record != nil
 	switch {
 	case isShort && hasMoved:
 		d.requestReadAfter(resync.InheritedRoute, unverifiedCheckInterval)
 	case isShort || hasMoved:
 		d.requestReadAfter(resync.InheritedRoute, inheritedListDelay)
-	case len(d.mirror.UnprovenDeletions) >= maxUnprovenDeletions:
+	case isAtBound:
 		d.requestReadAfter(resync.InheritedRoute, verifyAssumed.delay(view, d.id)) // Spread these reads over time, since all sites reach the bound together.
 	default:
-		service := fsm.ServiceOf(route.Name.Name())
-		d.mirror.AddUnprovenDeletion(route, service)
 		d.l.unprovenDeletionWatch.remove(d.id, service) // End the watch of the service, or the next check would skip this new route.
 		d.setTimer(timerUnproven, 0)
 	}

@@ -90,8 +90,12 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 // has set its route to the instance at b/n twice.
 func withRouteSetTwice(t *testing.T, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {
 	t.Helper()
-	options := noSweep(world.Options{Reconciler: reconciler.Options{LongList: 1}})
-	withSites(t, options, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+	withRouteSetTwiceAnd(t, reconciler.Options{LongList: 1}, play)
+}
+
+func withRouteSetTwiceAnd(t *testing.T, options reconciler.Options, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {
+	t.Helper()
+	withSites(t, noSweep(world.Options{Reconciler: options}), []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
 		b.Announce(serviceInstance(1))
 		s.Settle()
@@ -181,6 +185,23 @@ func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAndEndedAgain(t *testing.T)
 		if pass(time.Minute); lists(s.World, a.ID()) != 0 {
 			t.Errorf("the return has cost %d lists, which can prove nothing", lists(s.World, a.ID()))
 		}
+		b.Withdraw(serviceInstance(1))
+		pass(time.Minute)
+		c.Announce(serviceInstance(2))
+		if pass(20 * time.Second); world.Routes(a)[route] {
+			t.Error("the route of the ended instance is still there")
+		}
+	})
+}
+
+// In a small fleet a list follows each deletion of an inherited route. It proves nothing if the route is back by then.
+func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAheadOfTheList(t *testing.T) {
+	withRouteSetTwiceAnd(t, reconciler.Options{}, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
+		b.Withdraw(serviceInstance(1))
+		pass(5 * time.Second)
+		b.Announce(serviceInstance(1))
+		pass(time.Minute)
 		b.Withdraw(serviceInstance(1))
 		pass(time.Minute)
 		c.Announce(serviceInstance(2))

@@ -33,6 +33,9 @@ func (m *Mirror) GuessForNextSession(unanswered []Key) *Mirror {
 	}
 	for _, route := range unanswered {
 		guess.UncertainNames[route.Name] = struct{}{}
+		if m.Route(route).IsInherited() {
+			guess.AddUnprovenDeletion(route, fsm.ServiceOf(route.Name.Name())) // The command may have deleted the route.
+		}
 	}
 	for id, link := range m.links {
 		routes := make(map[fsm.NameKey]Route, len(link.Routes))

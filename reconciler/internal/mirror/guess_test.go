@@ -30,3 +30,15 @@ func TestARecallMatchesOnlyTheGuessedRoutesOverTheSameConnection(t *testing.T) {
 		}
 	}
 }
+
+// The sidecar's ledger may have seen the acknowledgement that the driver has missed.
+func TestUnansweredDeletionOfAnInheritedRouteIsUnprovenInTheNextSession(t *testing.T) {
+	key := Key{LinkID: "x", Name: statetest.Name.Key()}
+	for route, want := range map[Route]bool{{Preexisting: true}: true, {SetBeforeListWasRead: true}: true, {}: false} {
+		m := New()
+		m.GetOrAddLink(key.LinkID).Routes[key.Name] = route
+		if _, got := m.GuessForNextSession([]Key{key}).UnprovenDeletions[key]; got != want {
+			t.Errorf("the deletion of the route %+v is unproven: %t", route, got)
+		}
+	}
+}

@@ -101,6 +101,10 @@ func (r Route) IsPresumedUndeletable() bool {
 	return r.Undeletable || r.MaybeUndeletable && !r.WithdrawalIsOnlyCause && !r.Pinned
 }
 
+// IsInherited reports whether an earlier driver has, or may have, set the route. The node may then have
+// two copies of it.
+func (r Route) IsInherited() bool { return r.Preexisting || r.SetBeforeListWasRead }
+
 // RoutedNames yields the names of the link's undeletable routes if undeletable is true, and otherwise
 // the names of its other routes.
 func (h *Link) RoutedNames(undeletable bool) iter.Seq[fsm.NameKey] {

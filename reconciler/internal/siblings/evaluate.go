@@ -181,14 +181,17 @@ func (o *groupOffers) cannotOffer(view *fsm.View, sibling string, name fsm.Name)
 	})
 }
 
-// isMulticast reports whether a name's messages go to all who announce it. That is so for a known
-// channel, and for the reserved instance ids, which many applications share. For a channel with all
-// members at one node it is so until an ordinary application uses its name.
+// isMulticast reports whether a name's messages go to all who announce it. That is so for the reserved
+// instance ids, which many applications share. It is also so for a channel, unless an ordinary
+// application of the group uses the channel's name.
 func (o *groupOffers) isMulticast(name fsm.Name) bool {
-	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.isChannel != nil && o.isChannel(name) {
+	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) {
 		return true
 	}
-	return o.wasChannelOnOneNode != nil && !o.hasNonChannelInstance[serviceOf(name)] && o.wasChannelOnOneNode(name)
+	if o.hasNonChannelInstance[serviceOf(name)] {
+		return false
+	}
+	return o.isChannel != nil && o.isChannel(name) || o.wasChannelOnOneNode != nil && o.wasChannelOnOneNode(name)
 }
 
 // faultyRoutes has, by name, the siblings to which a node's route is missing, or to which it is stale.

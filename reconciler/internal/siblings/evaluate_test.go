@@ -66,7 +66,7 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 }
 
 // A member of a channel announces both ids over its one connection, and two agents have a connection each.
-func TestDeadRoutesOfAChannelOnOneNodeCountBesideTwoAgents(t *testing.T) {
+func TestDeadRoutesOfAChannelCountBesideTwoAgents(t *testing.T) {
 	served := func(id byte, connection uint64) *controllerpb.RouteEntry {
 		entry := route(instance("room", id), "app")
 		entry.Connections[0].Id = connection
@@ -81,13 +81,16 @@ func TestDeadRoutesOfAChannelOnOneNodeCountBesideTwoAgents(t *testing.T) {
 		"two agents":           {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8)}, 2},
 		"a member beside them": {[]*controllerpb.RouteEntry{served(3, 7), served(4, 8), served(5, 9), served(6, 9)}, 2},
 	} {
-		offers := newGroupOffers("a")
-		offers.wasChannelOnOneNode = func(fsm.Name) bool { return true }
-		offers.add("a/1", test.own)
-		offers.add("a/2", nil)
-		list := append(test.own, route(instance("room", 1), "2"), route(instance("room", 2), "2"))
-		if f := offers.findFaults(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", list); len(f.stale) != test.stale {
-			t.Errorf("%s: the stale routes are %v, want %d", name, f.stale, test.stale)
+		for _, onOneNode := range []bool{true, false} {
+			offers := newGroupOffers("a")
+			offers.wasChannelOnOneNode = func(fsm.Name) bool { return onOneNode }
+			offers.isChannel = func(fsm.Name) bool { return !onOneNode }
+			offers.add("a/1", test.own)
+			offers.add("a/2", nil)
+			list := append(test.own, route(instance("room", 1), "2"), route(instance("room", 2), "2"))
+			if f := offers.findFaults(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", list); len(f.stale) != test.stale {
+				t.Errorf("%s, channel on one node %t: the stale routes are %v, want %d", name, onOneNode, f.stale, test.stale)
+			}
 		}
 	}
 }

@@ -111,6 +111,9 @@ func (t *tables) NameRoom(node *Node, wanted int) (capacity int, limit Limit) {
 	if left := t.namesLeftByMemory(); left < capacity {
 		capacity, limit = max(0, left), LimitMemory
 	}
+	if capacity == wanted {
+		return capacity, "" // A limit that is exceeded rejects nothing if no name is wanted.
+	}
 	return capacity, limit
 }
 

@@ -326,6 +326,23 @@ func TestClaims(t *testing.T) {
 	})
 }
 
+func TestClaimCountsWhileTheNodeIsOverItsLimitOfNames(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		b := r.join("b", "node-b", external("b.example:1"))
+		r.join("a", "node-a")
+		b.announce("first", "second")
+		synctest.Wait()
+		r.setLimits(&slimcppb.Limits{NamesPerNode: 1})
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{AddEdge: &slimcppb.AddEdge{Segment: fsm.DefaultSegment, GroupA: "a", GroupB: "b"}}})
+		link, _ := r.replica.store.View().LinkBetween("a", "b")
+		b.claim(link.ID)
+		eventually(t, "the link is claimed", func() bool {
+			current, _ := r.replica.store.View().Link(link.ID)
+			return current.DestNode == "b/node-b"
+		})
+	})
+}
+
 func TestEarlyClaimCountsOnlyIfListed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.join("b", "node-b", external("b.example:1"))

@@ -93,8 +93,8 @@ func (d *routeDriver) fillStep(with *compareContext, limits stepLimits) (next ro
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):]) + pinCommandBytes(next.pins[len(before.pins):])
 		full := size > limits.bytes || max(len(next.deletes), len(next.sets), 3*len(next.pins), len(next.deleteAfterSet)) > limits.routes || next.interruptedRouteCount > limits.interruptedRoutes
 		if full && !before.isEmpty() {
-			// This name is left for the next step. But keep the nodes that it has asked to compare their
-			// routes again, since channels.Registry returns them only once.
+			// Leave this name for the next step, but keep the rechecks that comparing it has produced:
+			// channels.Registry returns the nodes to recheck only once.
 			before.rechecks = next.rechecks
 			return before
 		}

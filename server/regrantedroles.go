@@ -21,9 +21,9 @@ type regrantedRoles struct {
 	mu sync.Mutex
 	// loweredNames has the names of the callers whose role a reload has lowered.
 	loweredNames map[string]bool
-	// regrantedAt is when each caller whose role was lowered got a higher role again. The name
-	// caller.Everybody stands for all callers without a role, who regain access when a listener loses
-	// all its roles.
+	// regrantedAt is when each caller got a higher role, either after a reload had lowered it, or
+	// because the listener lost all its roles. The name caller.Everybody stands for all callers
+	// without a role.
 	regrantedAt map[string]time.Time
 }
 

@@ -88,8 +88,9 @@ type Answer struct {
 	// that the node offers its peers, and one of the names that it routes to each peer. It is set if
 	// Call.PeerSeed was, but never by an older replica.
 	PeerSums *slimcppb.PeerSums
-	// Recall is the sidecar's summary of the routes that its node has acknowledged (protocol H10). It is
-	// set if Call.Recall was, but never by an older replica or sidecar.
+	// Recall is the sidecar's summary of the routes that its node has listed or acknowledged (protocol
+	// H10). It answers Call.Recall, and is nil if the node has no sidecar with a ledger, or if its
+	// replica is of an older version.
 	Recall *slimcppb.Recall
 }
 

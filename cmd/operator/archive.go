@@ -49,7 +49,7 @@ func archiveEntries(w io.Writer, directory string, entries []fs.DirEntry) error 
 		switch err := addFile(archive, filepath.Join(directory, entry.Name())); {
 		case err == nil:
 			written++
-		case !errors.Is(err, fs.ErrNotExist): // The replica may have pruned the file meanwhile.
+		case !errors.Is(err, fs.ErrNotExist): // Skip only a missing file, which the replica may have pruned since it was listed.
 			return err
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// DraftPrefix and an invitation's id name the file that saves the secret made for that invitation.
+// DraftPrefix begins the name of the file that saves the secret made for an invitation. The
+// invitation's id follows it.
 const DraftPrefix = ".secret-"
 
 // privatePatterns are the .gitignore patterns for the files with secrets and keys, and for their .old

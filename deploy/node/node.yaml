@@ -1,7 +1,7 @@
 # A SLIM 3.x node that notices dead connections and never dials without a bound.
 # "make drills" runs its nodes with this file, and changes only names, addresses and paths.
 
-# Peers with several threads can stall for 5 s on a busy machine. A node without peers does not need this line.
+# Peers with several threads can pause for 5 s on a busy machine. A node without peers does not need this line.
 runtime: {n_cores: 1}
 services:
   slim/0:

@@ -1,6 +1,6 @@
 # node.yaml for a node whose control plane is its sidecar. Start "slim-cp sidecar" first, with sidecar.yaml.
 
-# Peers with several threads can stall for 5 s on a busy machine. A node without peers does not need this line.
+# Peers with several threads can pause for 5 s on a busy machine. A node without peers does not need this line.
 runtime: {n_cores: 1}
 services:
   slim/0:

@@ -22,7 +22,7 @@ waitForCluster: true
 
 node:
   image: ghcr.io/agntcy/slim:3.4.6
-  # With several threads, three pods can stall for seconds in a rollout. 0: one for each processor.
+  # With several threads, three pods can pause for seconds in a rollout. 0: one for each processor.
   threads: 1
   # Applications and peers connect here, without TLS or authentication.
   listen: "0.0.0.0:46357"

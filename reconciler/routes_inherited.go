@@ -27,11 +27,14 @@ const (
 // put off until a remaining route would do harm, because a node takes no command while it makes the
 // list.
 func (d *routeDriver) verifyInheritedDeletion(view *fsm.View, route mirror.Key) {
-	service, isAtBound := fsm.ServiceOf(route.Name.Name()), len(d.mirror.UnprovenDeletions) >= maxUnprovenDeletions
-	if !isAtBound {
-		d.mirror.AddUnprovenDeletion(route, service) // Even a list that follows soon proves nothing if the route is set again before it.
-	}
 	isShort, hasMoved := view.NameCount() < d.l.LongList, desired.LookUp(view, route.Name).Record != nil
+	service, isAtBound := fsm.ServiceOf(route.Name.Name()), len(d.mirror.UnprovenDeletions) >= maxUnprovenDeletions
+	// Remember the deletion even if a list follows soon, since that list proves nothing if the route is
+	// set again before it. Moves in a large fleet are left out: a failover has thousands, and each
+	// route that returned would make its next move wait for a list.
+	if !isAtBound && (isShort || !hasMoved) {
+		d.mirror.AddUnprovenDeletion(route, service)
+	}
 	switch {
 	case isShort && hasMoved:
 		d.requestReadAfter(resync.InheritedRoute, unverifiedCheckInterval)

@@ -86,6 +86,31 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 	})
 }
 
+// A node takes no command while it makes its list, so a list in the middle of a move would delay the other names.
+func TestInheritedNameThatHasMovedAndReturnedMovesAgainWithoutAList(t *testing.T) {
+	withSites(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
+		move := func(from, to *dataplane.Node) {
+			to.Announce(world.Name("moving"))
+			pass(time.Second)
+			from.Withdraw(world.Name("moving"))
+			pass(4 * time.Second)
+		}
+		b.Announce(world.Name("moving"))
+		s.Settle()
+		s.Resign()
+		s.Lead()
+		pass(5 * time.Minute)
+		move(b, c)
+		move(c, b)
+		pass(time.Minute)
+		s.Taps.Record()
+		if move(b, c); lists(s.World, a.ID()) != 0 {
+			t.Errorf("the routes of node a were read %d times during the move, want never", lists(s.World, a.ID()))
+		}
+	})
+}
+
 // withRouteSetTwice plays with a large fleet without sweeps. Node a/n links groups b and c, and an earlier leader
 // has set its route to the instance at b/n twice.
 func withRouteSetTwice(t *testing.T, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {

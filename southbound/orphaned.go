@@ -100,9 +100,9 @@ func (o OrphanOptions) streamsToEnd(ctx context.Context, streams []*stream, seen
 	ctx, cancel := context.WithTimeout(ctx, leaderElsewhereTimeout)
 	defer cancel()
 	// Require that other members have had a leader for most of the timeout, since after a partition
-	// heals they can answer before the leader's next heartbeat arrives. That time starts over only if
-	// no query has found a leader for Timeout plus Spread, since no member is queried while streams are
-	// being ended.
+	// heals they can answer before the leader's next heartbeat arrives. A gap between two queries that
+	// find a leader restarts that time only if it exceeds Timeout plus Spread, since no member is queried
+	// while streams are being ended.
 	unreached := o.Leadership.LeaderElsewhere(ctx) && seen.add(since, o.Timeout+o.Spread) >= o.Timeout*3/4
 	if known, since = o.Leadership.LeaderKnown(); known || time.Since(since) < o.Timeout {
 		return nil, "" // The leader is checked again, since querying the members may have taken seconds.

@@ -43,7 +43,7 @@ func (t *commandTree) statusCommand() *cobra.Command {
 			"A note names each node whose loss would separate other groups, and fails no check. " +
 			"Nor does a hub that is down, if messages go around it and no service is lost.\n\n" +
 			"A link or route is applied when its nodes have confirmed it. A node is cut off if its sidecar has lost the replicas, while its links may still be up. " +
-			"It has departed when slim-cp has stopped waiting for it, and has removed its links and names.\n\n" +
+			"It has departed once slim-cp has stopped waiting for it: its names are withdrawn, and its links move to another node or wait for one.\n\n" +
 			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
 			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged or, with --strict, messages are at risk.",

@@ -23,8 +23,9 @@ type Mirror struct {
 	// DigestMismatched is true if the checksums of the node's last route list did not match the mirror,
 	// so the next list is read in full.
 	DigestMismatched bool
-	// UnprovenDeletions has the routes that the node has deleted since its last route list, but may
-	// still have because they were set twice. The value is the service of the route's name.
+	// UnprovenDeletions has routes that the node has deleted, or may have deleted, since its last route
+	// list. It may still have them because they were set twice. The value is the service of the route's
+	// name.
 	UnprovenDeletions map[Key]string
 	// routesBeingSetPinned are the new routes that the last request has set as pinned from the start.
 	routesBeingSetPinned map[Key]bool

@@ -181,9 +181,9 @@ func (o *groupOffers) cannotOffer(view *fsm.View, sibling string, name fsm.Name)
 	})
 }
 
-// isMulticast reports whether a name's messages go to all who announce it. That is so for the reserved
-// instance ids, which many applications share. It is also so for a channel, unless an ordinary
-// application of the group uses the channel's name.
+// isMulticast reports whether every message to a name goes to all who announce it, so that a stale
+// route takes none. That is so for the reserved instance ids, which many applications share. It is also
+// so for a channel, unless an ordinary application of the group uses the channel's name.
 func (o *groupOffers) isMulticast(name fsm.Name) bool {
 	if bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) {
 		return true

@@ -87,26 +87,22 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 }
 
 // A node takes no command while it makes its list, so a list in the middle of a move would delay the other names.
-func TestInheritedNameThatHasMovedAndReturnedMovesAgainWithoutAList(t *testing.T) {
-	withSites(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
-		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
-		move := func(from, to *dataplane.Node) {
-			to.Announce(world.Name("moving"))
-			pass(time.Second)
-			from.Withdraw(world.Name("moving"))
-			pass(4 * time.Second)
+func TestInheritedRoutesThatHaveMovedAndReturnedMoveAgainWithoutAList(t *testing.T) {
+	withHubs(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, f *hubFleet) {
+		moveTo := func(hub string) {
+			f.setDrained(f.a, hub == "b")
+			pass(5 * time.Second)
+			f.expectCarrier(hub)
 		}
-		b.Announce(world.Name("moving"))
-		s.Settle()
-		s.Resign()
-		s.Lead()
+		f.Resign()
+		f.Lead()
 		pass(5 * time.Minute)
-		move(b, c)
-		move(c, b)
+		moveTo("b")
+		moveTo("a")
 		pass(time.Minute)
-		s.Taps.Record()
-		if move(b, c); lists(s.World, a.ID()) != 0 {
-			t.Errorf("the routes of node a were read %d times during the move, want never", lists(s.World, a.ID()))
+		f.Taps.Record()
+		if moveTo("b"); lists(f.World, "x/n") != 0 {
+			t.Errorf("the routes of site x were read %d times during the move, want never", lists(f.World, "x/n"))
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -37,16 +38,11 @@ type siblingFault struct{ node, kind, sibling, name string }
 // nothing. One that cannot be asked offers the names of its applications.
 func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn) (faults []siblingFault) {
 	offers, routes := map[string][]string{}, map[[2]string][]string{}
-	for _, m := range running(n.nodes) {
-		if len(n.group(m.group())) == 1 {
-			continue
-		}
+	nodes := where(running(n.nodes), func(m *machine) bool { return len(n.group(m.group())) > 1 })
+	lists := n.routeLists(ctx, connection, nodes)
+	for i, m := range nodes {
 		offers[m.id()] = append(announced(m.name, m.app), announced(serviceName, n.services[m])...)
-		if n.isolated[m] {
-			continue
-		}
-		list, _ := controlplanepb.NewControlPlaneServiceClient(connection).ListNodeRoutes(ctx, &controlplanepb.Node{Id: m.id()}) // It may be away.
-		for _, entry := range list.GetEntries() {
+		for _, entry := range lists[i] {
 			name := dataplane.FormatName(entry.GetName())
 			for _, over := range entry.GetConnections() {
 				if key := [2]string{m.id(), over.GetPeerNodeId()}; over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER {
@@ -70,6 +66,24 @@ func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn
 		}
 	}
 	return faults
+}
+
+// routeLists returns the route list of each node, or none for one that is away. It asks all at once, or a
+// silent node would use up the time of the others, whose true faults would then pass for false findings.
+func (n *nemesis) routeLists(ctx context.Context, connection *grpc.ClientConn, nodes []*machine) [][]*controllerpb.RouteEntry {
+	lists := make([][]*controllerpb.RouteEntry, len(nodes))
+	var asking sync.WaitGroup
+	for i, m := range nodes {
+		if n.isolated[m] {
+			continue
+		}
+		asking.Go(func() {
+			list, _ := controlplanepb.NewControlPlaneServiceClient(connection).ListNodeRoutes(ctx, &controlplanepb.Node{Id: m.id()})
+			lists[i] = list.GetEntries()
+		})
+	}
+	asking.Wait()
+	return lists
 }
 
 // cutOff returns the ids of the nodes that run, and have only lost slim-cp.

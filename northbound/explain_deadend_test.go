@@ -44,6 +44,23 @@ func TestARouteThatWouldCloseACircleIsNamed(t *testing.T) {
 	}
 }
 
+// The routes to the instance in c take a's first messages there, and c passes them on through b to e. The
+// session's further messages name the instance in e, to which a has no route.
+func TestSessionsToAnInstanceWithoutARouteAreNamedWithTheirRemedy(t *testing.T) {
+	const text = "sessions from group a to org/ns/svc come to group e, but group a has no route to that instance"
+	third := spokes("three", "b", "c", "d")
+	third.Links = append(third.Links, spokes("three", "e", "a", "b").GetLinks()...)
+	f := newFleet(t, spokes("one", "c", "a", "b"), spokes("two", "d", "a", "b"), third).withService("abcde", "cea")
+	f.wantSaid(t, "svc", "a", text, "prefer: nearest")
+	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_NO_PATH)
+	status, err := NewService(f.options()).Convergence(handlerContext(), &slimcppb.ConvergenceRequest{})
+	if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), text) {
+		t.Errorf("status warns of %q, %v", status.GetWarnings(), err)
+	}
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
+}
+
 // wantDeadEnd checks that status has one warning of a dead end, with a text, or none.
 func (f *fleet) wantDeadEnd(t *testing.T, text string) *slimcppb.ConvergenceResponse {
 	t.Helper()

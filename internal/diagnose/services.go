@@ -20,6 +20,8 @@ const (
 	// messages. It is limited because a client that has died with its node looks like a service, and
 	// never comes back.
 	lostServiceRiskPeriod = 15 * time.Minute
+	// deadEndRemedy is the advice for sessions that the segments lead to an instance that cannot serve them.
+	deadEndRemedy = "if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments"
 )
 
 // checkLostServices finds the services whose last instance has departed with a node (protocol D8).
@@ -39,8 +41,8 @@ func (c *checker) checkLostServices(node *fsm.Node) (lost Findings) {
 }
 
 // checkMultiGroupServices follows the first message of a session to each service that has instances in
-// several groups. For each service it reports at most one path that is too long, one instance that has
-// no path back to a caller, and one omitted route to an instance.
+// several groups. For each service it reports at most one path that is too long, one dead end for
+// a caller's sessions, and one omitted route to an instance.
 func (c *checker) checkMultiGroupServices() (faults Findings) {
 	for service := range c.multiGroupServices() {
 		w := c.walkService(service)
@@ -50,7 +52,7 @@ func (c *checker) checkMultiGroupServices() (faults Findings) {
 		if !c.view.HasSeveralSegments() && !c.isGuardEnforced() {
 			continue // in one segment without a guard only a broken link can break a path, and it has its own finding
 		}
-		faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkNoReplyPath(w, service, group) }))
+		faults.add(c.firstFindingForCallerGroup(func(group string) *Finding { return c.checkDeadEnd(w, service, group) }))
 		for _, record := range w.oneNamePerClass {
 			if !c.mayOmitRoutes(c.view.ClassOf(record)) {
 				continue
@@ -111,6 +113,26 @@ func (c *checker) isChannel(name fsm.Name) bool {
 	return channelids.CountOf(c.view, name).IsChannel(c.now)
 }
 
+// checkDeadEnd returns a finding if a group's sessions reach an instance that cannot serve them, since a
+// route is missing in either direction.
+func (c *checker) checkDeadEnd(w *serviceWalk, service fsm.Name, group string) *Finding {
+	return cmp.Or(c.checkNoReplyPath(w, service, group), c.checkNoRouteToServer(w, service, group))
+}
+
+// checkNoRouteToServer returns a finding if a group's sessions reach an instance to which the group's
+// own route is omitted (protocol N10). A session's first message names no instance, so it gets there
+// over the routes of other instances. All further messages name the instance, and are lost.
+func (c *checker) checkNoRouteToServer(w *serviceWalk, service fsm.Name, group string) *Finding {
+	for _, server := range w.servingGroups(group) {
+		if slices.ContainsFunc(w.instancesByGroup[server], func(record *fsm.NameRecord) bool { return c.checkOmittedRoute(record, group) != nil }) {
+			return newFinding(slimcppb.Reason_REASON_NO_PATH, serviceSubject(fsm.ServiceOf(service)),
+				"sessions from group %s to %s come to group %s, but group %s has no route to that instance", group, fsm.ServiceOf(service), server, group).
+				withGroups(group, server).withRemedy(deadEndRemedy)
+		}
+	}
+	return nil
+}
+
 // checkNoReplyPath returns a finding if a group's sessions reach an instance that has no path back to
 // the group (protocol N10). An instance that the sessions only pass counts too: if it runs in its
 // node's process it takes every session, and the state does not record whether it does. The impact is
@@ -131,7 +153,7 @@ func (c *checker) checkNoReplyPath(w *serviceWalk, service fsm.Name, group strin
 			return f.withRelated(c.blockedPairs(back)...).withRemedy("fix that link")
 		}
 		f.Cause += "no segment joins them"
-		return f.withRemedy("if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments")
+		return f.withRemedy(deadEndRemedy)
 	}
 	return nil
 }

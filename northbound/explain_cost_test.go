@@ -68,3 +68,24 @@ func BenchmarkDiagnosis(b *testing.B) {
 		}
 	}
 }
+
+// BenchmarkStatusOfManyInstances has 50 services, each with 100 instances in each of two groups. All 200
+// groups reach them, and a second segment makes status look for dead ends.
+func BenchmarkStatusOfManyInstances(b *testing.B) {
+	f := newFleet(b, spokes("all", "h", "*"), spokes("other", "h", "g0"))
+	f.register("h/1", gateway("h-ext:1"))
+	for i := range 200 {
+		f.register(fmt.Sprint("g", i, "/1"), inner())
+	}
+	for link := range f.view().Links() {
+		f.reconciled(link.SourceNode, dialled(link, ""))
+		f.claim("h/1", link)
+	}
+	for i := range 50 * 200 {
+		f.announceInstance(fmt.Sprint("g", i/100, "/1"), fmt.Sprint("svc", i/200), fmt.Sprintf("%16d", i))
+	}
+	f.confirmAll()
+	for b.Loop() {
+		f.convergence()
+	}
+}

@@ -49,15 +49,20 @@ func (f *fleet) withService(groups, hosts string) *fleet {
 		f.claim(link.DestGroup+"/1", link)
 	}
 	for _, host := range strings.Split(hosts, "") {
-		name, s := appName("svc"), f.sessions[host+"/1"]
-		name.InstanceId = []byte(strings.Repeat(host, 16))
-		s.sequence++
-		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
-			Session: s.name, Sequence: s.sequence, Changes: []*slimcppb.NameChange{{Name: name}},
-		}}})
+		f.announceInstance(host+"/1", "svc", strings.Repeat(host, 16))
 	}
 	f.confirmAll()
 	return f
+}
+
+// announceInstance announces an instance of a service. Its id has 16 bytes.
+func (f *fleet) announceInstance(node, service, id string) {
+	name, s := appName(service), f.sessions[node]
+	name.InstanceId = []byte(id)
+	s.sequence++
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+		Session: s.name, Sequence: s.sequence, Changes: []*slimcppb.NameChange{{Name: name}},
+	}}})
 }
 
 func (f *fleet) wantSaid(t *testing.T, name, group string, words ...string) {

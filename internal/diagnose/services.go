@@ -124,7 +124,7 @@ func (c *checker) checkDeadEnd(w *serviceWalk, service fsm.Name, group string) *
 // over the routes of other instances. All further messages name the instance, and are lost.
 func (c *checker) checkNoRouteToServer(w *serviceWalk, service fsm.Name, group string) *Finding {
 	for _, server := range w.servingGroups(group) {
-		if slices.ContainsFunc(w.instancesByGroup[server], func(record *fsm.NameRecord) bool { return c.checkOmittedRoute(record, group) != nil }) {
+		if slices.ContainsFunc(w.classesByGroup[server], func(record *fsm.NameRecord) bool { return c.checkOmittedRoute(record, group) != nil }) {
 			return newFinding(slimcppb.Reason_REASON_NO_PATH, serviceSubject(fsm.ServiceOf(service)),
 				"sessions from group %s to %s come to group %s, but group %s has no route to that instance", group, fsm.ServiceOf(service), server, group).
 				withGroups(group, server).withRemedy(deadEndRemedy)

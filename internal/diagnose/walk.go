@@ -13,6 +13,7 @@ import (
 type serviceWalk struct {
 	nextGroups       map[string][]string          // for each group, the neighbours that it has a route to, each once
 	instancesByGroup map[string][]*fsm.NameRecord // by announcing group
+	classesByGroup   map[string][]*fsm.NameRecord // oneNamePerClass, by announcing group
 	announcingGroups map[string]bool              // the announcing groups, also those that a rule refuses
 	longestPaths     map[[2]string][]string       // the longest onward path, by the hop (from, to) that a message has come over
 	hasLoop          bool                         // a message can pass a link twice, which the routes of schemas before 5 allow
@@ -83,7 +84,8 @@ func (w *serviceWalk) instanceGroupsOnPath(group string) (hosts []string) {
 // walkService gathers the routes of all instances of a service.
 func (c *checker) walkService(name fsm.Name) *serviceWalk {
 	w := &serviceWalk{
-		nextGroups: map[string][]string{}, instancesByGroup: map[string][]*fsm.NameRecord{}, announcingGroups: map[string]bool{}, longestPaths: map[[2]string][]string{},
+		nextGroups: map[string][]string{}, instancesByGroup: map[string][]*fsm.NameRecord{}, classesByGroup: map[string][]*fsm.NameRecord{},
+		announcingGroups: map[string]bool{}, longestPaths: map[[2]string][]string{},
 	}
 	w.countNodes = func(before, path []string) int {
 		path = slices.Concat(before, path)
@@ -103,6 +105,9 @@ func (c *checker) walkService(name fsm.Name) *serviceWalk {
 			continue
 		}
 		classes[class], w.oneNamePerClass, w.commonTreeRoot = true, append(w.oneNamePerClass, record), c.view.SharedRoot(class)
+		for _, host := range class.Groups() {
+			w.classesByGroup[host] = append(w.classesByGroup[host], record)
+		}
 		paths := c.view.Paths(class)
 		for from := range c.view.Groups() {
 			for _, hop := range paths.Hops(from.Name) {

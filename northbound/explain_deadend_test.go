@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,23 @@ func spokes(name, hub string, groups ...string) *slimcppb.Segment {
 	return &slimcppb.Segment{Name: name, Links: []*slimcppb.Adjacency{{Group: hub, Neighbors: groups}}}
 }
 
+// pairsSegment is a segment with a link for each pair of letters.
+func pairsSegment(name string, pairs ...string) *slimcppb.Segment {
+	segment := &slimcppb.Segment{Name: name}
+	for _, pair := range pairs {
+		segment.Links = append(segment.Links, &slimcppb.Adjacency{Group: pair[:1], Neighbors: []string{pair[1:]}})
+	}
+	return segment
+}
+
+// setRuleInSegments sets a fleet's only rule. It keeps the segments, which setRules replaces by a mesh.
+func (f *fleet) setRuleInSegments(rule *slimcppb.NameRule) {
+	config := ruled(false, rule)
+	config.Topology = f.view().Fleet().GetTopology()
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+	f.confirmAll()
+}
+
 func TestADeadEndBetweenSegmentsIsNamedWithItsRemedy(t *testing.T) {
 	const text = "sessions from group b to org/ns/svc come to group a, which has no way back: no segment joins them"
 	f := newFleet(t, spokes("one", "h", "a"), spokes("two", "h", "b")).withService("abh", "ah")
@@ -21,7 +39,7 @@ func TestADeadEndBetweenSegmentsIsNamedWithItsRemedy(t *testing.T) {
 	if status := f.wantDeadEnd(t, text); !status.GetConverged() {
 		t.Errorf("a name that only clients may use keeps the fleet from converging: %v", status)
 	}
-	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
 	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.wantDeadEnd(t, "")
 }
@@ -57,8 +75,29 @@ func TestSessionsToAnInstanceWithoutARouteAreNamedWithTheirRemedy(t *testing.T) 
 	if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), text) {
 		t.Errorf("status warns of %q, %v", status.GetWarnings(), err)
 	}
-	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
+}
+
+// The sessions of c go to a and d. Only the route to d is missing.
+func TestEachServingGroupIsCheckedForAMissingRoute(t *testing.T) {
+	f := newFleet(t, pairsSegment("one", "ba", "cb"), pairsSegment("two", "bd", "dc")).withService("abcd", "dcba")
+	f.wantSaid(t, "svc", "c", "served by groups a, d\n", "come to group d, but group c has no route to that instance")
+	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: "c"})
+	if found := answer.GetFindings(); err != nil || len(found) != 1 || !slices.Equal(found[0].GetGroups(), []string{"c", "d"}) {
+		t.Errorf("the findings are %v, %v", found, err)
+	}
+}
+
+// Group d is outside the export list, and has only the routes that it needs for passing messages on.
+func TestARouteThatARuleWithholdsIsNoDeadEnd(t *testing.T) {
+	f := newFleet(t, pairsSegment("one", "ad", "ab"), pairsSegment("two", "da", "cd")).withService("abcd", "abcd")
+	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Export: groupList("a", "b", "c")})
+	f.wantSaid(t, "svc", "d", "does not export it there", "served by groups b, c\n")
+	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: "d"})
+	if said := strings.Join(answer.GetLines(), "\n"); err != nil || strings.Contains(said, "prefer: nearest") {
+		t.Error(said, err)
+	}
 }
 
 // wantDeadEnd checks that status has one warning of a dead end, with a text, or none.

@@ -89,6 +89,45 @@ func TestEachServingGroupIsCheckedForAMissingRoute(t *testing.T) {
 	}
 }
 
+// For e, the instances in b and c are both two links away. So b routes the service to c, and also passes
+// on the sessions of f, which has a route only to the instance in b.
+func TestSessionsThatPassTheNearestInstanceAreNamedWithTheirRemedy(t *testing.T) {
+	withInstances := func(hosts string) *fleet {
+		f := newFleet(t, pairsSegment("one", "bf", "fe"), pairsSegment("two", "bf", "eb", "bc")).withService("bcef", hosts)
+		f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+		return f
+	}
+	f := withInstances("cb")
+	f.wantSaid(t, "svc", "f", "come to group c, but group f has no route to that instance", "an instance in each group that joins segments")
+	f.wantVerdict(t, "svc", "f", slimcppb.Reason_REASON_NO_PATH)
+	withInstances("cbef").wantVerdict(t, "svc", "f", slimcppb.Reason_REASON_UNSPECIFIED)
+}
+
+// Group c has lost its link with b, and so its route to b's instance. But d passes its sessions on to b.
+func TestSessionsToAnInstanceBehindABrokenLinkNameThatLink(t *testing.T) {
+	f := newFleet(t, pairsSegment("one", "da", "db", "cb"), pairsSegment("two", "ba", "cd")).withService("abcd", "db")
+	f.lose("c/1")
+	f.register("c/1", gateway("c-ext:1"))
+	for link := range f.view().Links() {
+		if link.PeerGroup("c") == "b" && (link.SourceNode == "c/1" || link.DestGroup == "c") {
+			f.reconciled(link.SourceNode, dialled(link, "refused"))
+		} else {
+			f.reconciled(link.SourceNode, dialled(link, ""))
+			f.claim(link.DestGroup+"/1", link)
+		}
+	}
+	f.confirmAll()
+	f.wantSaid(t, "svc", "c", "come to group b, but group c has no route to that instance: a link between them cannot be used", "fix that link")
+	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: "c"})
+	namesLink := func(found *slimcppb.Finding) bool {
+		return found.GetReason() == slimcppb.Reason_REASON_NO_PATH && len(found.GetRelated()) == 1 &&
+			found.GetRelated()[0].GetKind() == slimcppb.SubjectKind_SUBJECT_KIND_LINK
+	}
+	if err != nil || answer.GetWorks() || !slices.ContainsFunc(answer.GetFindings(), namesLink) {
+		t.Errorf("explain answers %v, %v", answer, err)
+	}
+}
+
 // Group d is outside the export list, and has only the routes that it needs for passing messages on.
 func TestARouteThatARuleWithholdsIsNoDeadEnd(t *testing.T) {
 	f := newFleet(t, pairsSegment("one", "ad", "ab"), pairsSegment("two", "da", "cd")).withService("abcd", "abcd")

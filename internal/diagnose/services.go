@@ -119,16 +119,26 @@ func (c *checker) checkDeadEnd(w *serviceWalk, service fsm.Name, group string) *
 	return cmp.Or(c.checkNoReplyPath(w, service, group), c.checkNoRouteToServer(w, service, group))
 }
 
-// checkNoRouteToServer returns a finding if a group's sessions reach an instance to which the group's
-// own route is omitted (protocol N10). A session's first message names no instance, so it gets there
+// checkNoRouteToServer returns a finding if a group's sessions reach an instance to which the group
+// itself has no route (protocol N10). A session's first message names no instance, so it gets there
 // over the routes of other instances. All further messages name the instance, and are lost.
 func (c *checker) checkNoRouteToServer(w *serviceWalk, service fsm.Name, group string) *Finding {
+	if rule, ruled := c.view.RuleOf(service); ruled && rule.Enforced && !isExportedTo(rule.Export, group) {
+		return nil // The group may open no sessions. It has routes only to pass on those of other groups.
+	}
+	lacksRoute := func(record *fsm.NameRecord) bool { return !c.hasRoute(c.view.ClassOf(record), group) }
 	for _, server := range w.servingGroups(group) {
-		if slices.ContainsFunc(w.classesByGroup[server], func(record *fsm.NameRecord) bool { return c.checkOmittedRoute(record, group) != nil }) {
-			return newFinding(slimcppb.Reason_REASON_NO_PATH, serviceSubject(fsm.ServiceOf(service)),
-				"sessions from group %s to %s come to group %s, but group %s has no route to that instance", group, fsm.ServiceOf(service), server, group).
-				withGroups(group, server).withRemedy(deadEndRemedy)
+		if !slices.ContainsFunc(w.classesByGroup[server], lacksRoute) {
+			continue
 		}
+		f := newFinding(slimcppb.Reason_REASON_NO_PATH, serviceSubject(fsm.ServiceOf(service)),
+			"sessions from group %s to %s come to group %s, but group %s has no route to that instance", group, fsm.ServiceOf(service), server, group).
+			withGroups(group, server)
+		if blocked := c.blockedPairs(c.view.Forest([]string{server}).Path(group, server)); len(blocked) > 0 {
+			f.Cause += ": a link between them cannot be used"
+			return f.withRelated(blocked...).withRemedy("fix that link")
+		}
+		return f.withRemedy(deadEndRemedy)
 	}
 	return nil
 }

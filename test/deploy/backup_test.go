@@ -17,7 +17,6 @@ import (
 
 // The unit's command runs as a plain process, and folders stand in for the machine's paths.
 func TestBackupWithSystemd(t *testing.T) {
-	t.Parallel()
 	folder := backupWorkstation(t)
 	unit := read(t, root, "deploy/backup/slim-cp-backup.service")
 	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(unit)[1]
@@ -38,7 +37,6 @@ systemctl() {
 
 // A real API server takes the page's commands. It has no kubelet, so the Job's containers run as plain processes.
 func TestBackupInKubernetes(t *testing.T) {
-	t.Parallel()
 	folder, api := backupWorkstation(t), startAPIServer(t)
 	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
 	shell := func(script string) string {
@@ -98,6 +96,9 @@ func backupStep(t *testing.T, heading string) string {
 
 // wantRestoreFromS3 runs the upload beside a replica and a real S3 server. Then the replica loses its disk,
 // and the page's commands must bring its state back from the bucket.
+//
+// Its callers must not run in parallel. SeaweedFS names its Unix sockets in /tmp after its ports, so two
+// servers would reach each other's parts although each has a network namespace of its own.
 func wantRestoreFromS3(t *testing.T, folder, upload string) {
 	t.Helper()
 	bash := func(script string) page.Block { return page.Block{Language: "bash", Text: script + "\n"} }

@@ -7,26 +7,28 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// hubWithSites returns a fleet in which the groups g0, g1 and so on each have a link with the hub h.
+func hubWithSites(b *testing.B, sites int, segments ...*slimcppb.Segment) *fleet {
+	b.Helper()
+	f := newFleet(b, segments...)
+	f.register("h/1", gateway("h-ext:1"))
+	for i := range sites {
+		f.register(fmt.Sprint("g", i, "/1"), inner())
+	}
+	for link := range f.view().Links() {
+		f.reconciled(link.SourceNode, dialled(link, ""))
+		f.claim("h/1", link)
+	}
+	return f
+}
+
 // BenchmarkStatusOfServices has 200 services, each with instances in 20 of a hub's 200 tenants.
 func BenchmarkStatusOfServices(b *testing.B) {
 	for name, segment := range map[string]*slimcppb.Segment{"star": spokes("all", "h", "*"), "segments": spokes("of-$group", "h", "$group")} {
 		b.Run(name, func(b *testing.B) {
-			f := newFleet(b, segment)
-			f.register("h/1", gateway("h-ext:1"))
-			for i := range 200 {
-				f.register(fmt.Sprint("g", i, "/1"), inner())
-			}
-			for link := range f.view().Links() {
-				f.reconciled(link.SourceNode, dialled(link, ""))
-				f.claim("h/1", link)
-			}
+			f := hubWithSites(b, 200, segment)
 			for i := range 200 * 20 {
-				name, s := appName(fmt.Sprint("svc", i/20)), f.sessions[fmt.Sprint("g", i%200, "/1")]
-				name.InstanceId = fmt.Appendf(nil, "%16d", i)
-				s.sequence++
-				f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
-					Session: s.name, Sequence: s.sequence, Changes: []*slimcppb.NameChange{{Name: name}},
-				}}})
+				f.announceInstance(fmt.Sprint("g", i%200, "/1"), fmt.Sprint("svc", i/20), fmt.Sprintf("%16d", i))
 			}
 			f.confirmAll()
 			for b.Loop() {
@@ -72,15 +74,7 @@ func BenchmarkDiagnosis(b *testing.B) {
 // BenchmarkStatusOfManyInstances has 50 services, each with 100 instances in each of two groups. All 200
 // groups reach them, and a second segment makes status look for dead ends.
 func BenchmarkStatusOfManyInstances(b *testing.B) {
-	f := newFleet(b, spokes("all", "h", "*"), spokes("other", "h", "g0"))
-	f.register("h/1", gateway("h-ext:1"))
-	for i := range 200 {
-		f.register(fmt.Sprint("g", i, "/1"), inner())
-	}
-	for link := range f.view().Links() {
-		f.reconciled(link.SourceNode, dialled(link, ""))
-		f.claim("h/1", link)
-	}
+	f := hubWithSites(b, 200, spokes("all", "h", "*"), spokes("other", "h", "g0"))
 	for i := range 50 * 200 {
 		f.announceInstance(fmt.Sprint("g", i/100, "/1"), fmt.Sprint("svc", i/200), fmt.Sprintf("%16d", i))
 	}

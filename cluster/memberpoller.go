@@ -57,9 +57,11 @@ func (s *memberPoller) poll(ctx context.Context, members []Member) []MemberStatu
 	var asking sync.WaitGroup
 	for i, member := range members {
 		asking.Go(func() {
+			asked := time.Now()
 			description, err := s.fetchDescription(ctx, member)
 			if err == nil {
 				statuses[i] = memberStatus(member, description)
+				statuses[i].roundTrip = time.Since(asked)
 			} else { // ignore any description: it may be from another replica at that address
 				statuses[i] = memberStatus(member, nil)
 				statuses[i].Problem = "cannot be reached: " + status.Convert(err).Message()

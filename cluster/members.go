@@ -62,7 +62,7 @@ func (r *Replica) Demote(ctx context.Context, nameOrID string) error {
 }
 
 // TransferLeadership transfers the leadership to a member, or to the most up-to-date one if none is
-// named. It must be called on the leader.
+// named. It must be called on the leader. After ErrUnknownOutcome the member may still take over.
 func (r *Replica) TransferLeadership(ctx context.Context, nameOrID string) (to string, err error) {
 	return r.memberChanges.transferLeadership(ctx, nameOrID)
 }

@@ -45,6 +45,7 @@ type membership struct {
 	trust                 *trust.Trust
 	network               *rpcnet.Network
 	dials                 *dialMonitor
+	reloadRaft            func(change func(*raft.ReloadableConfig)) error
 	options               Options
 	bootID                string
 	logger, limitedLogger hclog.Logger

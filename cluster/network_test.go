@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -23,6 +24,7 @@ type network struct {
 	conns     map[net.Conn][2]string
 	bandwidth map[string]int  // of a replica's incoming links, in bytes per second
 	older     map[string]bool // addresses of replicas of an older version
+	roundTrip time.Duration   // between any two replicas
 	// pipes, if not nil, take the place of TCP: a bubble has none.
 	pipes map[string]*pipeListener // by address
 }
@@ -105,6 +107,8 @@ type cuttable struct {
 	ends    [2]string
 	closed  chan struct{}
 	close   func() // closes closed
+	// lastWrite is closed when the last delayed write has arrived. The network's mutex guards it.
+	lastWrite chan struct{}
 }
 
 func (c *cuttable) Read(p []byte) (int, error) {
@@ -120,12 +124,36 @@ func (c *cuttable) Write(p []byte) (int, error) {
 		return 0, err
 	}
 	c.network.mu.Lock()
-	bandwidth := c.network.bandwidth[c.ends[1]]
+	bandwidth, roundTrip := c.network.bandwidth[c.ends[1]], c.network.roundTrip
 	c.network.mu.Unlock()
 	if bandwidth > 0 {
 		<-time.After(time.Duration(len(p)) * time.Second / time.Duration(bandwidth))
 	}
+	if roundTrip > 0 {
+		c.writeLater(slices.Clone(p), roundTrip)
+		return len(p), nil
+	}
 	return c.Conn.Write(p)
+}
+
+// writeLater writes data after a delay, and after all earlier data.
+func (c *cuttable) writeLater(data []byte, delay time.Duration) {
+	due, written := time.After(delay), make(chan struct{})
+	c.network.mu.Lock()
+	previous := c.lastWrite
+	c.lastWrite = written
+	c.network.mu.Unlock()
+	go func() {
+		defer close(written)
+		if previous != nil {
+			<-previous
+		}
+		select {
+		case <-due:
+			_, _ = c.Conn.Write(data) // the reader sees a broken connection
+		case <-c.closed:
+		}
+	}()
 }
 
 // Close lets not even the end of a frozen connection through.
@@ -179,6 +207,14 @@ func (n *network) slow(name string, bytesPerSecond int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.bandwidth[name+":1"] = bytesPerSecond
+}
+
+// setRoundTrip moves all replicas apart. Only what the dialling end writes is delayed, by the whole
+// round trip.
+func (n *network) setRoundTrip(roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.roundTrip = roundTrip
 }
 
 // awaitThaw returns when neither end of a connection is frozen, or with an error

@@ -104,7 +104,7 @@ func (r *Replica) startWithPeers(config *raft.Config) error {
 	r.createCommonParts(voters)
 	members := &membership{
 		raft: r.raft, leaderWatch: r.leaderWatch, leaderClient: r.leaderClient, store: r.store, dir: r.dir, life: r.life, leader: r.leader, readiness: r.readiness,
-		poller: r.poller, trust: p.trust, network: p.Network, dials: &r.dials, options: r.options, bootID: r.bootID,
+		poller: r.poller, trust: p.trust, network: p.Network, dials: &r.dials, reloadRaft: r.logKeeper.reloadRaft, options: r.options, bootID: r.bootID,
 		logger: r.logger, limitedLogger: r.limitedLogger, changeLock: r.changeLock, failedTransferTerms: map[string]uint64{}, lastJoinObstacles: &r.joinObstacles,
 	}
 	recorder := &recordUpdater{

@@ -57,8 +57,9 @@ type MemberStatus struct {
 	// FirstCertificate is the member's first certificate to expire; nil if it has none, or reports none.
 	FirstCertificate *slimcppb.CertificateExpiry
 
-	wallClock        time.Time // the time on the member's machine when it answered
-	memoryLimit      int64     // in bytes; 0: none is known
+	wallClock        time.Time     // the time on the member's machine when it answered
+	roundTrip        time.Duration // how long the member took to answer
+	memoryLimit      int64         // in bytes; 0: none is known
 	dialFailures     []*slimcppb.DialFailure
 	reportedProblem  string // why the member considers itself unhealthy
 	term             uint64 // the member's current Raft term

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -16,6 +17,13 @@ const (
 	// maxTransferContact is the longest time since the target of a leadership transfer last heard from
 	// the leader.
 	maxTransferContact = 2 * time.Second
+	// transferRoundTrips is the time for a transfer, in round trips to its target. A busy leader needs
+	// six: for the entries that are on their way, for the last entries, three for a new connection, and
+	// one to tell the target. The rest is for the target's disk.
+	transferRoundTrips = 8
+	// maxTransferTime limits that time, since the leader accepts no change during a transfer. The library
+	// waits that long again for the target's election, and both waits fit into changeTimeout.
+	maxTransferTime = 4 * time.Second
 )
 
 func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (to string, err error) {
@@ -36,12 +44,9 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	err = m.life.blockingCalls.await(ctx, func() error {
-		return m.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
-	})
-	if err != nil {
+	if err := m.tellToLead(ctx, target); err != nil {
 		m.failedTransferTerms[target.ReplicaID] = term
-		return "", fmt.Errorf("transfer of the leadership to %s: %w", target.ReplicaID, err)
+		return "", err
 	}
 	if !m.leaderWatch.retryUntil(ctx, func() bool { return m.raft.leaderID() == target.ReplicaID }) {
 		return "", &UnknownOutcomeError{Cause: fmt.Errorf("%s was told to lead", target.ReplicaID)}
@@ -49,9 +54,52 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 	return target.ReplicaID, nil
 }
 
+// tellToLead has the library bring a member's log up to date, and tell the member to stand for election.
+// The outcome is unknown unless the library refuses to begin: a member that was told still stands after
+// the library has stopped waiting for it.
+func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error {
+	restore := m.extendElectionTimeout(min(transferRoundTrips*target.roundTrip, maxTransferTime))
+	defer restore()
+	err := m.life.blockingCalls.await(ctx, func() error {
+		return m.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
+	})
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("transfer of the leadership to %s: %w", target.ReplicaID, err)
+	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		return err
+	}
+	return &UnknownOutcomeError{Cause: err}
+}
+
+// extendElectionTimeout raises the library's election timeout to atLeast, until restore is called. The
+// library abandons a transfer after that timeout, and a leader has no other use for it.
+//
+// A replica that cannot write its log has a much longer timeout (see setStandsForElection). Neither
+// step changes that one.
+func (m *membership) extendElectionTimeout(atLeast time.Duration) (restore func()) {
+	usual := m.options.Timings.Election
+	if atLeast <= usual {
+		return func() {}
+	}
+	replace := func(from, to time.Duration) {
+		err := m.reloadRaft(func(config *raft.ReloadableConfig) {
+			if config.ElectionTimeout == from {
+				config.ElectionTimeout = to
+			}
+		})
+		if err != nil {
+			m.logger.Warn("could not change the election timeout", "error", err)
+		}
+	}
+	replace(usual, atLeast)
+	return func() { replace(atLeast, usual) }
+}
+
 // transferTarget chooses the member to transfer the leadership to. The library would choose the member
 // that it has sent the most entries, even a dead one.
-func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Member, error) {
+func (m *membership) transferTarget(ctx context.Context, nameOrID string) (MemberStatus, error) {
 	var best *MemberStatus
 	failed, term := "", m.raft.CurrentTerm()
 	for _, status := range m.poller.pollAll(ctx) {
@@ -60,11 +108,11 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 			continue
 		}
 		if named && status.ReplicaID == m.raft.ownID {
-			return status.Member, nil
+			return status, nil
 		}
 		problem := status.whyCannotLead(m.raft.LastIndex())
 		if named && problem != "" {
-			return Member{}, fmt.Errorf("%w: %s cannot lead: %s", ErrMembership, status.ReplicaID, problem)
+			return MemberStatus{}, fmt.Errorf("%w: %s cannot lead: %s", ErrMembership, status.ReplicaID, problem)
 		}
 		if refused, ok := m.failedTransferTerms[status.ReplicaID]; ok && refused == term {
 			failed = fmt.Sprintf("; a transfer to %s failed, it can be tried again in another term", status.ReplicaID)
@@ -77,15 +125,15 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 		}
 	}
 	if best != nil {
-		return best.Member, nil
+		return *best, nil
 	}
 	if _, err := m.raft.findMember(nameOrID); nameOrID != "" && err != nil {
-		return Member{}, err
+		return MemberStatus{}, err
 	}
 	if err := m.raft.errIfOnlyMember(); err != nil {
-		return Member{}, err
+		return MemberStatus{}, err
 	}
-	return Member{}, fmt.Errorf("%w: no other voter is healthy and up to date%s", ErrMembership, failed)
+	return MemberStatus{}, fmt.Errorf("%w: no other voter is healthy and up to date%s", ErrMembership, failed)
 }
 
 // whyCannotLead returns why a member cannot take over the leadership, or "" if it can.

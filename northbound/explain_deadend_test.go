@@ -22,14 +22,6 @@ func pairsSegment(name string, pairs ...string) *slimcppb.Segment {
 	return segment
 }
 
-// setRuleInSegments sets a fleet's only rule. It keeps the segments, which setRules replaces by a mesh.
-func (f *fleet) setRuleInSegments(rule *slimcppb.NameRule) {
-	config := ruled(false, rule)
-	config.Topology = f.view().Fleet().GetTopology()
-	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
-	f.confirmAll()
-}
-
 func TestADeadEndBetweenSegmentsIsNamedWithItsRemedy(t *testing.T) {
 	const text = "sessions from group b to org/ns/svc come to group a, which has no way back: no segment joins them"
 	f := newFleet(t, spokes("one", "h", "a"), spokes("two", "h", "b")).withService("abh", "ah")
@@ -39,7 +31,7 @@ func TestADeadEndBetweenSegmentsIsNamedWithItsRemedy(t *testing.T) {
 	if status := f.wantDeadEnd(t, text); !status.GetConverged() {
 		t.Errorf("a name that only clients may use keeps the fleet from converging: %v", status)
 	}
-	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
 	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.wantDeadEnd(t, "")
 }
@@ -75,7 +67,7 @@ func TestSessionsToAnInstanceWithoutARouteAreNamedWithTheirRemedy(t *testing.T) 
 	if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), text) {
 		t.Errorf("status warns of %q, %v", status.GetWarnings(), err)
 	}
-	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
 }
 
@@ -94,7 +86,7 @@ func TestEachServingGroupIsCheckedForAMissingRoute(t *testing.T) {
 func TestSessionsThatPassTheNearestInstanceAreNamedWithTheirRemedy(t *testing.T) {
 	withInstances := func(hosts string) *fleet {
 		f := newFleet(t, pairsSegment("one", "bf", "fe"), pairsSegment("two", "bf", "eb", "bc")).withService("bcef", hosts)
-		f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+		f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
 		return f
 	}
 	f := withInstances("cb")
@@ -131,7 +123,7 @@ func TestSessionsToAnInstanceBehindABrokenLinkNameThatLink(t *testing.T) {
 // Group d is outside the export list, and has only the routes that it needs for passing messages on.
 func TestARouteThatARuleWithholdsIsNoDeadEnd(t *testing.T) {
 	f := newFleet(t, pairsSegment("one", "ad", "ab"), pairsSegment("two", "da", "cd")).withService("abcd", "abcd")
-	f.setRuleInSegments(&slimcppb.NameRule{Match: "org/ns/svc", Export: groupList("a", "b", "c")})
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Export: groupList("a", "b", "c")})
 	f.wantSaid(t, "svc", "d", "does not export it there", "served by groups b, c\n")
 	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: "d"})
 	if said := strings.Join(answer.GetLines(), "\n"); err != nil || strings.Contains(said, "prefer: nearest") {

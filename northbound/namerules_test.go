@@ -21,8 +21,11 @@ func ruled(report bool, rules ...*slimcppb.NameRule) *slimcppb.FleetConfig {
 	}
 }
 
+// setRules replaces the rules for names, and keeps the segments.
 func (f *fleet) setRules(report bool, rules ...*slimcppb.NameRule) {
-	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: ruled(report, rules...)}}})
+	config := ruled(report, rules...)
+	config.Topology = f.view().Fleet().GetTopology()
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
 	f.confirmAll()
 }
 

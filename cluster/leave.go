@@ -43,10 +43,14 @@ func (m *membership) stepDown(ctx context.Context) error {
 	if leading, _ := m.leader.leadingTerm(); !leading {
 		return nil
 	}
-	if _, err := m.transferLeadership(ctx, ""); err != nil && !m.leaderClient.LeadsElsewhere() {
-		return err
+	_, err := m.transferLeadership(ctx, "")
+	if err == nil || m.leaderClient.LeadsElsewhere() {
+		return nil
 	}
-	return nil
+	if unknown, ok := errors.AsType[*UnknownOutcomeError](err); ok {
+		return unknown.Cause // whatever comes of the transfer, the removal was not requested
+	}
+	return err
 }
 
 func (m *membership) requestOwnRemoval(ctx context.Context) error {

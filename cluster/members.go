@@ -90,8 +90,8 @@ func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error
 }
 
 // HandOver transfers the leadership of a stopping leader to the most up-to-date member. It does nothing
-// on a replica that does not lead or is the only voter. An error means that the other voters will have
-// to hold an election.
+// on a replica that does not lead or is the only voter. After an error the other voters may have to
+// hold an election.
 func (r *Replica) HandOver(ctx context.Context) error {
 	if leading, _ := r.leader.leadingTerm(); !leading || len(r.raft.voters()) < 2 {
 		return nil

@@ -3,10 +3,13 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -27,8 +30,7 @@ func (e *ensemble) formWithDefaultTimings(changeB func(*cluster.Options)) {
 	e.transfer("a")
 }
 
-// A busy leader needs several round trips for a transfer. It gets the time for them, as long as the
-// round trip lets it lead at all.
+// A busy leader needs several round trips for a transfer, and gets the time for them.
 func TestTransferBetweenDistantReplicas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -81,5 +83,63 @@ func TestTransferThatTimedOutMayTakeEffect(t *testing.T) {
 			t.Errorf("the transfer: %v", err)
 		}
 		eventually(t, "b leads", func() bool { return leads(e.replicas["b"]) })
+	})
+}
+
+// The library refuses a second transfer before it has told anybody, so that one's outcome is known.
+func TestTransferDuringAnotherIsRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		votes := &slowVotes{begun: make(chan struct{}), finish: make(chan struct{})}
+		defer close(votes.finish)
+		e.formWithDefaultTimings(func(o *cluster.Options) { *o = o.WithStable(votes.wrap) })
+		defer e.network.freezeLink("b", "a")()
+		votes.arm()
+		a := e.replicas["a"]
+		a.Raft().LeadershipTransferToServer(raft.ServerID(e.replicas["b"].ReplicaID()), "b:1")
+		synctest.Wait()
+
+		_, err := a.TransferLeadership(t.Context(), "c")
+		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Errorf("the second transfer: %v", err)
+		}
+	})
+}
+
+// A target can lose its election. The transfer ends as soon as another replica leads.
+func TestTransferToAReplicaThatLosesItsElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		votes := &slowVotes{begun: make(chan struct{}), finish: make(chan struct{})}
+		defer close(votes.finish)
+		e.formWithDefaultTimings(func(o *cluster.Options) { *o = o.WithStable(votes.wrap) })
+		votes.arm() // b asks a for its vote, and then hangs
+
+		began := time.Now()
+		_, err := e.replicas["a"].TransferLeadership(t.Context(), "b")
+		if err == nil || !strings.Contains(err.Error(), "was elected") || errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Errorf("the transfer: %v", err)
+		}
+		if took := time.Since(began); took > 5*time.Second {
+			t.Errorf("the transfer took %s", took)
+		}
+	})
+}
+
+// A leader that cannot hand over has not asked for its removal, so the outcome of Leave is known.
+func TestLeaveAfterATransferThatTimedOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		votes := &slowVotes{begun: make(chan struct{}), finish: make(chan struct{})}
+		defer close(votes.finish)
+		e.formWithDefaultTimings(func(o *cluster.Options) { *o = o.WithStable(votes.wrap) })
+		e.kill("c") // only b can take over
+		defer e.network.freezeLink("b", "a")()
+		votes.arm()
+
+		err := e.replicas["a"].Leave(t.Context())
+		if err == nil || !strings.Contains(err.Error(), "transfer") || errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Errorf("leave: %v", err)
+		}
 	})
 }

@@ -17,13 +17,13 @@ const (
 	// maxTransferContact is the longest time since the target of a leadership transfer last heard from
 	// the leader.
 	maxTransferContact = 2 * time.Second
-	// transferRoundTrips is the time for a transfer, in round trips to its target. A busy leader needs
-	// six: for the entries that are on their way, for the last entries, three for a new connection, and
-	// one to tell the target. The rest is for the target's disk.
+	// transferRoundTrips is the time for a transfer, in round trips to its target: one for the entries
+	// that are on their way, one for the last entries, up to three for a new connection, and one to tell
+	// the target. The rest is for the target's disk.
 	transferRoundTrips = 8
 	// maxTransferTime limits that time, since the leader accepts no change during a transfer. The library
-	// waits that long again for the target's election, and both waits fit into changeTimeout.
-	maxTransferTime = 4 * time.Second
+	// waits that long again for the target's election, and a stopping replica has 5 s for both waits.
+	maxTransferTime = 2 * time.Second
 )
 
 func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (to string, err error) {
@@ -48,17 +48,34 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 		m.failedTransferTerms[target.ReplicaID] = term
 		return "", err
 	}
-	if !m.leaderWatch.retryUntil(ctx, func() bool { return m.raft.leaderID() == target.ReplicaID }) {
-		return "", &UnknownOutcomeError{Cause: fmt.Errorf("%s was told to lead", target.ReplicaID)}
+	elected, ok := m.awaitLeaderAfter(ctx, term)
+	switch {
+	case !ok:
+		return "", &UnknownOutcomeError{Cause: fmt.Errorf("transfer of the leadership to %s: no new leader is known yet", target.ReplicaID)}
+	case elected == target.ReplicaID, nameOrID == "" && elected != m.raft.ownID: // without a name, any other leader will do
+		return elected, nil
 	}
-	return target.ReplicaID, nil
+	return "", fmt.Errorf("transfer of the leadership to %s: %s was elected in its place", target.ReplicaID, elected)
+}
+
+// awaitLeaderAfter waits until the leader of a later term is known, and returns its id. ok is false if
+// the context ends or the replica stops first.
+func (m *membership) awaitLeaderAfter(ctx context.Context, term uint64) (id string, ok bool) {
+	ok = m.leaderWatch.retryUntil(ctx, func() bool {
+		if m.raft.CurrentTerm() <= term { // read first: the library forgets a leader before it raises the term
+			return false
+		}
+		id = m.raft.leaderID()
+		return id != ""
+	})
+	return id, ok
 }
 
 // tellToLead has the library bring a member's log up to date, and tell the member to stand for election.
-// The outcome is unknown unless the library refuses to begin: a member that was told still stands after
-// the library has stopped waiting for it.
+// Most failures have an unknown outcome: a member that was told still stands after the library has
+// stopped waiting for it.
 func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error {
-	restore := m.extendElectionTimeout(min(transferRoundTrips*target.roundTrip, maxTransferTime))
+	restore := m.extendElectionTimeout(target.roundTrip)
 	defer restore()
 	err := m.life.blockingCalls.await(ctx, func() error {
 		return m.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
@@ -73,14 +90,15 @@ func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error 
 	return &UnknownOutcomeError{Cause: err}
 }
 
-// extendElectionTimeout raises the library's election timeout to atLeast, until restore is called. The
-// library abandons a transfer after that timeout, and a leader has no other use for it.
+// extendElectionTimeout raises the library's election timeout to the time that a transfer needs at the
+// given round trip, until restore is called. The library abandons a transfer after that timeout, and a
+// leader has no other use for it.
 //
 // A replica that cannot write its log has a much longer timeout (see setStandsForElection). Neither
 // step changes that one.
-func (m *membership) extendElectionTimeout(atLeast time.Duration) (restore func()) {
-	usual := m.options.Timings.Election
-	if atLeast <= usual {
+func (m *membership) extendElectionTimeout(roundTrip time.Duration) (restore func()) {
+	usual, needed := m.options.Timings.Election, min(transferRoundTrips*roundTrip, maxTransferTime)
+	if needed <= usual {
 		return func() {}
 	}
 	replace := func(from, to time.Duration) {
@@ -93,8 +111,8 @@ func (m *membership) extendElectionTimeout(atLeast time.Duration) (restore func(
 			m.logger.Warn("could not change the election timeout", "error", err)
 		}
 	}
-	replace(usual, atLeast)
-	return func() { replace(atLeast, usual) }
+	replace(usual, needed)
+	return func() { replace(needed, usual) }
 }
 
 // transferTarget chooses the member to transfer the leadership to. The library would choose the member

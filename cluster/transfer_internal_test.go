@@ -12,13 +12,14 @@ import (
 func TestElectionTimeoutOfATransfer(t *testing.T) {
 	const usual = 500 * time.Millisecond
 	for name, c := range map[string]struct {
-		before, atLeast, during, after time.Duration
-		logFailsMeanwhile              bool
+		before, roundTrip, during, after time.Duration
+		logFailsMeanwhile                bool
 	}{
-		"a near target":           {before: usual, atLeast: time.Millisecond, during: usual, after: usual},
-		"a distant target":        {before: usual, atLeast: time.Second, during: time.Second, after: usual},
-		"the log failed before":   {before: neverTimeout, atLeast: time.Second, during: neverTimeout, after: neverTimeout},
-		"the log fails meanwhile": {before: usual, atLeast: time.Second, during: time.Second, after: neverTimeout, logFailsMeanwhile: true},
+		"a near target":           {before: usual, roundTrip: time.Millisecond, during: usual, after: usual},
+		"a distant target":        {before: usual, roundTrip: 125 * time.Millisecond, during: time.Second, after: usual},
+		"a slow answer":           {before: usual, roundTrip: time.Second, during: 2 * time.Second, after: usual},
+		"the log failed before":   {before: neverTimeout, roundTrip: 125 * time.Millisecond, during: neverTimeout, after: neverTimeout},
+		"the log fails meanwhile": {before: usual, roundTrip: 125 * time.Millisecond, during: time.Second, after: neverTimeout, logFailsMeanwhile: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			config := raft.ReloadableConfig{ElectionTimeout: c.before}
@@ -29,7 +30,7 @@ func TestElectionTimeoutOfATransfer(t *testing.T) {
 					return nil
 				},
 			}
-			restore := m.extendElectionTimeout(c.atLeast)
+			restore := m.extendElectionTimeout(c.roundTrip)
 			if config.ElectionTimeout != c.during {
 				t.Errorf("during the transfer it is %s, want %s", config.ElectionTimeout, c.during)
 			}

@@ -369,6 +369,23 @@ func TestRemovalOfTheLeader(t *testing.T) {
 	}
 }
 
+// A removal is not sent before the leader has handed over. Its outcome is then known, whatever comes of
+// the transfer.
+func TestRemovalOfTheLeaderAfterATransferWithAnUnknownOutcome(t *testing.T) {
+	p := newPair(t)
+	p.leader.err = &cluster.UnknownOutcomeError{Cause: errors.New("leadership transfer timeout")}
+	_, err := p.RemoveReplica(t.Context(), &slimcppb.RemoveReplicaRequest{Replica: leaderID})
+	if status.Code(err) != codes.Unavailable || !strings.Contains(err.Error(), "leadership transfer timeout") {
+		t.Errorf("the removal: %v", err)
+	}
+	if want := []string{"transfer "}; !slices.Equal(p.leader.changes, want) {
+		t.Errorf("done %q, want %q", p.leader.changes, want)
+	}
+	if _, err := p.TransferLeadership(t.Context(), &slimcppb.TransferLeadershipRequest{}); status.Code(err) != codes.Aborted {
+		t.Errorf("the transfer alone: %v", err)
+	}
+}
+
 // The leader cuts the connections of a replica that it has removed, which may lose the answer.
 func TestRemovalOfTheReplicaThatIsAskedSurvivesALostAnswer(t *testing.T) {
 	for leaving, want := range map[error]codes.Code{nil: codes.OK, cluster.ErrNoLeader: codes.Aborted} {

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,7 +29,11 @@ func (m drainingReplica) Leave(ctx context.Context) error {
 		return m.Replica.Leave(ctx)
 	}
 	if leading, _ := m.Leadership(); leading {
-		if _, err := m.TransferLeadership(ctx, ""); err != nil {
+		_, err := m.TransferLeadership(ctx, "")
+		if unknown, ok := errors.AsType[*cluster.UnknownOutcomeError](err); ok {
+			return unknown.Cause // whatever comes of the transfer, the removal was not requested
+		}
+		if err != nil {
 			return err
 		}
 	}

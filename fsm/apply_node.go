@@ -106,7 +106,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	node.State = NodePresent
 	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
-		setCommandSession(node, newest)
+		a.setCommandSession(node, newest)
 		if known {
 			node.Aside = a.asideAfterRegistration(session, old)
 		} else {
@@ -121,10 +121,13 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	return node, detailsBefore
 }
 
-// setCommandSession makes a session the one that receives the node's commands. It clears the index that
-// earlier sessions have confirmed and the routes that they have refused (protocol S4).
-func setCommandSession(node *Node, session Session) {
+// setCommandSession makes a session the one that receives the node's commands. That session has
+// confirmed no index yet, and has refused no route (protocol S4).
+func (a *applier) setCommandSession(node *Node, session Session) {
 	node.Details = session.Details
+	if a.meta.ActiveSchema >= ackedEarlierSchema {
+		node.AckedEarlier = max(node.AckedEarlier, node.Acked)
+	}
 	node.Acked, node.Wait = 0, RouteWait{}
 	node.Failures, node.StaleLinks = nil, nil
 	node.Silent = false
@@ -177,7 +180,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
 		node.Silent = false
 	} else if newest.Name != before.Name {
-		setCommandSession(&node, newest)
+		a.setCommandSession(&node, newest)
 		node.Aside = a.asideAfterSessionSwitch(old)
 	}
 	a.setNode(&node)

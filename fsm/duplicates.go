@@ -129,7 +129,7 @@ func (a *applier) switchCommandSession(command *slimcppb.PassCommands) Result {
 	node.Sessions = slices.Clone(old.Sessions)
 	node.Sessions[last].Demoted = true
 	node.Sessions = append(slices.Delete(node.Sessions, at, at+1), next)
-	setCommandSession(&node, next)
+	a.setCommandSession(&node, next)
 	node.Aside = a.asideAfterSessionSwitch(old)
 	a.setNode(&node)
 	a.addNodeToFeed(node.ID)

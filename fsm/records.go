@@ -132,8 +132,12 @@ type Node struct {
 	// session that ended last.
 	Details []ConnectionDetail
 	// Acked is the log index up to which the node has confirmed its routes in its newest session.
-	Acked    uint64
-	Failures []RouteFailure // routes that the node refused, sorted by link and name; at most MaxFailures
+	Acked uint64
+	// AckedEarlier is the highest index that the node has confirmed in earlier sessions. It tells a new
+	// leader which routes the node had before it reconnected (protocol N6). It is 0 if that is not
+	// known: before schema 11, and after a restore.
+	AckedEarlier uint64
+	Failures     []RouteFailure // routes that the node refused, sorted by link and name; at most MaxFailures
 	// Silent is true if the node is connected but does not answer. It then gets no new links (protocol C9).
 	Silent bool
 	// StaleLinks are the ids of the links, deleted ones included, over which the node has outdated

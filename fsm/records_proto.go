@@ -67,6 +67,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		State:            uint32(n.State),
 		Details:          detailsToProto(n.Details),
 		Acked:            n.Acked,
+		AckedEarlier:     n.AckedEarlier,
 		Silent:           n.Silent,
 		StaleLinks:       n.StaleLinks,
 		SiblingFaults:    n.SiblingFaults.Proto(),
@@ -119,6 +120,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		LastNames:  LastNames{Services: record.GetLastServices(), Count: record.GetLastNameCount()},
 		Lost:       LostServices{Services: record.GetLostServices(), At: timeFromProto(record.GetServicesLostUnixNanos())},
 
+		AckedEarlier: record.GetAckedEarlier(),
 		DrainedIndex: record.GetDrainedIndex(),
 		Aside:        Aside{State: record.GetAsideState(), Index: record.GetAsideIndex(), HeldUntil: timeFromProto(record.GetHeldUntilUnixNanos())},
 		StartedAt:    timeFromProto(record.GetStartedUnixNanos()),

@@ -264,7 +264,7 @@ func withoutSessions(old *Node, now *meta) *Node {
 		}
 	}
 	node.Sessions = nil
-	node.Acked, node.Releasing, node.Wait = 0, 0, RouteWait{}
+	node.Acked, node.AckedEarlier, node.Releasing, node.Wait = 0, 0, 0, RouteWait{}
 	node.Failures, node.StaleLinks = nil, nil
 	node.Silent, node.SiblingFaults = false, nil
 	return &node

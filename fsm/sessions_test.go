@@ -158,6 +158,21 @@ func TestAckedBelongsToTheCommandSession(t *testing.T) {
 	h.refuse(reconciledCommand("a/n9", second, 4), ErrUnknownNode)
 }
 
+func TestANodeKeepsTheIndexThatEarlierSessionsHaveConfirmed(t *testing.T) {
+	for schema, want := range map[uint32]uint64{ackedEarlierSchema - 1: 0, ackedEarlierSchema: 3} {
+		h := newHistoryOf(t, schema)
+		h.must(mesh())
+		h.must(reconciledCommand("a/n1", h.register("a", "n1"), 3))
+		equal(t, "the index in the first session", h.node("a/n1").AckedEarlier, 0)
+		h.register("a", "n1")
+		equal(t, "the index in the second session", h.node("a/n1").AckedEarlier, want)
+		h.register("a", "n1")
+		h.reopen()
+		equal(t, "the index after a session that confirmed nothing", h.node("a/n1").AckedEarlier, want)
+		equal(t, "the index after a restore", withoutSessions(h.node("a/n1"), &h.view().meta).AckedEarlier, 0)
+	}
+}
+
 func TestAnIndexThatIsNotReachedConfirmsNoMoreThanIsThere(t *testing.T) {
 	h := meshed(t)
 	session := h.register("a", "n1")

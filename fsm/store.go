@@ -24,6 +24,10 @@ const DuplicateSchema = 11
 // through another such hub.
 const transitSchema = 11
 
+// ackedEarlierSchema is the first schema in which a node keeps the index that its earlier sessions have
+// confirmed.
+const ackedEarlierSchema = 11
+
 // RouteWaitSchema is the first schema in which every leader confirms routes to sidecars, and can delete
 // a pinned route.
 const RouteWaitSchema = 10

@@ -143,7 +143,8 @@ func (v *validator) validateNodes() {
 			v.addProblem("node %q is in state %d, which there is not", node.ID, node.State)
 		}
 		v.checkTime(node.CreatedAt, "the beginning of node %q", node.ID)
-		v.checkIndex(node.Acked, "what node %q confirmed", node.ID)
+		v.checkIndex(max(node.Acked, node.AckedEarlier), "what node %q confirmed", node.ID)
+		v.requireSchema(ackedEarlierSchema, node.AckedEarlier != 0, "node %q has the index of an earlier session", node.ID)
 		v.validateDetails(node.Details, node.ID)
 		v.checkTime(node.DrainedAt, "the drain of node %q", node.ID)
 		v.requireSchema(FlowSchema, node.Drained(), "node %q is drained", node.ID)

@@ -71,7 +71,10 @@ func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
 				n.Sessions[0].Epoch = math.MaxUint64
 			})
 		}, "the epoch"},
-		"node of no state":          {func(s *tables) { changeFirst(s.nodes, func(n *Node) { n.State = 7 }) }, "is in state 7"},
+		"node of no state": {func(s *tables) { changeFirst(s.nodes, func(n *Node) { n.State = 7 }) }, "is in state 7"},
+		"earlier session that confirmed later": {func(s *tables) {
+			changeFirst(s.nodes, func(n *Node) { n.AckedEarlier = math.MaxUint64 })
+		}, "confirmed"},
 		"node that confirmed later": {func(s *tables) { changeFirst(s.nodes, func(n *Node) { n.Acked = math.MaxUint64 }) }, "confirmed"},
 		"registration in other ways": {func(s *tables) {
 			s.fleet = proto.Clone(s.fleet).(*slimcppb.FleetConfig)

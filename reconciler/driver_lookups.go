@@ -44,9 +44,8 @@ func (d *driverState) stateLookups(view *fsm.View) mirror.StateLookups {
 
 // presumedUndeletable reports whether a route over an incoming connection, found in the node's first
 // route list, seems older than the node's stream. The node can no longer delete such a route (protocol
-// N6). If the session is older than this leadership, a route that was not yet wanted when the session
-// began was set in it, and counts as deletable. If the guess is wrong, the node's answer to a deletion
-// shows that.
+// N6). If the session is older than this leadership, the route may have been set in it, and
+// routePredatesSession decides. If the guess is wrong, the node's answer to a deletion shows that.
 func (d *driverState) presumedUndeletable(view *fsm.View, linkID string, name fsm.Name) bool {
 	if d.streamPredatesSession() {
 		return false
@@ -58,9 +57,17 @@ func (d *driverState) presumedUndeletable(view *fsm.View, linkID string, name fs
 	}
 	link, linked := view.Link(linkID)
 	record, announced := view.NameRecord(name)
-	return linked && announced && d.routePredatesSession(link, record)
+	return linked && announced && d.routePredatesSession(view, link, record)
 }
 
-func (d *driverState) routePredatesSession(link *fsm.Link, record *fsm.NameRecord) bool {
-	return max(link.RevisionAt(d.id), record.Revision) < d.session.Epoch
+// routePredatesSession reports whether the node had the route of a name over a link before its present
+// session: the route was wanted then, and an earlier session has confirmed it. Say that a node confirms
+// index 10, loses its stream, and registers again at index 20. A name announced at index 15 is older
+// than the session, but its route is not.
+func (d *driverState) routePredatesSession(view *fsm.View, link *fsm.Link, record *fsm.NameRecord) bool {
+	wantedSince := max(link.RevisionAt(d.id), record.Revision)
+	if node, ok := view.Node(d.id); ok && node.AckedEarlier != 0 && wantedSince > node.AckedEarlier {
+		return false
+	}
+	return wantedSince < d.session.Epoch
 }

@@ -133,7 +133,7 @@ func (d *listDriver) guessFromConfirmedRoutes(view *fsm.View) *mirror.Mirror {
 			continue
 		}
 		for _, link := range forwarding.Links(record) {
-			maybeUndeletable := link.SourceNode != d.id && !d.streamPredatesSession() && d.routePredatesSession(link, record)
+			maybeUndeletable := link.SourceNode != d.id && !d.streamPredatesSession() && d.routePredatesSession(view, link, record)
 			guess.GetOrAddLink(link.ID).Routes[record.Key] = mirror.Route{Preexisting: true, MaybeUndeletable: maybeUndeletable}
 		}
 	}

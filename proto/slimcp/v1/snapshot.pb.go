@@ -757,6 +757,7 @@ type NodeRecord struct {
 	AsideIndex            uint64                 `protobuf:"varint,36,opt,name=aside_index,json=asideIndex,proto3" json:"aside_index,omitempty"`                                      // Schema 8.
 	HeldUntilUnixNanos    int64                  `protobuf:"varint,37,opt,name=held_until_unix_nanos,json=heldUntilUnixNanos,proto3" json:"held_until_unix_nanos,omitempty"`          // Schema 9.
 	StartedUnixNanos      int64                  `protobuf:"varint,38,opt,name=started_unix_nanos,json=startedUnixNanos,proto3" json:"started_unix_nanos,omitempty"`                  // Schema 9.
+	AckedEarlier          uint64                 `protobuf:"varint,39,opt,name=acked_earlier,json=ackedEarlier,proto3" json:"acked_earlier,omitempty"`                                // Schema 11.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -962,6 +963,13 @@ func (x *NodeRecord) GetHeldUntilUnixNanos() int64 {
 func (x *NodeRecord) GetStartedUnixNanos() int64 {
 	if x != nil {
 		return x.StartedUnixNanos
+	}
+	return 0
+}
+
+func (x *NodeRecord) GetAckedEarlier() uint64 {
+	if x != nil {
+		return x.AckedEarlier
 	}
 	return 0
 }
@@ -2606,7 +2614,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\x81\b\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xa6\b\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2637,7 +2645,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vaside_index\x18$ \x01(\x04R\n" +
 	"asideIndex\x121\n" +
 	"\x15held_until_unix_nanos\x18% \x01(\x03R\x12heldUntilUnixNanos\x12,\n" +
-	"\x12started_unix_nanos\x18& \x01(\x03R\x10startedUnixNanos\"\xdd\x03\n" +
+	"\x12started_unix_nanos\x18& \x01(\x03R\x10startedUnixNanos\x12#\n" +
+	"\racked_earlier\x18' \x01(\x04R\fackedEarlier\"\xdd\x03\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +

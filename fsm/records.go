@@ -133,9 +133,9 @@ type Node struct {
 	Details []ConnectionDetail
 	// Acked is the log index up to which the node has confirmed its routes in its newest session.
 	Acked uint64
-	// AckedEarlier is the highest index that the node has confirmed in earlier sessions. It tells a new
-	// leader which routes the node had before it reconnected (protocol N6). It is 0 if that is not
-	// known: before schema 11, and after a restore.
+	// AckedEarlier is the highest index that the node has confirmed in earlier sessions. A new leader
+	// guesses from it which routes the node had before it reconnected (protocol N6). It is 0 before
+	// schema 11, and after a restore.
 	AckedEarlier uint64
 	Failures     []RouteFailure // routes that the node refused, sorted by link and name; at most MaxFailures
 	// Silent is true if the node is connected but does not answer. It then gets no new links (protocol C9).

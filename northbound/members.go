@@ -61,7 +61,7 @@ func (s *Service) moveLeadershipAwayFrom(ctx context.Context, nameOrID string) e
 		_, err = s.TransferLeadership(ctx, &slimcppb.TransferLeadershipRequest{})
 	}
 	if status.Code(err) == codes.Aborted { // whatever comes of the transfer, the member was not changed
-		reason := fmt.Sprintf("the replica was not changed, since the transfer of its leadership has not finished (%s)", status.Convert(err).Message())
+		reason := "the replica keeps its place and its vote, since it may still lead; transfer-leader answered: " + status.Convert(err).Message()
 		return status.Error(codes.Unavailable, truncateStatusText(reason))
 	}
 	return err

@@ -19,7 +19,7 @@ func (d *driverState) hasLinks(view *fsm.View) bool {
 // stateLookups returns the functions by which the mirror looks up links and names in a view while it
 // parses the node's lists of connections and routes.
 func (d *driverState) stateLookups(view *fsm.View) mirror.StateLookups {
-	known := mirror.StateLookups{RoutePredatesStream: func(linkID string, name fsm.Name) bool { return d.presumedUndeletable(view, linkID, name) }}
+	known := mirror.StateLookups{RouteAge: func(linkID string, name fsm.Name) mirror.RouteAge { return d.routeAge(view, linkID, name) }}
 	known.NameKey = view.NameKey
 	known.LinkRevision = func(linkID string) uint64 {
 		if link, ok := view.Link(linkID); ok {
@@ -42,32 +42,35 @@ func (d *driverState) stateLookups(view *fsm.View) mirror.StateLookups {
 	return known
 }
 
-// presumedUndeletable reports whether a route over an incoming connection, found in the node's first
-// route list, seems older than the node's stream. The node can no longer delete such a route (protocol
-// N6). If the session is older than this leadership, the route may have been set in it, and
-// routePredatesSession decides. If the guess is wrong, the node's answer to a deletion shows that.
-func (d *driverState) presumedUndeletable(view *fsm.View, linkID string, name fsm.Name) bool {
+// routeAge guesses the age of a route over an incoming connection, found in the node's first route list.
+func (d *driverState) routeAge(view *fsm.View, linkID string, name fsm.Name) mirror.RouteAge {
 	if d.streamPredatesSession() {
-		return false
+		return mirror.SetInStream
 	}
 	// Use sessionsAtStart to find out whether the session is older than this leadership. The state's
 	// timestamps may come from a clock that runs ahead of this leader's (protocol D6).
 	if _, found := d.l.sessionsAtStart[d.session.Name]; !found {
-		return true
+		return mirror.SetBeforeStream
 	}
+	node, known := view.Node(d.id)
 	link, linked := view.Link(linkID)
 	record, announced := view.NameRecord(name)
-	return linked && announced && d.routePredatesSession(view, link, record)
+	if !known || !linked || !announced {
+		return mirror.SetInStream
+	}
+	return d.routeAgeByState(node, link, record)
 }
 
-// routePredatesSession reports whether the node had the route of a name over a link before its present
-// session: the route was wanted then, and an earlier session has confirmed it. Say that a node confirms
-// index 10, loses its stream, and registers again at index 20. A name announced at index 15 is older
-// than the session, but its route is not.
-func (d *driverState) routePredatesSession(view *fsm.View, link *fsm.Link, record *fsm.NameRecord) bool {
-	wantedSince := max(link.RevisionAt(d.id), record.Revision)
-	if node, ok := view.Node(d.id); ok && node.AckedEarlier != 0 && wantedSince > node.AckedEarlier {
-		return false
+// routeAgeByState guesses the age of a route from the index since which it is wanted. Say that a node
+// confirms index 10, loses its stream, and registers again at index 20. The route of a name from index 5
+// is older than the stream, and that of a name from index 25 is not. A name from index 15 may be new, or
+// its application may have restarted while the old route stayed.
+func (d *driverState) routeAgeByState(node *fsm.Node, link *fsm.Link, record *fsm.NameRecord) mirror.RouteAge {
+	switch wantedSince := max(link.RevisionAt(d.id), record.Revision); {
+	case wantedSince >= d.session.Epoch:
+		return mirror.SetInStream
+	case node.AckedEarlier != 0 && wantedSince > node.AckedEarlier:
+		return mirror.AgeUnknown
 	}
-	return wantedSince < d.session.Epoch
+	return mirror.SetBeforeStream
 }

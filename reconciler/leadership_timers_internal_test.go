@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -207,7 +208,7 @@ func TestForgottenRoutesUnderAWrongClock(t *testing.T) {
 					if !ok {
 						t.Fatalf("no driver of %s", id)
 					}
-					if got := d.presumedUndeletable(view, link.ID, timerName); got != want {
+					if got := d.routeAge(view, link.ID, timerName) == mirror.SetBeforeStream; got != want {
 						t.Errorf("node %s has forgotten its routes: %v, want %v", id, got, want)
 					}
 				}

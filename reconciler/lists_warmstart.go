@@ -133,8 +133,11 @@ func (d *listDriver) guessFromConfirmedRoutes(view *fsm.View) *mirror.Mirror {
 			continue
 		}
 		for _, link := range forwarding.Links(record) {
-			maybeUndeletable := link.SourceNode != d.id && !d.streamPredatesSession() && d.routePredatesSession(view, link, record)
-			guess.GetOrAddLink(link.ID).Routes[record.Key] = mirror.Route{Preexisting: true, MaybeUndeletable: maybeUndeletable}
+			route := mirror.Route{Preexisting: true}
+			if link.SourceNode != d.id && !d.streamPredatesSession() {
+				route = route.WithAge(d.routeAgeByState(node, link, record))
+			}
+			guess.GetOrAddLink(link.ID).Routes[record.Key] = route
 		}
 	}
 	return guess

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -52,4 +53,45 @@ func TestFullStateKeepsTheRouteOfANameThatCameDuringAnOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// An application restarts during a node's outage. Its route looks new, although the node has forgotten
+// it, so a full state sets it a second time. Any later leader checks its deletion at once.
+func TestRouteThatMayBeOlderThanTheStreamGoesWithItsName(t *testing.T) {
+	options := world.Options{Reconciler: reconciler.Options{LongList: 1}}
+	withSites(t, options, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, withTLS)
+		b := s.add("b", "n")
+		a := s.add("a", "n", world.NoExternal)
+		s.addGroups("c")
+		name := world.Name("restarted")
+		a.Announce(name)
+		s.Settle()
+		s.Isolate(b, true)
+		pass(300 * time.Millisecond)
+		a.Withdraw(name)
+		pass(200 * time.Millisecond)
+		a.Announce(name)
+		pass(300 * time.Millisecond)
+		s.Isolate(b, false)
+		s.Settle()
+		elect := func() {
+			s.Resign()
+			s.Lead()
+			s.Settle()
+		}
+		elect()
+		s.SetTopology(world.Segment("all", chain...))
+		s.Settle()
+		elect()
+		pass(20 * time.Second)
+
+		a.Withdraw(name)
+		pass(5 * time.Second)
+		s.Network.Node("c/n").Announce(name)
+		pass(time.Second)
+		if share := s.Network.Share("b/n", name); share != 1 {
+			t.Errorf("%.0f %% of the messages reach the name's new site", 100*share)
+		}
+	})
 }

@@ -107,10 +107,11 @@ func (m *Mirror) MatchLedger(connections []*controllerpb.ConnectionEntry, recall
 		if _, guessed := link.Routes[key.Name]; !counted && !guessed {
 			sum -= brief.Hash(recalled.GetSeed(), key.Name.Encoded(), key.LinkID)
 		}
-		itemized[key] = Route{
-			Preexisting: true, Undeletable: route.Undeletable || entry.GetRefused(),
-			MaybeUndeletable: !link.Outgoing && known.RoutePredatesStream(key.LinkID, name),
+		route = Route{Preexisting: true, Undeletable: route.Undeletable || entry.GetRefused()}
+		if !link.Outgoing {
+			route = route.WithAge(known.RouteAge(key.LinkID, name))
 		}
+		itemized[key] = route
 	}
 	if sum != 0 {
 		return nil, false

@@ -20,9 +20,8 @@ type StateLookups struct {
 	// HasKeepalive reports whether a link would be dialled with a keepalive now. It is used if a
 	// replica of an older version has left the connection's settings out of a list.
 	HasKeepalive func(linkID string) bool
-	// RoutePredatesStream reports whether a route over an incoming connection, found in the node's first
-	// list, seems to be older than the node's stream. The node can then no longer delete it.
-	RoutePredatesStream func(linkID string, name fsm.Name) bool
+	// RouteAge guesses the age of a route over an incoming connection, found in the node's first list.
+	RouteAge func(linkID string, name fsm.Name) RouteAge
 }
 
 // ParseLists returns the links and routes in a node's lists, by link id. Known routes keep their flags.
@@ -47,7 +46,9 @@ func (m *Mirror) ParseLists(connections []*controllerpb.ConnectionEntry, routes 
 			}
 			if !m.ListsWereRead {
 				route.Preexisting = true
-				route.MaybeUndeletable = route.MaybeUndeletable || !link.Outgoing && known.RoutePredatesStream(over.GetLinkId(), name)
+				if !link.Outgoing {
+					route = route.WithAge(known.RouteAge(over.GetLinkId(), name))
+				}
 			}
 			link.Routes[key] = route
 		}

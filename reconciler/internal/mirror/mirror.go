@@ -80,9 +80,9 @@ type Route struct {
 	// Preexisting is true if this driver has not set the route but found it, or if the route was still
 	// there after its deletion. The driver does not know whether the node can still delete it.
 	Preexisting bool
-	// MaybeSetTwice is true if a full state set the route although the node may have forgotten it, or
-	// if its pin is not acknowledged. The node may have two copies, so an acknowledged deletion proves
-	// nothing.
+	// MaybeSetTwice is true if a full state set the route although the node may have forgotten it, if
+	// its age is unknown, or if its pin is not acknowledged. The node may have two copies, so an
+	// acknowledged deletion proves nothing.
 	MaybeSetTwice bool
 	// SetBeforeListWasRead is true if the route was set while the mirror was only a guess, or before a
 	// route list had shown that its last deletion worked. The node then has two copies only if an

@@ -34,11 +34,11 @@ func dialled(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
 // knows says that each link's present source has an own id.
 func knows(peer string) StateLookups {
 	return StateLookups{
-		HasKeepalive:        func(string) bool { return false },
-		NameKey:             fsm.Name.Key,
-		LinkRevision:        func(string) uint64 { return 1 },
-		ExpectedPeer:        func(string) string { return peer },
-		RoutePredatesStream: func(string, fsm.Name) bool { return false },
+		HasKeepalive: func(string) bool { return false },
+		NameKey:      fsm.Name.Key,
+		LinkRevision: func(string) uint64 { return 1 },
+		ExpectedPeer: func(string) string { return peer },
+		RouteAge:     func(string, fsm.Name) RouteAge { return SetInStream },
 	}
 }
 

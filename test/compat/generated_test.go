@@ -181,10 +181,7 @@ func startGenerated(t *testing.T, binaries process.Binaries, dir string) generat
 // address of a sidecar that has learnt one, so it can register only by what it has stored.
 func (g generated) moveSites(t *testing.T, names ...string) {
 	t.Helper()
-	moves := []string{
-		storedDir, g.dir, storedSouthbound, g.Southbound, storedLearnt, g.Southbound, storedConfigured, freeAddress(t),
-		`listen: ":`, `listen: "127.0.0.1:`,
-	}
+	moves := []string{storedDir, g.dir, storedSouthbound, g.Southbound, storedLearnt, g.Southbound, storedConfigured, freeAddress(t)}
 	var ports []string
 	for _, name := range names {
 		for _, port := range storedPort.FindAllString(read(t, filepath.Join(g.dir, name), "node.yaml"), -1) {
@@ -193,8 +190,9 @@ func (g generated) moveSites(t *testing.T, names ...string) {
 	}
 	for _, name := range names {
 		files := filepath.Join(g.dir, name)
-		moveSite(t, files, strings.NewReplacer(moves...))
-		moveSite(t, files, strings.NewReplacer(ports...))
+		// All addresses move in one pass, since a free port can be one that the stored files use.
+		moveSite(t, files, strings.NewReplacer(slices.Concat(moves, ports)...))
+		moveSite(t, files, strings.NewReplacer(`listen: ":`, `listen: "127.0.0.1:`))
 		if learnt, err := os.ReadFile(filepath.Join(files, learntFile)); err == nil {
 			write(t, files, learntFile, strings.NewReplacer(moves...).Replace(string(learnt)))
 		}

@@ -74,6 +74,9 @@ func (l *links) dialer(from string) func(context.Context, string, string) (net.C
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.conns[wrapped] = struct{}{}
+		if l.cut[[2]string{from, to}] { // the link was cut during the dial
+			wrapped.swallow()
+		}
 		return wrapped, nil
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/test/process"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
@@ -44,20 +45,14 @@ func (f *fixture) get() []admin.Check {
 
 func listen(t *testing.T, network, address string) net.Listener {
 	t.Helper()
-	if network == "unix" {
-		listener, err := net.Listen(network, address)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return listener
+	if network != "unix" {
+		address = fmt.Sprintf("%s:%d", address, process.FreePort(t))
 	}
-	for port := 22000; port < 32000; port++ { // below those that the system hands out
-		if listener, err := net.Listen(network, fmt.Sprintf("%s:%d", address, port)); err == nil {
-			return listener
-		}
+	listener, err := net.Listen(network, address)
+	if err != nil {
+		t.Fatal(err)
 	}
-	t.Fatal("no free port")
-	return nil
+	return listener
 }
 
 func serve(t *testing.T, listener net.Listener, limit int, metrics prometheus.Gatherer) *fixture {

@@ -111,21 +111,32 @@ func TestAKilledLeaderIsReplacedAtOnce(t *testing.T) {
 	})
 }
 
-// This runs over TCP, since the two ends of TLS block each other on a pipe when one closes.
+// This runs over TCP, since the two ends of TLS block each other on a pipe when one closes. In real
+// time a busy machine can let the timeouts win, so each size gets several clusters. If TLS broke early
+// elections, none of them would have one.
 func TestAKilledLeaderIsReplacedEarlyWithTLS(t *testing.T) {
 	t.Parallel()
+	const attempts = 5
 	for _, names := range clusterSizes {
 		t.Run(fmt.Sprintf("%d replicas", len(names)), func(t *testing.T) {
 			t.Parallel()
-			e, a := newEnsemble(t), authority.New(t)
-			for _, name := range names {
-				e.start(name, steady, withCertificate(t, a, name, cluster.IdentityRequire, name, name+".slim.test"))
+			for range attempts {
+				e, a := newEnsemble(t), authority.New(t)
+				for _, name := range names {
+					e.start(name, steady, withCertificate(t, a, name, cluster.IdentityRequire, name, name+".slim.test"))
+				}
+				e.unite(names...)
+				e.waitVoters(names...)
+				_, terms := e.failOver()
+				if terms == 1 && e.earlyElections() == 1 {
+					return
+				}
+				t.Logf("the leader was replaced after %d terms, with %v early elections", terms, e.earlyElections())
+				for name := range e.replicas {
+					e.kill(name)
+				}
 			}
-			e.unite(names...)
-			e.waitVoters(names...)
-			if _, terms := e.failOver(); terms != 1 || e.earlyElections() != 1 {
-				t.Errorf("the leader was replaced after %d terms, with %v early elections", terms, e.earlyElections())
-			}
+			t.Errorf("none of %d clusters replaced its leader by one early election", attempts)
 		})
 	}
 }

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -101,22 +102,36 @@ const (
 
 // inProcess runs the calling test again in a process of its own, which ends as soon
 // as the fault was seen.
+//
+// The child is forked before the test turns parallel, and waits until its standard input ends. Between
+// fork and exec it shares all open files, so beside other tests it would keep their data directories
+// locked and their closed ports open.
 func inProcess(t *testing.T, seen func() bool) {
 	t.Helper()
-	t.Parallel()
 	if os.Getenv(faultProcess) != "" {
+		_, _ = io.Copy(io.Discard, os.Stdin)
 		if seen() {
 			os.Exit(faultSeen)
 		}
 		os.Exit(0)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // a busy machine shows it late
-	defer cancel()
-	child := exec.CommandContext(ctx, os.Args[0], "-test.run=^"+t.Name()+"$")
-	child.Env = append(os.Environ(), faultProcess+"=1")
-	output, _ := child.CombinedOutput()
+	var output strings.Builder
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
+	child.Env, child.Stdout, child.Stderr = append(os.Environ(), faultProcess+"=1"), &output, &output
+	input, err := child.StdinPipe()
+	if err == nil {
+		err = child.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Parallel()
+	_ = input.Close()
+	deadline := time.AfterFunc(3*time.Minute, func() { _ = child.Process.Kill() }) // a busy machine shows the fault late
+	defer deadline.Stop()
+	_ = child.Wait()
 	if code := child.ProcessState.ExitCode(); code != faultSeen {
-		t.Errorf("the fault was not seen, the remedy may go: exit code %d\n%s", code, output)
+		t.Errorf("the fault was not seen, the remedy may go: exit code %d\n%s", code, &output)
 	}
 }
 

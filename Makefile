@@ -48,13 +48,16 @@ clean: ## removes what the other targets have made in this checkout
 	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) $(venv_sdk) scripts/lint/{node_modules,venv} scripts/site/venv
 
 ##@ Test with Go alone
-.PHONY: test test-short test-long test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
+.PHONY: test test-short test-short-ci test-long test-pairs test-race test-race-ci models fuzz library-faults compat apidiff
 
 test: ## all tests but the long ones and those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
 	@scripts/test.sh plain $(TEST)
 
 test-short: ## the quick ones among them
 	@scripts/test.sh plain -short $(TEST)
+
+test-short-ci: ## only those that differ from their run in "test": the property tests draw fewer cases
+	@scripts/test.sh short-sample $(TEST)
 
 test-long: ## the random models with their first seeds, and the other tests that take much CPU time
 	@scripts/test.sh long $(TEST)

@@ -2,13 +2,14 @@
 # Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
 #
 #   test.sh plain          all but the long ones, once
+#   test.sh short-sample   with -short, the files of tests in which that flag does more than skip
 #   test.sh long           the random searches, and the other tests that take much CPU time
 #   test.sh pairs          those of hub failover, with sites of two pods
 #   test.sh race           all but the heavy ones, with the race detector
 #   test.sh race-sample    the concurrent packages with the race detector, the slow ones by a sample
 set -euo pipefail
 cd "$(dirname "$0")/.."
-usage="usage: test.sh plain|long|pairs|race|race-sample [FLAGS OF GO TEST]"
+usage="usage: test.sh plain|short-sample|long|pairs|race|race-sample [FLAGS OF GO TEST]"
 mode=${1:?$usage}
 shift
 flags=("$@")
@@ -39,21 +40,23 @@ without() {
 
 # compile PACKAGE... fills the build cache, so that no compiler starves a test with real elections.
 compile() {
-  echo "compiling the tests of $# packages, which takes some minutes the first time"
+  local list=(go list ${build_flags[@]+"${build_flags[@]}"} -test -export -f '{{""}}') total
+  # The dry run has a heading for each package that the cache lacks, dependencies included.
+  total=$("${list[@]}" -n "$@" 2>&1 | grep -cE '^# [^ ]+$') || true
+  ((total == 0)) || echo "compiling $total packages, which takes some minutes the first time"
   # A compiler is short-lived, so it need collect no garbage unless its package is very large.
-  GOGC=off GOMEMLIMIT=${GOMEMLIMIT:-768MiB} \
-    go list ${build_flags[@]+"${build_flags[@]}"} -test -export -v -f '{{""}}' "$@" 2>&1 | show_progress
-  echo "running them; a package is printed when it and those before it have ended"
+  GOGC=off GOMEMLIMIT=${GOMEMLIMIT:-768MiB} "${list[@]}" -v "$@" 2>&1 | show_progress "$total"
+  echo "running the tests of $# packages; each is printed when it and those before it have ended"
 }
 
-# show_progress shortens the compiler's list of packages to one every ten seconds, and passes errors on.
+# show_progress TOTAL shortens the compiler's list of packages to one every ten seconds, and passes errors on.
 show_progress() {
   local line count=0 shown=$SECONDS package='^[^ :#]+( \[[^ ]+\])?$'
   while IFS= read -r line; do
     if [[ ! $line =~ $package ]]; then
       echo "$line"
     elif ((++count && SECONDS - shown >= 10)); then
-      echo "  $SECONDS s: package $count, ${line%% *}"
+      echo "  $SECONDS s: package $count of $1, ${line%% *}"
       shown=$SECONDS
     fi
   done
@@ -61,8 +64,18 @@ show_progress() {
 
 # Many tests wait for elections, so more packages run side by side than two processors would suggest.
 run() {
-  go test ${build_flags[@]+"${build_flags[@]}"} -vet=off -timeout 60m -p 4 "$@" ${flags[@]+"${flags[@]}"}
+  go test ${build_flags[@]+"${build_flags[@]}"} -vet=off -timeout 60m -p 4 "$@" ${flags[@]+"${flags[@]}"} | tee -a "$output"
 }
+
+# repeat_failures prints the failed tests and packages again, since their logs have scrolled away by the end.
+repeat_failures() {
+  local failures
+  failures=$(grep -aE $'^( *--- FAIL: |panic: |FAIL\t)' "$output") || return 0
+  printf '\nThese failed; "go test PACKAGE -run TEST" repeats one:\n%s\n' "$failures"
+}
+
+output=$(mktemp)
+trap 'repeat_failures; rm -f "$output"' EXIT
 
 use_detector() {
   # The detector leaves out the accesses of hashicorp/raft's own code: up to 1.8.0,
@@ -101,6 +114,12 @@ race)
   run ./cluster || status=1
   run "${packages[@]}" || status=1
   exit $status
+  ;;
+short-sample)
+  read -ra files <<<"$(grep -rlE --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'pgregory.net/rapid|testing.Short[(]' . | xargs)"
+  read -ra packages <<<"$(with_tests "${files[@]%/*}")"
+  compile "${packages[@]}"
+  run -short -run "^($(calling '^func' "${files[@]}"))\$" "${packages[@]}"
   ;;
 long)
   read -ra files <<<"$(grep -rlF --include='*_test.go' --exclude-dir={bin,venv,node_modules} 'suite.Long(t)' . | xargs)"

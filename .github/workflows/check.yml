@@ -1,4 +1,4 @@
-# The quick checks. .ci/run has the others, which need root.
+# The checks that need no root. .ci/run has the others.
 name: Check
 on:
   push:
@@ -11,7 +11,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [test, test-long, lint]
+        target: [test, test-short, test-long, test-race-ci, compat, interop-ci, lint]
     # Its protoc is 3.21.12, the version that the generated files name.
     runs-on: ubuntu-24.04
     timeout-minutes: 45
@@ -22,4 +22,7 @@ jobs:
           go-version: "1.26"
       - if: matrix.target == 'lint'
         run: sudo apt-get update && sudo apt-get install -y protobuf-compiler libprotobuf-dev shellcheck
+      # Ubuntu denies user namespaces by default, and compat would skip the tests that need one.
+      - if: matrix.target == 'compat'
+        run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
       - run: make ${{ matrix.target }}

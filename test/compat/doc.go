@@ -19,6 +19,7 @@
 // goodbye, and a site has a tunnel and has learnt the replica's address. That of format 9 adds a guard, a hub
 // that is held down and a directory for port 443. That of format 10 adds two unreachable hubs that keep their
 // hold-downs, one in Raft's snapshot and one in the log, and a sidecar that does not wait for routes.
+// That of format 11 adds two hubs of which a copy runs, and nodes that have confirmed an index in an earlier session.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

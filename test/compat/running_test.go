@@ -276,7 +276,8 @@ func (s shell) runAll(t *testing.T) {
 	first.Stop(t)
 	s.run(t, first, "slim-cp cluster recover -c $", first.Config())
 	run("slim-cp version", "slimctl version", "slim-cp config check wrong.yaml", "slim-cp config explain admin",
-		"slim-cp node list --timeout 1s", "slim-cp node list --no-such-flag")
+		"slim-cp node list --timeout 1s", "slim-cp node list --no-such-flag",
+		"slim-cp troubleshoot", "slim-cp troubleshoot a-hub-is-down", "slim-cp troubleshoot no-such-section")
 	s.run(t, first, "slim-cp context add c --server $", first.Northbound)
 	s.run(t, first, "slim-cp context add d --server $ --token-command true", "https://"+first.Northbound)
 	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c", "slim-cp context remove d")

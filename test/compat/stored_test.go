@@ -55,8 +55,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 11 {
-		t.Fatalf("want an archive of each of ten formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 12 {
+		t.Fatalf("want an archive of each of eleven formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -122,6 +122,10 @@ func TestCompatStoredData(t *testing.T) {
 			if format >= 10 {
 				part(t, "directory with unreachable hubs", func(t *testing.T) { wantHoldsKept(t, archive, false) })
 				part(t, "snapshot with unreachable hubs", func(t *testing.T) { wantHoldsKept(t, archive, true) })
+			}
+			if format >= 11 {
+				part(t, "directory with copied hubs", func(t *testing.T) { wantCopiesKept(t, archive, false) })
+				part(t, "snapshot with copied hubs", func(t *testing.T) { wantCopiesKept(t, archive, true) })
 			}
 		})
 	}
@@ -328,6 +332,10 @@ func storeGiven(t *testing.T) {
 		held := startGenerated(t, process.Binaries(*writer), filepath.Join(copied, heldDir))
 		write(t, filepath.Join(dir, heldDir), factsFile, strings.Join(held.heldFacts(t), "\n"))
 		args = append(args, heldDir)
+	}
+	if _, err := os.Stat(filepath.Join(dir, copiedDir)); err == nil {
+		storeCopied(t, filepath.Join(dir, copiedDir))
+		args = append(args, copiedDir)
 	}
 	tar(t, append(args, writeFacts(t, r, dir)...)...)
 }

@@ -11,6 +11,7 @@ import (
 var releasedLinks = []string{
 	"api.md",
 	"applications.md#maximum-message-size",
+	"backup.md",
 	"change.md#port-443",
 	"config.md",
 	"config.md#a-template-of-segments",

@@ -26,6 +26,9 @@ import (
 // release: logs and snapshots of it must mean the same under every later one.
 var update = flag.Bool("update", false, "write the golden files of the present schema version")
 
+// releasedSchema is the newest schema that a released version has. -update refuses to write its files.
+const releasedSchema = 11
+
 // hashFile holds the hash of a golden snapshot. Replicas of different builds compare
 // hashes, so its encoding stays the same for as long as its version does.
 var hashFile = fmt.Sprintf("hash%d", HashVersion)
@@ -39,6 +42,9 @@ func goldenPath(what string, schema int) string {
 // This guards against the fault in hashicorp/raft#473, hashicorp/nomad#17047.
 func TestGoldenFiles(t *testing.T) {
 	if *update {
+		if SchemaVersion <= releasedSchema {
+			t.Fatalf("schema %d is released, so its golden files must not change: raise SchemaVersion", SchemaVersion)
+		}
 		writeGoldenFiles(t)
 	}
 	for schema := 1; schema <= SchemaVersion; schema++ {

@@ -33,7 +33,7 @@ var valuesFiles = map[string]map[string]string{
 		podSpec + " affinity podAntiAffinity preferredDuringSchedulingIgnoredDuringExecution 0 podAffinityTerm topologyKey": "kubernetes.io/hostname",
 	},
 	"upstream-default": {
-		container + " image":   "slim-cp:0.8.0",
+		container + " image":   "slim-cp:0.9.0",
 		"config database path": "/db/controlplane.db",
 
 		statefulSet + " spec volumeClaimTemplates 0 spec resources requests storage": "1Gi",

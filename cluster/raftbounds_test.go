@@ -74,6 +74,9 @@ func TestRaftRequestsAreBounded(t *testing.T) {
 	longEntry := binary.BigEndian.AppendUint32(append(appendHeader("Entries"), 0x91, 0x81, 0xa4, 'D', 'a', 't', 'a', 0xc6), 64<<20)
 	longLeader := binary.BigEndian.AppendUint32(append(appendHeader("Leader"), 0xc6), 200<<20)
 	vote := append([]byte{1}, longLeader[1:]...)
+	manyEntries := append(appendHeader("Entries"), 0xdc, 0, 64)
+	entry := binary.BigEndian.AppendUint32([]byte{0x81, 0xa4, 'D', 'a', 't', 'a', 0xc6}, 512<<10)
+	entry = append(entry, make([]byte, 512<<10)...)
 	unknown := binary.BigEndian.AppendUint32(append(appendHeader("Unknown"), 0xdd), 64<<20)
 	for name, c := range map[string]struct {
 		begin, piece []byte
@@ -81,6 +84,7 @@ func TestRaftRequestsAreBounded(t *testing.T) {
 	}{
 		"millions of empty entries":       {emptyEntries, bytes.Repeat([]byte{0x80}, 1<<20), 4},
 		"an entry of 64 MiB":              {longEntry, make([]byte, 1<<20), 64},
+		"entries of 32 MiB together":      {manyEntries, entry, 64},
 		"an address of 200 MiB":           {longLeader, make([]byte, 1<<20), 200},
 		"a candidate's name of 200 MiB":   {vote, make([]byte, 1<<20), 200},
 		"millions of values nobody knows": {unknown, bytes.Repeat([]byte{0xc0}, 1<<20), 64},
@@ -105,8 +109,7 @@ func TestRaftRequestsAreBounded(t *testing.T) {
 	propose(t, e.replicas["b"], register(1))
 }
 
-// Who is no member may have any number of ids, so what each of its connections may hold
-// is not what a leader's may.
+// A non-member may have any number of ids, so each of its connections must hold little.
 func TestNonMembersRequestsAreShort(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)

@@ -24,13 +24,9 @@ const (
 	maxStampBytes = 64
 	// maxEntryDataBytes is the maximum size of a log entry's data.
 	maxEntryDataBytes = propose.MaxEntryBytes + propose.MaxFilledInBytes + propose.MaxEntryCommands*maxStampBytes
-	// maxAppendBytes limits the size of an AppendEntries request. Replicas send at most
-	// maxSentAppendBytes plus one entry; earlier versions sent up to MaxAppendEntries entries of any
-	// length.
-	maxAppendBytes = MaxAppendEntries*(maxEntryDataBytes+raftlog.EntryOverheadBytes) + maxRaftBytes
-	// maxNonMemberAppendBytes limits an AppendEntries request from a caller that was not a member when
-	// it connected. Each of its connections may buffer that much, and it can claim any number of ids.
-	maxNonMemberAppendBytes = 16 << 20
+	// maxAppendBytes limits the size of an AppendEntries request: the entries that limitEntries lets
+	// through, and the other fields. A single entry is shorter than maxSentAppendBytes.
+	maxAppendBytes = maxSentAppendBytes + maxRaftBytes
 	// maxAppendValues limits the MessagePack values in an AppendEntries request. Each entry is a map of
 	// six fields.
 	maxAppendValues = MaxAppendEntries*16 + maxRaftValues
@@ -43,12 +39,13 @@ const (
 	// maxRaftDepth limits the nesting of maps and lists. The fields of an entry in a request are at depth 3.
 	maxRaftDepth = 8
 	// maxUnansweredBytes limits the bytes of one caller's unanswered requests, over all its
-	// connections. A leader sends one request at a time to each follower, but the receiver may not have
-	// noticed yet that an earlier one has ended.
-	maxUnansweredBytes = 2 * maxAppendBytes
+	// connections. A leader sends one request at a time to each follower, but repeats it on a new
+	// connection after Timeout. So a follower whose disk stalls may hold one on each connection.
+	maxUnansweredBytes = maxRaftConns * maxAppendBytes
 
 	// maxSentAppendBytes limits the entries that this replica sends in one request, though one entry is
-	// always sent. A request has to be sent, stored and answered within Timeout.
+	// always sent. A request has to be sent, stored and answered within Timeout. The version
+	// before must accept what this one sends, so raise maxAppendBytes one release earlier.
 	maxSentAppendBytes = 4 << 20
 )
 
@@ -68,8 +65,7 @@ var errOutOfBounds = errors.New("message out of bounds")
 // are MessagePack. A request follows a type byte, and a snapshot's data follows its InstallSnapshot
 // request.
 type messageScanner struct {
-	scansAnswers  bool // the connection carries responses, not requests
-	fromNonMember bool
+	scansAnswers bool // the connection carries responses, not requests
 	// totalBytes is the size of all messages so far, without snapshot data.
 	totalBytes int
 
@@ -152,9 +148,6 @@ func (m *messageScanner) beginMessage(first byte) (typeBytes int, err error) {
 	switch m.requestType = first; first {
 	case requestAppendEntries:
 		m.maxMessageBytes, m.valuesLeftInMessage = maxAppendBytes, maxAppendValues-1
-		if m.fromNonMember {
-			m.maxMessageBytes = maxNonMemberAppendBytes
-		}
 	case requestInstallSnapshot:
 		m.sawSnapshotSize = false
 	case requestVote, requestTimeoutNow, requestPreVote:
@@ -334,9 +327,10 @@ type boundedConn struct {
 	chargedBytes int
 }
 
-// boundRequests wraps an accepted connection, and limits the caller's requests.
-func boundRequests(conn net.Conn, nonMember bool, callerBytes *atomic.Int64, refused func(error)) *boundedConn {
-	return &boundedConn{Conn: conn, callerUnansweredBytes: callerBytes, onViolation: refused, scanner: messageScanner{fromNonMember: nonMember}}
+// boundRequests wraps an accepted connection, and limits the caller's requests. Members and non-members
+// have the same limits.
+func boundRequests(conn net.Conn, _ bool, callerBytes *atomic.Int64, refused func(error)) *boundedConn {
+	return &boundedConn{Conn: conn, callerUnansweredBytes: callerBytes, onViolation: refused}
 }
 
 // boundAnswers wraps a connection that this replica has dialled, and limits the responses.

@@ -2,10 +2,12 @@ package raftnet
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -105,7 +107,7 @@ func requests() []any {
 	return []any{
 		&raft.AppendEntriesRequest{RPCHeader: header, Term: 1 << 60},
 		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, PrevLogEntry: 1, Leader: header.Addr, Entries: entries[:1]}, //nolint:staticcheck // older versions send it
-		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, Entries: entries[:MaxAppendEntries]},
+		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, Entries: limitEntries(entries[:MaxAppendEntries])},
 		&raft.RequestVoteRequest{RPCHeader: header, Term: 1 << 33, Candidate: header.Addr, LastLogIndex: 5}, //nolint:staticcheck // older versions send it
 		&raft.RequestPreVoteRequest{RPCHeader: header, Term: 3},
 		&raft.TimeoutNowRequest{RPCHeader: header},
@@ -126,14 +128,49 @@ func TestRaftMessagesEndWhereTheLibraryEndsThem(t *testing.T) {
 	}
 }
 
-// The longest request that a replica can send is accepted, and one entry more is not.
-func TestTheLongestRequestToAppendIsAccepted(t *testing.T) {
-	entry := &raft.Log{Index: 1 << 50, Term: 1 << 50, AppendedAt: time.Unix(1e9, 1), Data: make([]byte, maxEntryDataBytes)}
-	request := &raft.AppendEntriesRequest{Term: 1 << 50}
-	for range MaxAppendEntries {
-		request.Entries = append(request.Entries, entry)
+// fullAppend returns a request with as many entries of a size as the library takes at once. Its other
+// values are as long as they can be.
+func fullAppend(dataBytes int) *raft.AppendEntriesRequest {
+	const most = 1<<64 - 1
+	address := make([]byte, 512)
+	entry := &raft.Log{Index: most, Term: most, AppendedAt: time.Unix(1<<40, 1).In(time.FixedZone("", 3600)), Data: make([]byte, dataBytes)}
+	return &raft.AppendEntriesRequest{
+		RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: address, Addr: address},
+		Term:      most, PrevLogEntry: most, PrevLogTerm: most, LeaderCommitIndex: most, Entries: slices.Repeat([]*raft.Log{entry}, MaxAppendEntries),
 	}
+}
+
+// Every release sends up to 4 MiB of entries, whatever their sizes, and a follower must accept that.
+func TestTheLongestRequestsToAppendAreAccepted(t *testing.T) {
+	const released = 4 << 20
+	for _, count := range []int{MaxAppendEntries, 100, 8} {
+		request := fullAppend(released/count - raftlog.EntryOverheadBytes)
+		if request.Entries = limitEntries(request.Entries); len(request.Entries) != count {
+			t.Errorf("%d entries are sent together, want %d", len(request.Entries), count)
+		}
+		sends(t, &measured{}, request)
+	}
+	request := fullAppend(maxEntryDataBytes)
+	request.Entries = limitEntries(request.Entries)
 	sends(t, &measured{}, request)
+}
+
+// Ten of the longest entries are more than 5 MiB, which no replica sends.
+func TestALongerRequestToAppendIsRefused(t *testing.T) {
+	wire := append([]byte{requestAppendEntries, 0x81, 0xa7}, "Entries"...)
+	wire = append(wire, 0x90+10)
+	for range 10 {
+		wire = binary.BigEndian.AppendUint32(append(wire, 0x81, 0xa4, 'D', 'a', 't', 'a', 0xc6), maxEntryDataBytes)
+		wire = append(wire, make([]byte, maxEntryDataBytes)...)
+	}
+	if err := new(messageScanner).all(wire); !errors.Is(err, errOutOfBounds) {
+		t.Errorf("a request of %d bytes: %v", len(wire), err)
+	}
+}
+
+// A request is cut to what may be sent, and one with too many entries is refused.
+func TestTheEntriesOfARequestAreLimited(t *testing.T) {
+	request := fullAppend(maxEntryDataBytes)
 	if sent := limitEntries(request.Entries); len(sent) != maxSentAppendBytes/(maxEntryDataBytes+raftlog.EntryOverheadBytes) {
 		t.Errorf("%d of the longest entries are sent together", len(sent))
 	}
@@ -149,20 +186,27 @@ func TestTheLongestRequestToAppendIsAccepted(t *testing.T) {
 	}
 }
 
-// Answers that are still to come count, those of a closed connection do not.
+// Answers that are still to come count, those of a closed connection do not. A follower whose disk
+// stalls holds its leader's repeated request on each connection, and that is no violation.
 func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
 	held := new(atomic.Int64)
 	conns := []*boundedConn{}
-	for range 3 {
+	for range maxRaftConns + 1 {
 		near, far := net.Pipe()
 		_ = far.Close()
 		conns = append(conns, boundRequests(near, false, held, func(error) {}))
 	}
-	if !conns[0].chargeUnanswered(maxAppendBytes) || !conns[1].chargeUnanswered(maxAppendBytes) || conns[2].chargeUnanswered(1) {
-		t.Errorf("two requests are held, not three: %d bytes", held.Load())
+	for i, conn := range conns[:maxRaftConns] {
+		if !conn.chargeUnanswered(maxAppendBytes) {
+			t.Errorf("request %d is refused", i+1)
+		}
+	}
+	last := conns[maxRaftConns]
+	if last.chargeUnanswered(1) {
+		t.Errorf("more than one request for each connection is held: %d bytes", held.Load())
 	}
 	_, _ = conns[0].Write(nil)
-	if !conns[2].chargeUnanswered(maxAppendBytes - 1) {
+	if !last.chargeUnanswered(maxAppendBytes - 1) {
 		t.Error("a request that was answered is still held")
 	}
 	for _, conn := range conns {

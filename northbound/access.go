@@ -212,9 +212,9 @@ func (s *Service) adviceToGetRole(ctx context.Context, role caller.Role, c calle
 }
 
 // forwardedCaller returns the original caller of a call that another replica has forwarded. A call
-// without a caller header counts as an admin's: a replica of the previous version sends none, and lets
-// everybody do everything, also during an upgrade. Without TLS on the cluster port anybody could pose
-// as a replica, so a claimed identity is ignored and the role is at most Operator.
+// without a caller header is that replica's own, and counts as an admin's: a program that calls a
+// method of Service directly passes no listener, and so has no caller. Without TLS on the cluster port
+// anybody could pose as a replica, so a claimed identity is ignored and the role is at most Operator.
 func (s *Service) forwardedCaller(ctx context.Context) (caller.Caller, error) {
 	c := caller.Caller{Role: caller.Admin}
 	if header := lastHeaderValue(ctx, caller.HeaderKey); header != "" {

@@ -142,8 +142,8 @@ func TestLeaderDecidesByTheForwardedRole(t *testing.T) {
 		{"an admin", admin, true, codes.OK},
 		{"an admin over a port that anybody may use", admin, false, codes.PermissionDenied},
 		{"a reader", reader, true, codes.PermissionDenied},
-		{"somebody, by a replica of the version before", "", true, codes.OK},
-		{"somebody, by anybody", "", false, codes.PermissionDenied},
+		{"a replica itself", "", true, codes.OK},
+		{"a replica itself, over a port that anybody may use", "", false, codes.PermissionDenied},
 		{"nonsense", "1 admin", true, codes.PermissionDenied},
 	} {
 		t.Run(c.name, func(t *testing.T) {

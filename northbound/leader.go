@@ -51,11 +51,6 @@ func runAtLeader[Response any](
 		s.setAnsweredByHeader(ctx)
 		return local(ctx)
 	}
-	return invokeLeader[Response](ctx, conn, method, request)
-}
-
-// invokeLeader forwards a unary call to the leader.
-func invokeLeader[Response any](ctx context.Context, conn *grpc.ClientConn, method string, request proto.Message) (*Response, error) {
 	response := new(Response)
 	var headers metadata.MD
 	if err := conn.Invoke(forwardingContext(ctx), method, request, response, grpc.Header(&headers)); err != nil {

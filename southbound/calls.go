@@ -82,15 +82,14 @@ type Answer struct {
 	// AllRoutesDone is true if the node has set or deleted every route of the command. Ack then lists none.
 	AllRoutesDone bool
 	// Digest has the checksums that replace the routes over links. It is nil if Routes has those
-	// routes, as it always does from an older replica.
+	// routes.
 	Digest *slimcppb.Digest
 	// PeerSums has checksums for comparing the routes between the nodes of a group: one of the names
 	// that the node offers its peers, and one of the names that it routes to each peer. It is set if
-	// Call.PeerSeed was, but never by an older replica.
+	// Call.PeerSeed was.
 	PeerSums *slimcppb.PeerSums
 	// Recall is the sidecar's summary of the routes that its node has listed or acknowledged (protocol
-	// H10). It answers Call.Recall, and is nil if the node has no sidecar with a ledger, or if its
-	// replica is of an older version.
+	// H10). It answers Call.Recall, and is nil if the node has no sidecar with a ledger.
 	Recall *slimcppb.Recall
 }
 

@@ -20,7 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A call's memory is for its request, as it came, decompressed and decoded. It is given
+// A call's memory is for its request, as it came in frames, joined and decoded. It is given
 // back once: when a call that began has ended, or with the context of one that did not
 // begin.
 func TestCallsHoldMemoryUntilTheirEnd(t *testing.T) {

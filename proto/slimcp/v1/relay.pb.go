@@ -526,7 +526,7 @@ type Attached struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	// True if the leader accepts long events and answers in parts. It then accepts no long message in
-	// one piece.
+	// one piece. It is always true, and only replicas up to 0.8.0 read it.
 	TakesParts    bool `protobuf:"varint,2,opt,name=takes_parts,json=takesParts,proto3" json:"takes_parts,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -995,7 +995,7 @@ func (x *SessionBurst) GetCounter() uint64 {
 }
 
 // MissedBeat reports that the sidecar of a hub has not returned a heartbeat. It is repeated each
-// second, for a leader of 0.5.0.
+// second, for the hook MissedBeat of the Go API.
 type MissedBeat struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`

@@ -232,7 +232,7 @@ type Hello struct {
 	WantedReplicaId string `protobuf:"bytes,9,opt,name=wanted_replica_id,json=wantedReplicaId,proto3" json:"wanted_replica_id,omitempty"`
 	// How often the replica has started on its data directory; 0 if its binary does not count starts.
 	Boots uint64 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
-	// True if the dialler sends long messages in parts. An older version sends them whole.
+	// True if the dialler sends long messages in parts. It is always true, and only replicas up to 0.8.0 read it.
 	SendsParts bool `protobuf:"varint,11,opt,name=sends_parts,json=sendsParts,proto3" json:"sends_parts,omitempty"`
 	// A challenge for the dialler's newest membership key. Absent if it has no key, and so cannot
 	// prove its membership.

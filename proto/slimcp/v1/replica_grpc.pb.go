@@ -459,8 +459,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // NodeListService lets a follower fetch a node's lists for an operator, since only the leader sends
-// requests to nodes. An older version forwards the operator's own call instead, whose answer comes
-// in one message.
+// requests to nodes.
 type NodeListServiceClient interface {
 	// NodeList returns the encoded ConnectionListResponse or RouteListResponse.
 	NodeList(ctx context.Context, in *NodeListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Part], error)
@@ -498,8 +497,7 @@ type NodeListService_NodeListClient = grpc.ServerStreamingClient[Part]
 // for forward compatibility.
 //
 // NodeListService lets a follower fetch a node's lists for an operator, since only the leader sends
-// requests to nodes. An older version forwards the operator's own call instead, whose answer comes
-// in one message.
+// requests to nodes.
 type NodeListServiceServer interface {
 	// NodeList returns the encoded ConnectionListResponse or RouteListResponse.
 	NodeList(*NodeListRequest, grpc.ServerStreamingServer[Part]) error

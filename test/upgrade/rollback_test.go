@@ -128,6 +128,22 @@ func raftSnapshots(t *testing.T, r *process.Replica) []string {
 	return slices.DeleteFunc(folders, func(path string) bool { return strings.HasSuffix(path, ".tmp") })
 }
 
+// newestSnapshot returns the id of a replica's newest snapshot, or "" if it has none. An id is TERM-INDEX-MILLISECONDS.
+func newestSnapshot(t *testing.T, r *process.Replica) (id string) {
+	t.Helper()
+	var newest []uint64
+	for _, folder := range raftSnapshots(t, r) {
+		order := make([]uint64, 3)
+		if _, err := fmt.Sscanf(filepath.Base(folder), "%d-%d-%d", &order[0], &order[1], &order[2]); err != nil {
+			t.Fatal(err)
+		}
+		if slices.Compare(order, newest) > 0 {
+			id, newest = filepath.Base(folder), order
+		}
+	}
+	return id
+}
+
 // switchTo ends all replicas, and starts another release on their directories.
 func (d *directories) switchTo(t *testing.T, to release, end func(*process.Replica, testing.TB)) {
 	t.Helper()
@@ -136,12 +152,18 @@ func (d *directories) switchTo(t *testing.T, to release, end func(*process.Repli
 	for _, r := range d.replicas {
 		end(r, t)
 	}
+	newest := map[*process.Replica]string{}
 	for _, r := range d.replicas {
+		newest[r] = newestSnapshot(t, r)
 		r.Use(to.Binaries)
 		r.Launch(t)
 	}
 	for _, r := range d.replicas {
 		r.WaitRunning(t)
+		// A replica that passes over a snapshot may rebuild the same state from its log, so only its words show that.
+		if id := newest[r]; id != "" {
+			r.WaitLog(t, "restored from snapshot", id)
+		}
 	}
 	d.wantWhole(t, "after the switch to "+to.Version)
 }
@@ -168,13 +190,12 @@ func (d *directories) wantWhole(t *testing.T, when string) {
 	}
 }
 
-// wantNoComplaints fails if a replica has logged an error, or a warning about a snapshot. A replica that cannot
-// read a snapshot may rebuild the same state from its log, so the state alone would not show that.
+// wantNoComplaints fails if a replica has logged something that an operator must act on.
 func (d *directories) wantNoComplaints(t *testing.T) {
 	t.Helper()
 	for _, r := range d.replicas {
 		for _, line := range r.Lines() {
-			if strings.Contains(line.Text, "[ERROR]") || strings.Contains(line.Text, "[WARN]") && strings.Contains(line.Text, "snapshot") {
+			if strings.Contains(line.Text, "[ERROR]") {
 				t.Errorf("%s: %s", r.Member.Name, line.Text)
 			}
 		}

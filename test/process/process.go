@@ -23,6 +23,8 @@ type Spec struct {
 	Env  []string // in addition to the test's own environment
 	// LogLines is how many of its last lines a failed test shows; 0: logTail.
 	LogLines int
+	// Starter replaces exec.Cmd.Start, unless it is nil. Package syncs has one.
+	Starter func(*exec.Cmd) error
 }
 
 // Process is one running or finished program.
@@ -53,7 +55,10 @@ func Start(tb testing.TB, spec Spec) *Process {
 		tb.Fatalf("%s: %v", spec.Name, err)
 	}
 	p.input = input
-	if err := cmd.Start(); err != nil {
+	if spec.Starter == nil {
+		spec.Starter = (*exec.Cmd).Start
+	}
+	if err := spec.Starter(cmd); err != nil {
 		tb.Fatalf("start %s: %v", spec.Name, err)
 	}
 	go func() {

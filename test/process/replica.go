@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -36,6 +37,8 @@ type Replica struct {
 	Member Member
 	// LogLines is how many of its last lines a failed test shows; 0: some.
 	LogLines int
+	// Starter is that of Spec, for the replica's next start.
+	Starter func(*exec.Cmd) error
 }
 
 // Listeners are the plaintext endpoints (host:port) of a replica.
@@ -122,7 +125,7 @@ func (r *Replica) WaitRunning(tb testing.TB) {
 // Launch is Start without the wait: for a replica that is expected to end.
 func (r *Replica) Launch(tb testing.TB) {
 	tb.Helper()
-	spec := Spec{Name: cmp.Or(r.Member.Name, "slim-cp"), Path: r.binary, Args: []string{"serve", "-c", r.config}, LogLines: r.LogLines}
+	spec := Spec{Name: cmp.Or(r.Member.Name, "slim-cp"), Path: r.binary, Args: []string{"serve", "-c", r.config}, LogLines: r.LogLines, Starter: r.Starter}
 	if files := r.Member.Files; files > 0 { // the hard limit, too: Go raises the other one to it
 		spec.Args = append([]string{"-c", fmt.Sprintf(`ulimit -n %d && exec "$0" "$@"`, files), spec.Path}, spec.Args...)
 		spec.Path = "/bin/sh"

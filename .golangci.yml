@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  build-tags: [chaos, compat, console, deploy, drills, e2e, interop, kube, spire]
+  build-tags: [chaos, compat, console, deploy, disks, drills, e2e, interop, kube, spire]
 
 issues:
   max-issues-per-linter: 0

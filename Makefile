@@ -90,7 +90,7 @@ $(apidiff):
 	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
 ##@ Test the running programs
-.PHONY: e2e e2e-ci chaos chaos-ci attack kills kills-large memory console console-ci alerts
+.PHONY: e2e e2e-ci chaos chaos-ci disks disks-ci attack kills kills-large memory console console-ci alerts
 
 e2e_packages = ./test/e2e ./test/attack ./test/upgrade
 e2e: build-import ## the built binaries as processes, beside those of the version before, too
@@ -104,6 +104,13 @@ chaos: ## five replicas under faults, ten minutes: CHAOS="-chaos.time 90s -chaos
 
 chaos-ci: CHAOS = -chaos.seed 1 -chaos.time 60s -test.timeout 8m
 chaos-ci: chaos ## one seed, for a minute
+
+disks_test = Search
+disks: ## 300 damaged files and 200 cuts of the power, from a new seed: DISKS="-disks.seed N -disks.case cut-7"
+	go test -count=1 -timeout 90m -tags disks -v -run '^Test$(disks_test)$$' ./test/disks -args $(DISKS)
+
+disks-ci: disks_test = Sample
+disks-ci: disks ## a fixed sample of both, about a minute
 
 attack: ## what strangers may do to a replica's ports, 10 s each: ATTACK="-attack.time 60s"
 	go test -count=1 -timeout 60m -tags e2e -v ./test/attack -args -attack.time 10s $(ATTACK)

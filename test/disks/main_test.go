@@ -1,0 +1,43 @@
+//go:build disks
+
+package disks_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var (
+	seed     = flag.Uint64("disks.seed", 0, "the seed of the search; 0: a new one")
+	damages  = flag.Int("disks.damages", 300, "how many damages the search makes")
+	cuts     = flag.Int("disks.cuts", 200, "how many cuts of the power the search makes")
+	only     = flag.String("disks.case", "", "run only the cases whose whole name matches this regular expression")
+	cutCall  = flag.Int("disks.call", 0, "cut the power at this call of a step, and not at a drawn one")
+	folder   = flag.String("disks.binaries", "", "test the slim-cp in this folder, and build none")
+	lanes    = flag.Int("disks.parallel", 10, "how many cases run side by side")
+	patience = flag.Duration("disks.patience", time.Minute, "the bound of each wait")
+)
+
+// binaries is set once, before any test runs.
+var binaries process.Binaries
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	var err error
+	if *folder == "" {
+		binaries, err = process.Build()
+	} else if binaries = process.Binaries(*folder); !filepath.IsAbs(*folder) {
+		err = fmt.Errorf("-disks.binaries %s: the path must be absolute", *folder)
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	os.Exit(m.Run())
+}

@@ -39,7 +39,7 @@ func drawCut(name string, random *rand.Rand) testCase {
 	}
 	c := cut{step: pick(random, steps...), all: random.IntN(2) == 0, model: pick(random, volatile.Models...), failsSync: random.IntN(8) == 0}
 	share := random.Float64()
-	return testCase{name: name, step: c.step, run: func(x *trial) {
+	return testCase{name: name, step: c.step, bulky: c.step.bulky, run: func(x *trial) {
 		c.call = cmp.Or(*cutCall, 1+int(share*float64(x.runner.callsOf(c.step)+1)))
 		x.cutAtCall = c.call
 		c.run(x)
@@ -59,15 +59,20 @@ func (c cut) run(x *trial) {
 	c.step.run(x, c)
 }
 
+// affected returns the machines that lose their power.
+func (c cut) affected(x *trial, watched *machine) []*machine {
+	if c.all {
+		return x.machines
+	}
+	return []*machine{watched}
+}
+
 // during runs a step until the power goes, and leaves on the disks what the model keeps. The step's context
 // ends with the power. It returns the replicas that were started before, and are down now.
 func (c cut) during(x *trial, watched *machine, step func(context.Context)) (down []*machine) {
 	ctx, cancel := context.WithCancel(x.t.Context())
 	defer cancel()
-	o := &outage{watched: watched, affected: []*machine{watched}, cancel: cancel}
-	if c.all {
-		o.affected = x.machines
-	}
+	o := &outage{watched: watched, affected: c.affected(x, watched), cancel: cancel}
 	failFrom := c.call - 1 - x.random.IntN(4)
 	if c.failsSync {
 		watched.harm = judge.Interrupted
@@ -104,6 +109,7 @@ func (c cut) during(x *trial, watched *machine, step func(context.Context)) (dow
 		step(ctx)
 	}()
 	if c.counted != nil {
+		x.note("it has made %d calls", calls)
 		c.counted(calls)
 	}
 

@@ -26,7 +26,7 @@ import (
 const (
 	usualTimeouts  = "heartbeat_timeout: 1s, leader_lease_timeout: 1s"
 	loneTimeouts   = "heartbeat_timeout: 100ms"
-	reluctant      = "heartbeat_timeout: 10s, leader_lease_timeout: 1s" // lets the others win an election
+	reluctant      = "heartbeat_timeout: 4s, leader_lease_timeout: 1s" // lets the others win an election
 	eagerSnapshots = usualTimeouts + ", snapshot_threshold: 8"
 	smallLog       = usualTimeouts + ", max_log_bytes: 33554432"
 

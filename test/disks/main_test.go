@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -20,12 +21,15 @@ var (
 	only     = flag.String("disks.case", "", "run only the cases whose whole name matches this regular expression")
 	cutCall  = flag.Int("disks.call", 0, "cut the power at this call of a step, and not at a drawn one")
 	folder   = flag.String("disks.binaries", "", "test the slim-cp in this folder, and build none")
-	lanes    = flag.Int("disks.parallel", 10, "how many cases run side by side")
+	lanes    = flag.Int("disks.parallel", 12, "how many cases run side by side")
 	patience = flag.Duration("disks.patience", time.Minute, "the bound of each wait")
 )
 
 // binaries is set once, before any test runs.
 var binaries process.Binaries
+
+// summary is printed last, since the list of hundreds of cases would bury it.
+var summary strings.Builder
 
 func TestMain(m *testing.M) {
 	flag.Parse()
@@ -39,5 +43,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
-	os.Exit(m.Run())
+	code := m.Run()
+	fmt.Print(summary.String())
+	os.Exit(code)
 }

@@ -16,12 +16,16 @@ import (
 	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
+// bulkyLanes is how many lanes run the cases with a large log, since that image takes long to prepare.
+const bulkyLanes = 2
+
 // testCase is a fault, and what follows it.
 type testCase struct {
 	name string
 	run  func(*trial)
 	// step is the step whose number of calls the case must know, or nil.
-	step *step
+	step  *step
+	bulky bool // true if it uses the image with a large log
 }
 
 // runner runs cases side by side, and counts their outcomes.
@@ -57,7 +61,7 @@ func (r *runner) randomFor(name string) *rand.Rand {
 	return rand.New(rand.NewPCG(r.seed, hash.Sum64()))
 }
 
-// run runs the chosen cases, and logs a summary. First it runs each of their steps to its end, to count
+// run runs the chosen cases, and adds their outcomes to the summary. First it runs each of their steps to its end, to count
 // the calls at which the power can be cut.
 func (r *runner) run(cases []testCase) {
 	pattern, err := regexp.Compile("^(" + *only + ")$")
@@ -67,7 +71,7 @@ func (r *runner) run(cases []testCase) {
 	unwanted := func(c testCase) bool { return *only != "" && !pattern.MatchString(c.name) }
 	var counts []testCase
 	for i, s := range steps {
-		count := testCase{name: fmt.Sprint("end-", i+1), run: countCalls(s)}
+		count := testCase{name: fmt.Sprint("end-", i+1), run: countCalls(s), bulky: s.bulky}
 		needed := slices.ContainsFunc(cases, func(c testCase) bool { return c.step == s && !unwanted(c) })
 		if needed && *cutCall == 0 || *only != "" && !unwanted(count) {
 			counts = append(counts, count)
@@ -79,32 +83,46 @@ func (r *runner) run(cases []testCase) {
 	r.runInLanes(counts)
 	r.runInLanes(cases)
 
-	var summary strings.Builder
+	fmt.Fprintf(&summary, "seed %d: %d of %d cases failed\n", r.seed, len(r.failures), len(cases)+len(counts))
 	for _, outcome := range slices.Sorted(maps.Keys(r.outcomes)) {
 		fmt.Fprintf(&summary, "%5d  %s\n", r.outcomes[outcome], outcome)
 	}
-	r.t.Logf("seed %d: %d of %d cases failed\n%s%s", r.seed, len(r.failures), len(cases)+len(counts), &summary, strings.Join(r.failures, "\n"))
+	for _, report := range r.failures {
+		fmt.Fprintln(&summary, report)
+	}
 }
 
 func (r *runner) runInLanes(cases []testCase) {
-	queue := make(chan testCase, len(cases))
+	bulkyCases, otherCases := make(chan testCase, len(cases)), make(chan testCase, len(cases))
 	for _, c := range cases {
-		queue <- c
+		if c.bulky {
+			bulkyCases <- c
+		} else {
+			otherCases <- c
+		}
 	}
-	close(queue)
+	close(bulkyCases)
+	close(otherCases)
 	var running sync.WaitGroup
-	for _, l := range r.lanes {
+	for i, l := range r.lanes {
 		running.Go(func() {
-			for c := range queue {
-				r.t.Run(c.name, func(t *testing.T) {
-					x := newTrial(t, r, l, r.randomFor("running "+c.name))
-					defer r.record(c, x)
-					c.run(x)
-				})
+			if i < bulkyLanes {
+				r.runInLane(l, bulkyCases)
 			}
+			r.runInLane(l, otherCases)
 		})
 	}
 	running.Wait()
+}
+
+func (r *runner) runInLane(l *lane, cases <-chan testCase) {
+	for c := range cases {
+		r.t.Run(c.name, func(t *testing.T) {
+			x := newTrial(t, r, l, r.randomFor("running "+c.name))
+			defer r.record(c, x)
+			c.run(x)
+		})
+	}
 }
 
 // record counts the outcome of a case, or says how to repeat one that has failed.
@@ -113,6 +131,7 @@ func (r *runner) record(c testCase, x *trial) {
 	defer r.mu.Unlock()
 	if !x.t.Failed() {
 		r.outcomes[x.kind+": "+x.outcome]++
+		x.t.Logf("%s: %s", strings.Join(x.notes, "; "), x.outcome)
 		return
 	}
 	flags := strings.TrimSpace(r.flags + " -disks.case " + c.name)

@@ -27,8 +27,8 @@ func TestSample(t *testing.T) {
 		{name: "restore-end", run: cut{step: restoreAtLeader, all: true, model: volatile.POSIX}.run},
 		{name: "join", run: cut{step: joinBySnapshot, model: volatile.Torn, call: 8}.run},
 		{name: "installation", run: cut{step: installation, all: true, model: volatile.Names, call: 12}.run},
-		{name: "snapshot", run: cut{step: snapshotAtLeader, model: volatile.Journal, call: 4}.run},
-		{name: "recover", run: cut{step: recovery, model: volatile.POSIX, call: 30}.run},
+		{name: "snapshot", bulky: true, run: cut{step: snapshotAtLeader, model: volatile.Journal, call: 4}.run},
+		{name: "recover", run: cut{step: recovery, model: volatile.POSIX, call: 12}.run},
 	}
 	for call := 1; call <= 6; call++ {
 		cases = append(cases, testCase{name: fmt.Sprint("init-", call), run: cut{step: initiation, model: volatile.Journal, call: call}.run})
@@ -39,12 +39,13 @@ func TestSample(t *testing.T) {
 // dropRestore cuts the power when the leader and one follower have a restored snapshot, and the leader
 // does not know that yet. The leader and the third replica then go on without the restore.
 func dropRestore(x *trial) {
-	stored := false
+	renamed, stored := false, false
 	c := cut{all: true, model: volatile.Journal, aim: func(_ *power, _ *machine, call syncs.Call) fate {
 		if stored {
 			return cutPower
 		}
-		stored = call.Kind == syncs.Sync && filepath.Base(call.Path) == snapshotsName
+		renamed = renamed || call.Kind == syncs.Rename && filepath.Base(filepath.Dir(call.Path)) == snapshotsName
+		stored = renamed && call.Kind == syncs.Sync && filepath.Base(call.Path) == snapshotsName
 		return proceed
 	}}
 	c.step = &step{name: "a restore, at the only follower", run: func(x *trial, c cut) {

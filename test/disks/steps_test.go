@@ -19,12 +19,13 @@ type step struct {
 	run func(*trial, cut)
 	// beginsAt is a part of the path of the step's first call. Earlier calls do not count.
 	beginsAt string
+	bulky    bool // true if it uses the image with a large log
 }
 
 var (
 	initiation       = &step{name: "init", run: cutInit}
 	joinBySnapshot   = &step{name: "a join by snapshot", run: func(x *trial, c cut) { cutJoin(x, c, restored, false) }}
-	snapshotAtLeader = &step{name: "a snapshot of the leader", run: func(x *trial, c cut) { cutSnapshot(x, c, true) }, beginsAt: "/" + snapshotsName + "/"}
+	snapshotAtLeader = snapshotStep("a snapshot of the leader", true)
 	installation     = &step{name: "an installation", run: cutInstallation}
 	recovery         = &step{name: "recover", run: cutRecovery}
 	restoreAtLeader  = restoreStep("a restore, at the leader", restorePlan{allRun: true})
@@ -35,7 +36,7 @@ var (
 		{name: "a join, at the leader", run: func(x *trial, c cut) { cutJoin(x, c, logged, true) }},
 		joinBySnapshot,
 		snapshotAtLeader,
-		{name: "a snapshot of a follower", run: func(x *trial, c cut) { cutSnapshot(x, c, false) }, beginsAt: snapshotAtLeader.beginsAt},
+		snapshotStep("a snapshot of a follower", false),
 		installation,
 		recovery,
 		restoreAtLeader,
@@ -93,11 +94,16 @@ func cutJoin(x *trial, c cut, kind imageKind, atLeader bool) {
 	x.settle()
 }
 
+func snapshotStep(name string, atLeader bool) *step {
+	// The step begins with the first file in the folder of an unfinished snapshot, and not with the start.
+	return &step{name: name, run: func(x *trial, c cut) { cutSnapshot(x, c, atLeader) }, beginsAt: ".tmp/", bulky: true}
+}
+
 // cutSnapshot interrupts a snapshot and the truncation of the log after it. cp-3 writes one a second or
 // so after it has applied its log.
 func cutSnapshot(x *trial, c cut, atLeader bool) {
 	x.load(bulky)
-	x.must(x.power.track(x.machines))
+	x.must(x.power.track(c.affected(x, x.cp3)))
 	x.cp3.raft = smallLog
 	if !atLeader {
 		x.start(x.cp1, x.cp2)

@@ -13,8 +13,13 @@ import (
 	"syscall"
 )
 
-// pageBytes is the unit in which the kernel writes a file back.
-const pageBytes = 4096
+const (
+	// pageBytes is the unit in which the kernel writes a file back.
+	pageBytes = 4096
+	// largeBytes is the size from which a sync reads only the pages that were reported to Write, if any
+	// were. Reading a whole log of 32 MiB would make each sync so slow that no election succeeds.
+	largeBytes = 1 << 20
+)
 
 // Disk knows which of a folder's files and names are durable. It is not safe for concurrent use.
 type Disk struct {
@@ -29,6 +34,8 @@ type node struct {
 	isDir  bool
 
 	content []byte
+	// written has the offsets of the pages that were reported to Write since the last sync.
+	written []int
 	// dropped has the pages of a failed sync, by offset. Linux keeps them in memory as if they were on the
 	// disk, so a later sync omits them unless they are written again.
 	dropped map[int][]byte
@@ -118,6 +125,19 @@ func (n *node) read(buffer []byte) ([]byte, error) {
 	return buffer[:count], err
 }
 
+// readPages is like read, for a buffer that is up to date but for the size and the pages at these offsets.
+func (n *node) readPages(buffer []byte, offsets []int) ([]byte, error) {
+	if info, err := n.handle.Stat(); err != nil || info.Size() != int64(len(buffer)) {
+		return n.read(buffer)
+	}
+	for _, offset := range offsets {
+		if _, err := n.handle.ReadAt(buffer[min(offset, len(buffer)):min(offset+pageBytes, len(buffer))], int64(offset)); err != nil {
+			return nil, err
+		}
+	}
+	return buffer, nil
+}
+
 // span returns a copy of some bytes of a file's content, with zeros for those beyond its end.
 func span(content []byte, offset, count int) []byte {
 	part := make([]byte, count)
@@ -147,7 +167,12 @@ func (d *Disk) Sync(descriptor, path string) error {
 // writeBack returns what the disk has of a file once the kernel has written all its dirty pages. It may
 // overwrite n.content.
 func (n *node) writeBack() ([]byte, error) {
+	written := n.written
+	n.written = nil
 	if len(n.dropped) == 0 {
+		if len(n.content) >= largeBytes && len(written) > 0 {
+			return n.readPages(n.content, written)
+		}
 		return n.read(n.content)
 	}
 	content, err := n.read(nil)
@@ -197,7 +222,7 @@ func (d *Disk) FailSync(descriptor string) error {
 }
 
 // Write records a write to a file, so that the next sync includes these pages even if they were dropped
-// and have the same content as then.
+// and have the same content as then. For a large file, report all writes or none.
 func (d *Disk) Write(descriptor string, offset, count int) error {
 	n, err := d.nodeAt(descriptor)
 	if err != nil {
@@ -205,6 +230,7 @@ func (d *Disk) Write(descriptor string, offset, count int) error {
 	}
 	for page := offset - offset%pageBytes; page < offset+count; page += pageBytes {
 		delete(n.dropped, page)
+		n.written = append(n.written, page)
 	}
 	return nil
 }

@@ -115,3 +115,18 @@ func TestFailedSyncDropsPagesUntilTheyAreWrittenAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestLargeFileKeepsItsSyncedWrites(t *testing.T) {
+	const half = 1 << 20
+	f := newFolder(t)
+	text := func(middle string) string { return strings.Repeat("a", half-1) + middle + strings.Repeat("a", half) }
+	f.write("old", text("aa"))
+	f.sync("old")
+	f.must(f.disk.Write(f.at("old"), half-1, 2))
+	f.write("old", text("bb"))
+	f.sync("old")
+	f.write("old", text("cc"))
+	if got := f.afterLoss(volatile.POSIX)["old"]; got != text("bb") {
+		t.Errorf("the disk has %q among %d bytes", strings.Trim(got, "a"), len(got))
+	}
+}

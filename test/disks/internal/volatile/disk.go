@@ -138,11 +138,11 @@ func (n *node) readPages(buffer []byte, offsets []int) ([]byte, error) {
 	return buffer, nil
 }
 
-// span returns a copy of some bytes of a file's content, with zeros for those beyond its end.
-func span(content []byte, offset, count int) []byte {
-	part := make([]byte, count)
-	copy(part, content[min(offset, len(content)):])
-	return part
+// pageAt returns a copy of a page of a file's content, with zeros beyond its end.
+func pageAt(content []byte, offset int) []byte {
+	page := make([]byte, pageBytes)
+	copy(page, content[min(offset, len(content)):])
+	return page
 }
 
 // Sync makes a file or directory durable. The descriptor is a path that opens it, and path is its name.
@@ -177,8 +177,8 @@ func (n *node) writeBack() ([]byte, error) {
 	}
 	content, err := n.read(nil)
 	for offset, page := range n.dropped {
-		if offset < len(content) && bytes.Equal(span(content, offset, pageBytes), page) {
-			copy(content[offset:], span(n.content, offset, pageBytes))
+		if offset < len(content) && bytes.Equal(pageAt(content, offset), page) {
+			copy(content[offset:], pageAt(n.content, offset))
 		} else {
 			delete(n.dropped, offset)
 		}
@@ -214,7 +214,7 @@ func (d *Disk) FailSync(descriptor string) error {
 	}
 	content, err := n.read(nil)
 	for offset := 0; offset < len(content); offset += pageBytes {
-		if page := span(content, offset, pageBytes); !bytes.Equal(page, span(n.content, offset, pageBytes)) {
+		if page := pageAt(content, offset); !bytes.Equal(page, pageAt(n.content, offset)) {
 			n.dropped[offset] = page
 		}
 	}
@@ -244,7 +244,7 @@ func (d *Disk) IsDirty(descriptor string, pages int) bool {
 	for offset := 0; offset < pages*pageBytes; offset += pageBytes {
 		page := make([]byte, pageBytes)
 		_, _ = n.handle.ReadAt(page, int64(offset)) // What cannot be read counts as zeros.
-		if !bytes.Equal(page, span(n.content, offset, pageBytes)) && !bytes.Equal(page, n.dropped[offset]) {
+		if !bytes.Equal(page, pageAt(n.content, offset)) && !bytes.Equal(page, n.dropped[offset]) {
 			return true
 		}
 	}

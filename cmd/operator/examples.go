@@ -69,6 +69,9 @@ slim-cp explain link berlin paris
 slim-cp explain link berlin paris -o name   # only the reason, such as LINK_FAILED
 slim-cp explain route acme/shop/cart berlin
 slim-cp troubleshoot a-hub-is-down
+slim-cp troubleshoot LINK_UNSTABLE
+slim-cp troubleshoot SlimCPQuorumLost
+slim-cp troubleshoot certificate expires
 slim-cp troubleshoot   # lists the sections
 slim-cp cluster init --server cp-1:50051
 slim-cp cluster join cp-1:50053 --server cp-2:50051   # cp-2 joins the cluster of cp-1

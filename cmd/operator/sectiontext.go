@@ -8,6 +8,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/troubleshooting"
 )
 
+// codeSpace stands for a space within code until the lines are wrapped, so that a command stays on one
+// line and can be pasted.
+const codeSpace = "\x00"
+
 // sectionWriter lays out a section of the troubleshooting guide for a terminal.
 type sectionWriter struct {
 	// references are the targets of the section's hyperlinks. The text cites them by number, starting at 1.
@@ -25,7 +29,7 @@ func sectionText(section troubleshooting.Section, colours palette) string {
 	for i, reference := range w.references {
 		lines = append(lines, fmt.Sprintf("[%d] %s", i+1, reference))
 	}
-	return strings.Join(lines, "\n") + "\n"
+	return strings.ReplaceAll(strings.Join(lines, "\n"), codeSpace, " ") + "\n"
 }
 
 // blocks returns the lines of paragraphs, lists, tables and code, with an empty line between any two.
@@ -89,7 +93,7 @@ func (w *sectionWriter) inline(elements []troubleshooting.Element) string {
 		words := element.Text + w.inline(element.Children)
 		switch element.Tag {
 		case "code":
-			words = "`" + words + "`"
+			words = "`" + strings.ReplaceAll(words, " ", codeSpace) + "`"
 		case "a":
 			words += fmt.Sprintf("[%d]", w.reference(element))
 		}

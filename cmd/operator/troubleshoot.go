@@ -15,27 +15,35 @@ import (
 const troubleshootPrefix = "slim-cp troubleshoot "
 
 func troubleshootCommand() *cobra.Command {
-	command := verbCommand("troubleshoot [SECTION]", "Print the help of a finding, or list all sections of Troubleshooting",
+	command := verbCommand("troubleshoot [SECTION|REASON|ALERT|URL|WORD...]", "Print the help of a finding or an alert, or list all sections of Troubleshooting",
 		func(command *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return printSectionList(command)
+				return printSectionList(command, troubleshooting.Sections())
 			}
-			return printSection(command, args[0])
-		}, func(*cobra.Command, string) []string { return sectionNames() })
+			return printHelpFor(command, strings.Join(args, " "))
+		}, func(*cobra.Command, string) []string { return helpTopics() })
+	command.Args = cobra.ArbitraryArgs
 	command.Long = "Print a section of the manual's page Troubleshooting, or list all its sections. " +
-		"The page is part of this program, so the command needs neither the manual nor a replica. " +
-		"SECTION is the name that a finding gives after \"see:\", or its \"help\" in JSON."
+		"The page is part of this program, so the command needs neither the manual nor a replica.\n\n" +
+		"SECTION is the name that a finding gives after \"see:\", or its \"help\" in JSON. " +
+		"REASON is a finding's code, ALERT is an alert's name, and URL is its runbook. " +
+		"Other words are searched in the titles, and then in the text. If several sections have them all, the command lists those."
 	return command
 }
 
-func sectionNames() []string {
-	return mapSlice(troubleshooting.Sections(), func(section troubleshooting.Section) string { return section.Name })
+func sectionNames(sections []troubleshooting.Section) []string {
+	return mapSlice(sections, func(section troubleshooting.Section) string { return section.Name })
 }
 
-func printSectionList(command *cobra.Command) error {
+// helpTopics returns the names of all sections, reasons and alerts.
+func helpTopics() []string {
+	return append(sectionNames(troubleshooting.Sections()), mapSlice(troubleshooting.Codes(), func(code troubleshooting.Code) string { return code.Name })...)
+}
+
+func printSectionList(command *cobra.Command, sections []troubleshooting.Section) error {
 	var text strings.Builder
 	chapter := ""
-	for _, section := range troubleshooting.Sections() {
+	for _, section := range sections {
 		if section.Chapter != chapter {
 			chapter = section.Chapter
 			text.WriteString("\n" + chapter + ":\n")
@@ -43,17 +51,27 @@ func printSectionList(command *cobra.Command) error {
 		text.WriteString("  " + section.Name + "\n")
 	}
 	text.WriteString("\n\"" + troubleshootPrefix + "SECTION\" prints one of these.\n")
-	return writeOutput(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(), sectionNames())
+	return writeOutput(command, strings.TrimPrefix(text.String(), "\n"), sectionNames(sections), sectionNames(sections))
 }
 
-func printSection(command *cobra.Command, name string) error {
-	section, ok := troubleshooting.Find(name)
-	if !ok {
-		hint := nearest.Hint(name, slices.Values(sectionNames()))
-		return fmt.Errorf("section %.100q not found%s (%q lists all)", name, hint, strings.TrimSpace(troubleshootPrefix))
+// printHelpFor prints the section that a query leads to, or lists the sections if there are several. A
+// reason's meaning comes first, since its section need not name it.
+func printHelpFor(command *cobra.Command, query string) error {
+	found := troubleshooting.Search(query)
+	if len(found) == 0 {
+		hint := nearest.Hint(query, slices.Values(helpTopics()))
+		return fmt.Errorf("section %.100q not found%s (%q lists all)", query, hint, strings.TrimSpace(troubleshootPrefix))
+	}
+	if len(found) > 1 {
+		return printSectionList(command, found)
+	}
+	section := found[0]
+	text := sectionText(section, paletteOf(command.OutOrStdout()))
+	if code, _ := troubleshooting.FindCode(query); code.Meaning != "" {
+		text = strings.Join(wrap(code.Name+": "+code.Meaning, lineWidth, continuationIndent), "\n") + "\n\n" + text
 	}
 	document := map[string]any{"name": section.Name, "title": section.Title, "text": sectionText(section, false)}
-	return writeOutput(command, sectionText(section, paletteOf(command.OutOrStdout())), document, []string{section.Name})
+	return writeOutput(command, text, document, []string{section.Name})
 }
 
 // troubleshootCommandFor turns a finding's reference to the manual into the "slim-cp troubleshoot" command that

@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -40,9 +42,77 @@ func TestTroubleshootListsItsSectionsAndSuggestsOne(t *testing.T) {
 	isolate(t)
 	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  messages-do-not-arrive\n", "\n  backups-fail\n")
 	wantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
-	got := run(t, Options{}, "troubleshoot", "hub-is-down")
+	got := run(t, Options{}, "troubleshoot", "a-hub-is-dwon")
 	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != ExitFailed {
 		t.Errorf("exit code %d", got.code)
+	}
+}
+
+func TestTroubleshootTakesEveryReason(t *testing.T) {
+	isolate(t)
+	for number, name := range slimcppb.Reason_name {
+		if number == 0 {
+			continue
+		}
+		_, anchor := diagnose.ImpactAndHelpSection(slimcppb.Reason(number))
+		section, _ := troubleshooting.Find(anchor)
+		code := strings.TrimPrefix(name, "REASON_")
+		for _, query := range []string{name, code, strings.ToLower(code)} {
+			got := run(t, Options{}, "troubleshoot", query)
+			if !strings.HasPrefix(got.stdout, code+": ") || !strings.Contains(got.stdout, "\n\n"+section.Title+"\n\n") {
+				t.Errorf("%s prints %.100q%s", query, got.stdout, got.stderr)
+			}
+		}
+	}
+}
+
+func TestTroubleshootTakesEveryAlertAndItsRunbook(t *testing.T) {
+	rules, err := os.ReadFile("../../deploy/monitoring/alerts.yml")
+	alerts := regexp.MustCompile(`(?s)- alert: (\w+).*?runbook_url: (\S+#(\S+))`).FindAllStringSubmatch(string(rules), -1)
+	if err != nil || len(alerts) != strings.Count(string(rules), "- alert: ") {
+		t.Fatalf("%d alerts were read: %v", len(alerts), err)
+	}
+	isolate(t)
+	for _, alert := range alerts {
+		section, _ := troubleshooting.Find(alert[3])
+		for _, query := range alert[1:3] {
+			if got := run(t, Options{}, "troubleshoot", query, "-o", "name"); got.stdout != section.Name+"\n" {
+				t.Errorf("%s leads to %q%s, want %s", query, got.stdout, got.stderr, section.Name)
+			}
+		}
+	}
+}
+
+func TestTroubleshootTakesWords(t *testing.T) {
+	isolate(t)
+	for query, want := range map[string]string{
+		"quorum":      "The quorum is lost\n\n",
+		"HUB down":    "  a-hub-is-down\n  a-hub-is-held-down\n",
+		"hub-is-down": "  a-hub-is-down\n",
+		"swapping":    "The leader changes often\n\n",
+		"http://localhost/console/#/help?section=a-ca-is-wrong": "A CA is wrong\n\n",
+		"https://example.org/troubleshooting/#a-link-fails":     "A link fails or is down\n\n",
+	} {
+		wantParts(t, run(t, Options{}, append([]string{"troubleshoot"}, strings.Fields(query)...)...).stdout, want)
+	}
+	for query, want := range map[string]string{
+		"LINK_UNSTABEL": "did you mean LINK_UNSTABLE?", "SlimCPHubDwon": "did you mean SlimCPHubDown?", "xyzzy": "not found", "": "not found", "#": "not found",
+	} {
+		got := run(t, Options{}, "troubleshoot", query)
+		if checkErrorLine(t, got.stderr, want); got.code != ExitFailed {
+			t.Errorf("%q: exit code %d", query, got.code)
+		}
+	}
+}
+
+// A command that a line break divides cannot be pasted.
+func TestTroubleshootBreaksNoLineInsideCode(t *testing.T) {
+	for _, section := range troubleshooting.Sections() {
+		for line := range strings.Lines(sectionText(section, false)) {
+			if strings.Count(line, "`")%2 != 0 {
+				t.Errorf("%s: %s", section.Name, line)
+			}
+		}
 	}
 }
 

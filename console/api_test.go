@@ -216,6 +216,37 @@ func TestRefusedNodeHasAFindingAndAPage(t *testing.T) {
 	})
 }
 
+// The manual advises to restart nothing at a group that is cut off, so a dead one must not be called that.
+func TestGroupsAreDownOrCutOffAsInTheStatus(t *testing.T) {
+	graces := world.DefaultGraces()
+	graces.NodeRetentionMs = 600_000
+	world.Run(t, world.Options{Graces: graces}, func(t *testing.T, w *world.World) {
+		w.SetTopology(world.Segment("s", "a~*", "b~*"))
+		hub := w.Join("a", "n", world.WithSidecar)
+		w.Join("b", "n", world.WithSidecar)
+		w.Join("x", "n", world.WithSidecar, world.NoExternal)
+		site := w.Join("y", "n", world.WithSidecar, world.NoExternal)
+		w.Converge()
+		expect := func(want string) {
+			t.Helper()
+			w.Eventually(want, time.Minute, func() error {
+				if got := strings.Join(slices.Sorted(slices.Values(get[page](t, w, "/groups").cells("group", "state"))), ", "); got != want {
+					return fmt.Errorf("the groups are %s", got)
+				}
+				return nil
+			})
+		}
+		hub.Kill()
+		<-time.After(14 * time.Second)
+		expect("a DOWN, b HEALTHY, x HEALTHY, y HEALTHY")
+		if got := get[struct{ State string }](t, w, "/group?group=a").State; got != "DOWN" {
+			t.Errorf("the hub's page says %s", got)
+		}
+		w.Isolate(site, true)
+		expect("a DOWN, b HEALTHY, x HEALTHY, y CUT_OFF")
+	})
+}
+
 func TestNodesSayWhoHasASidecarAndWhoIsCutOff(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "bare")

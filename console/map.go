@@ -101,13 +101,14 @@ func newGroupSummary(view *diagnosedView, name string) groupSummary {
 	return g
 }
 
-// healthLabel returns the label that the console shows for a group's health.
-func (g groupSummary) healthLabel() string {
+// stateLabel returns the state that the console shows for a group. Without a connected node it is cut
+// off only if "slim-cp status" calls it so, and if the map does not call it a hub that is down.
+func (g groupSummary) stateLabel(view *diagnosedView) string {
 	switch {
-	case g.Connected == 0 && g.Health == bad:
-		return "DOWN"
-	case g.Connected == 0 && g.Health == waiting:
+	case g.Connected > 0 || g.Health == good || g.Health == absent:
+		return healthStates[g.Health]
+	case view.AnyMember(g.Name, (*fsm.Node).HasSidecar) && view.hubByGroup()[g.Name].Mark != "down":
 		return "CUT_OFF"
 	}
-	return healthStates[g.Health]
+	return "DOWN"
 }

@@ -48,9 +48,10 @@ func (api *API) groupPage(_ context.Context, arguments url.Values) (any, error) 
 	if err := checkGroupsExist(view, name); err != nil {
 		return nil, err
 	}
-	g, count := newGroupSummary(api.latestView(), name), countsByGroup(view)[name]
+	diagnosed := api.latestView()
+	g, count := newGroupSummary(diagnosed, name), countsByGroup(view)[name]
 	return row{
-		"state": g.healthLabel(), "nodes": g.Nodes, "connected": g.Connected,
+		"state": g.stateLabel(diagnosed), "health": g.Health, "nodes": g.Nodes, "connected": g.Connected,
 		"links": count.links, "applied": count.applied, "names": count.names,
 	}, nil
 }

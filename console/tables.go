@@ -77,8 +77,8 @@ func (t *table) addGroupRows() {
 			continue
 		}
 		g := newGroupSummary(t.diagnosis, name)
-		finish := func(r row) { r["connected"], r["applied"] = g.Connected, count.applied }
-		if !t.addRow(g.Health, finish, "group", name, "state", g.healthLabel(),
+		finish := func(r row) { r["connected"], r["applied"], r["health"] = g.Connected, count.applied, g.Health }
+		if !t.addRow(g.Health, finish, "group", name, "state", g.stateLabel(t.diagnosis),
 			"nodes", strconv.Itoa(g.Nodes), "links", strconv.Itoa(count.links), "names", strconv.Itoa(count.names)) {
 			return
 		}

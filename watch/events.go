@@ -18,7 +18,7 @@ const (
 	stateRemoved = "REMOVED"
 	// maxAnnouncers is the most nodes that the event of a name lists.
 	maxAnnouncers = 8
-	// maxGroups is the most announcing groups that the event of a name lists.
+	// maxGroups is the most groups that an event lists.
 	maxGroups = 100
 )
 
@@ -208,8 +208,8 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	for _, lockout := range after.Lockouts(after.Clock()).Without(before.Lockouts(before.Clock())...) {
 		events = append(events, lockoutEvent(lockout))
 	}
-	// The event names only the actions, not their callers or subjects: the role reader may watch, but
-	// may not list the audit history.
+	// The event names the actions and the groups of invitations, but no caller or other subject: the
+	// role reader may watch, but may not list the audit history.
 	var actions []string
 	for _, change := range slices.Backward(after.History()) {
 		if change.Index <= before.Index() {
@@ -220,9 +220,30 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 		}
 	}
 	if len(actions) > 0 || after.FleetRevision() != before.FleetRevision() {
-		events = append(events, clusterEvent("configuration", "CHANGED", strings.Join(actions, ", ")))
+		event := clusterEvent("configuration", "CHANGED", strings.Join(actions, ", "))
+		if event.Groups = groupsOfChangedInvitations(before, after); len(event.Groups) > 0 {
+			event.Detail = strings.TrimPrefix(event.Detail+"; group "+strings.Join(event.Groups, ", "), "; ")
+		}
+		events = append(events, event)
 	}
 	return events
+}
+
+// groupsOfChangedInvitations returns the groups whose invitations were made, used or revoked between
+// two views, sorted, and at most maxGroups of them.
+func groupsOfChangedInvitations(before, after *fsm.View) (groups []string) {
+	stateByID := map[string]string{}
+	for _, invitation := range before.Invitations(after.Clock()) {
+		stateByID[invitation.GetId()] = invitation.GetState()
+	}
+	for _, invitation := range after.Invitations(after.Clock()) {
+		if invitation.GetState() != stateByID[invitation.GetId()] {
+			groups = append(groups, invitation.GetGroup())
+		}
+	}
+	slices.Sort(groups)
+	groups = slices.Compact(groups)
+	return groups[:min(len(groups), maxGroups)]
 }
 
 // addFormerNodesAndGroups adds to an event the nodes and groups that its object had before the change. A

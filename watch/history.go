@@ -79,6 +79,7 @@ func (h *History) Run(ctx context.Context) {
 	feed := h.store.Subscribe()
 	defer feed.Close()
 	var before *fsm.View
+	var hubs hubTracker
 	for {
 		changes, view, err := feed.Next(ctx)
 		if err != nil {
@@ -89,13 +90,14 @@ func (h *History) Run(ctx context.Context) {
 			h.mu.Lock()
 			h.losses, h.lossesSince = nil, view.Clock()
 			h.mu.Unlock()
+			hubs = hubTracker{}
 			h.addBatch(nil, view)
 		case view.Index() > before.Index():
 			if view.Clock().Before(before.Clock()) {
 				h.setTimesBack(view.Clock())
 			}
 			h.addLosses(lossesIn(changes.Links, view), view.Clock())
-			h.addBatch(buildBatch(changes, before, view), view)
+			h.addBatch(buildBatch(changes, before, view, hubs.moves(before, view)), view)
 		}
 		before = view
 		sleep.For(ctx, batchInterval)
@@ -106,7 +108,8 @@ func (h *History) Run(ctx context.Context) {
 func (h *History) Stopped() <-chan struct{} { return h.stopped }
 
 // buildBatch returns the events between two views, split into parts, or nil if they do not fit into the history.
-func buildBatch(changes fsm.Changes, before, after *fsm.View) []*batchPart {
+// The moves of routes come last, after the events that caused them.
+func buildBatch(changes fsm.Changes, before, after *fsm.View, moves []*slimcppb.Event) []*batchPart {
 	open := &batchPart{afterIndex: before.Index(), upToIndex: after.Index(), stateTime: after.Clock(), seenAt: time.Now(), bytes: eventOverheadBytes}
 	parts := []*batchPart{open}
 	add := func(event *slimcppb.Event, changed bool) {
@@ -136,6 +139,9 @@ func buildBatch(changes fsm.Changes, before, after *fsm.View) []*batchPart {
 		if changed := !sameStateAndDetail(former, event); changed || open.upToIndex > open.afterIndex+1 {
 			add(event, changed)
 		}
+	}
+	for _, event := range moves {
+		add(event, true)
 	}
 	open.endsBatch = true
 	return parts

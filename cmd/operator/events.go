@@ -18,7 +18,7 @@ const defaultEvents = 100
 func eventKinds() []string { return []string{"node", "link", "name", "cluster"} }
 
 func eventStates() []string {
-	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED")
+	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED REFUSED HELD_BACK MEMBER DEMOTED ELECTED CHANGED MOVED")
 }
 
 func (t *commandTree) eventsCommand() *cobra.Command {

@@ -38,7 +38,7 @@ export const list = (lines) => html("ul", { class: "lines" }, lines.map((line) =
 
 export const healths = ["good", "waiting", "absent", "bad"];
 const healthOf = {
-  CONNECTED: "good", APPLIED: "good", ANNOUNCED: "good", MEMBER: "good", ELECTED: "good", HEALTHY: "good", DONE: "good", ENFORCED: "good",
+  CONNECTED: "good", APPLIED: "good", ANNOUNCED: "good", MEMBER: "good", ELECTED: "good", MOVED: "good", HEALTHY: "good", DONE: "good", ENFORCED: "good",
   PENDING: "waiting", CONNECTING: "waiting", SILENT: "waiting", LEAVING: "waiting", DEMOTED: "waiting", DEGRADED: "waiting",
   PARTLY_REFUSED: "waiting", WOULD_BE_REFUSED: "waiting", HELD_BACK: "waiting", CUT_OFF: "waiting",
   FAILED: "bad", DISCONNECTED: "bad", DEPARTED: "bad", DOWN: "bad", REFUSED: "bad", EVICTED: "bad", FAILING: "bad",

@@ -93,14 +93,23 @@ const degrading = ["REASON_GROUP_DISCONNECTED", "REASON_HUB_HELD_DOWN", "REASON_
  */
 export const isDegraded = ({ causes }) => causes.some(({ reason }) => degrading.includes(reason));
 
-/** @param {{converged: boolean, busy?: boolean, causes: Cause[], summary?: {impact: string}}} status */
-export function fleetBadge(status) {
+/** @typedef {{converged: boolean, busy?: boolean, causes: Cause[], summary?: {impact: string}}} Status */
+
+/**
+ * fleetState returns the colour and the words for the whole fleet.
+ * @param {Status} status
+ * @returns {[string, string]}
+ */
+export function fleetState(status) {
   const { converged, busy, summary } = status;
-  if (summary) return summary.impact === "IMPACT_LOSS" ? badge("bad", "messages are lost") : badge("waiting", "messages at risk");
-  if (isDegraded(status)) return badge("waiting", "degraded");
-  if (busy) return badge("good", "keeping up");
-  return converged ? badge("good", "converged") : badge("waiting", "not converged");
+  if (summary) return summary.impact === "IMPACT_LOSS" ? ["bad", "messages are lost"] : ["waiting", "messages at risk"];
+  if (isDegraded(status)) return ["waiting", "degraded"];
+  if (busy) return ["good", "keeping up"];
+  return converged ? ["good", "converged"] : ["waiting", "not converged"];
 }
+
+/** @param {Status} status */
+export const fleetBadge = (status) => badge(...fleetState(status));
 
 /** @param {Way} way */
 const wayPicture = ({ groups, hopsWork }) => html("ol", { class: "way", "aria-label": "Path" }, groups.map((group, i) => html("li", {},

@@ -1,7 +1,7 @@
 // The frame of the page. The address holds the view and its search, so every view can be linked.
 
-import { follow, report } from "./api.js";
-import { badge, escaped, html, link, replace } from "./dom.js";
+import { html, link } from "./dom.js";
+import { followHealth, setHeading } from "./health.js";
 import { help } from "./help.js";
 import * as lists from "./lists.js";
 import { map } from "./map.js";
@@ -27,22 +27,11 @@ function show() {
   const heading = page ? page.title(query) : title(name);
   shown?.abort();
   shown = new AbortController();
-  document.title = `${escaped(heading)} · slim-cp`;
+  setHeading(heading);
   for (const tab of nav.querySelectorAll("a")) tab.ariaCurrent = tab.hash !== `#/${name}` ? null : page ? "true" : "page";
   main.replaceChildren(
     html("div", { class: name === "map" ? "heading overview" : "heading" }, page && html("p", {}, link(name, {}, title(name))), html("h1", {}, heading)),
     ...(page ? page.view : views[name])(query, shown.signal));
-}
-
-function showHealth(status) {
-  const leader = status.replicas.find((replica) => replica.replicaId === status.leaderId);
-  const healthy = status.replicas.filter((replica) => replica.healthy).length;
-  replace(document.querySelector("#health"), link("cluster", {}, leader
-    ? badge(healthy === status.replicas.length ? "good" : "waiting", `${healthy} of ${status.replicas.length} replicas healthy`)
-    : badge("bad", status.quorumLost ? "quorum lost" : "no leader")));
-  report("leader", !leader && (status.clusterId
-    ? "This replica knows no leader. What it shows may be out of date."
-    : "This replica is not a member of a cluster. Run “slim-cp cluster init” or “slim-cp cluster join”."));
 }
 
 nav.append(...Object.entries(sections).map(([section, some]) =>
@@ -59,4 +48,4 @@ addEventListener("keydown", (event) => {
   main.querySelector("input")?.focus();
 });
 show();
-follow("cluster", {}, new AbortController().signal, showHealth);
+followHealth();

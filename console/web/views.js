@@ -13,6 +13,9 @@ function illness(replica) {
   return replica.draining ? "stopping" : "unhealthy";
 }
 
+/** @type {(a: {name: string}, b: {name: string}) => number} */
+const byName = (a, b) => a.name.localeCompare(b.name, "en", { numeric: true });
+
 // withNames makes a text call the replicas what the table calls them. Those that share a name keep their ids.
 const withNames = (text, replicas) => replicas
   .filter(({ name }) => replicas.filter((other) => other.name === name).length === 1)
@@ -32,7 +35,7 @@ export function cluster(_, signal) {
       Health: (replica) => (replica.healthy ? badge("good", "healthy") : badge("bad", illness(replica))),
       Lag: reported("lag"), Sessions: reported("sessions"), Address: (replica) => replica.address,
       Version: (replica) => replica.version, Problem: (replica) => withNames(replica.problem, status.replicas),
-    }).map(([heading, show]) => ({ heading, show })), status.replicas)),
+    }).map(([heading, show]) => ({ heading, show })), status.replicas.toSorted(byName))),
     status.notes.length > 0 && list(status.notes.map((text) => withNames(text, status.replicas))),
     note(`As replica ${withNames(status.replicaId, status.replicas)} sees it, in term ${number(status.term)} at index ${number(status.index)}. ` +
       "Failure tolerance is the number of voters that may still fail. Lag counts log entries.")));

@@ -1,6 +1,7 @@
 package diagnose
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -36,7 +37,7 @@ const maxTrees = 32
 func Hubs(view *fsm.View) map[string]Hub {
 	c := newChecker(Input{View: view})
 	shared := c.hubSegments()
-	carriers, complete := c.hubsCarryingMessages(shared)
+	carriers, complete := c.hubsCarryingMessages(shared, c.isLinkRoutable)
 	hubs := map[string]Hub{}
 	for _, group := range c.groupNames() {
 		if !c.isHub(group) {
@@ -54,6 +55,18 @@ func Hubs(view *fsm.View) map[string]Hub {
 		hubs[group] = hub
 	}
 	return hubs
+}
+
+// HubsOnPaths returns the sorted names of the hubs that the paths between spokes pass. Unlike Hubs it
+// ignores the status of links, so a dead hub counts until paths lead around it. The result is empty if
+// finding them all would take more than maxTrees trees.
+func HubsOnPaths(view *fsm.View) []string {
+	c := newChecker(Input{View: view})
+	passed, complete := c.hubsCarryingMessages(c.hubSegments(), func(a, b string) bool { return !view.Blocked(a, b) })
+	if !complete {
+		return nil
+	}
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(passed)), func(group string) bool { return !c.isHub(group) })
 }
 
 // hubSegment is a segment with a hub and at least two spokes (groups that are not hubs).
@@ -89,19 +102,20 @@ func (c *checker) isLinkRoutable(a, b string) bool {
 	return linked && link.Status == fsm.LinkApplied && !c.view.Blocked(a, b)
 }
 
-func (c *checker) routableNeighbours(group string) []string {
-	return slices.DeleteFunc(c.topoPaths.graph().Neighbors(group), func(peer string) bool { return !c.isLinkRoutable(group, peer) })
+// neighboursOver returns the neighbours with which a group has a usable link.
+func (c *checker) neighboursOver(group string, usable func(a, b string) bool) []string {
+	return slices.DeleteFunc(c.topoPaths.graph().Neighbors(group), func(peer string) bool { return !usable(group, peer) })
 }
 
-// hubsCarryingMessages returns the hubs on the paths between spokes. complete is false if it stopped at
-// maxTrees destinations. Spokes with the same neighbours are reached through the same hubs, so only one
-// of them is examined.
-func (c *checker) hubsCarryingMessages(shared []hubSegment) (carriers map[string]bool, complete bool) {
+// hubsCarryingMessages returns the hubs on those paths between spokes whose links are all usable.
+// complete is false if it stopped at maxTrees destinations. Spokes with the same neighbours are reached
+// through the same hubs, so only one of them is examined.
+func (c *checker) hubsCarryingMessages(shared []hubSegment, usable func(a, b string) bool) (carriers map[string]bool, complete bool) {
 	carriers = map[string]bool{}
 	kinds := map[string]bool{}
 	for _, segment := range shared {
 		for _, goal := range segment.spokes {
-			kind := strings.Join(c.routableNeighbours(goal), "\x00")
+			kind := strings.Join(c.neighboursOver(goal, usable), "\x00")
 			if kind == "" || kinds[kind] {
 				continue
 			}
@@ -109,7 +123,7 @@ func (c *checker) hubsCarryingMessages(shared []hubSegment) (carriers map[string
 				return carriers, false
 			}
 			kinds[kind] = true
-			for _, group := range c.transitGroups(segment.spokes, goal) {
+			for _, group := range c.transitGroups(segment.spokes, goal, usable) {
 				carriers[group] = true
 			}
 		}
@@ -118,7 +132,7 @@ func (c *checker) hubsCarryingMessages(shared []hubSegment) (carriers map[string
 }
 
 // transitGroups returns the groups that messages from spokes pass before they arrive at the group goal.
-func (c *checker) transitGroups(spokes []string, goal string) (passed []string) {
+func (c *checker) transitGroups(spokes []string, goal string, usable func(a, b string) bool) (passed []string) {
 	paths := c.view.Forest([]string{goal})
 	arrives := map[string]bool{goal: true}
 	var follow func(from string) bool
@@ -128,7 +142,7 @@ func (c *checker) transitGroups(spokes []string, goal string) (passed []string) 
 		}
 		arrives[from] = false // This ends the walk if the hops form a loop.
 		for _, hop := range paths.Hops(from) {
-			if c.isLinkRoutable(from, hop.Peer) && follow(hop.Peer) {
+			if usable(from, hop.Peer) && follow(hop.Peer) {
 				arrives[from] = true
 				if hop.Peer != goal {
 					passed = append(passed, hop.Peer)
@@ -170,7 +184,7 @@ func (c *checker) hubStatus(hub string) string {
 	mayAnswer := func(node *fsm.Node) bool { return node.Connected() && node.Aside.State != fsm.Unreachable }
 	onlyDrained := func(node *fsm.Node) bool { return node.Connected() && node.Drained() && !node.IsAside() }
 	switch {
-	case c.isDown(hub) && c.view.AnyMember(hub, mayRun) && len(c.routableNeighbours(hub)) > 0:
+	case c.isDown(hub) && c.view.AnyMember(hub, mayRun) && len(c.neighboursOver(hub, c.isLinkRoutable)) > 0:
 		return statusCutOff
 	case !c.view.AnyMember(hub, mayAnswer):
 		return statusDown

@@ -30,6 +30,7 @@ const follow = (name) => page.locator("main").getByRole("link", { name, exact: t
 const press = (name) => page.getByRole("button", { name, exact: true }).click();
 const turn = (name) => page.locator(".tabs").getByRole("button", { name }).click();
 const visit = (view, query) => page.goto(`${origin}/console/#${view}?${new URLSearchParams(query)}`);
+const titled = (text) => page.waitForFunction((title) => document.title === title, text);
 const firstRow = (text) => see("tbody tr:first-child", text);
 
 // inspect checks the view in the dark, on a phone and in the light.
@@ -50,6 +51,8 @@ async function small() {
   await see(".figures", "Routes applied12 of 12");
   await count(".group.good", 3);
   await count(".gateway.good", 6);
+  await see("#health", "fleet converged");
+  await titled("converged · Map · slim-cp");
   cause("a node dies");
   await see(".group.waiting", "group-3: 1 of 2 nodes connected");
 
@@ -101,10 +104,15 @@ async function small() {
   await inspect("events");
   cause("the quorum is lost");
   await see("#alert", "no leader");
+  await titled("quorum lost · Events · slim-cp");
+  await page.locator("#alert").getByRole("link", { name: "Help: the quorum is lost" }).click();
+  await see(".manual h2", "The quorum is lost");
+  await inspect("no-quorum");
   await open("Map");
   await count(".group", 3);
   cause("this replica dies");
   await see("#alert", "does not answer");
+  await titled("no answer · Map · slim-cp");
 }
 
 async function large() {
@@ -196,7 +204,7 @@ async function pages() {
   await page.locator("tbody a", { hasText: "<img src=x>" }).click();
   await see("h1", "<img src=x>/\\u202e\\u001b/a?b#c&d");
   await firstRow("group-1/node-1");
-  assert.match(await page.title(), /^<img src=x>\/\\u202e/);
+  assert.match(await page.title(), /(^| · )<img src=x>\/\\u202e/);
   await visit("node", { node: "<img src=x>\u0007" });
   await see("main", "knows no node <img src=x>\\u0007");
   assert.equal(await page.locator("main img").count(), 0);
@@ -303,6 +311,13 @@ async function hubs() {
   assert.equal(await page.locator(".figures .good").count(), 0);
   assert.ok(!(await page.locator(".side").innerText()).includes(allIsWell));
   await inspect("hub-down");
+  await open("Groups");
+  await see("tr", /group-1\s*down/);
+  await see("#health", "fleet degraded");
+  await titled("degraded · Groups · slim-cp");
+  await open("Events");
+  await see("tr", /routes\s*moved\s*from group-1 to group-2/);
+  await open("Map");
   await follow("Help: a hub is down");
   await see(".manual h2", "A hub is down");
   await see(".manual tr", "messages go around itnoneAnother hub does its work");
@@ -420,7 +435,7 @@ async function traffic() {
     replicaId: `${name}-bffb2f77`, name, role: "REPLICA_ROLE_VOTER", healthy: true, problem: "", snapshots: { ageMs: String(days * 3600_000) },
     firstCertificate: { listener: "cluster", subject: `CN=${name}`, needsRenewal, notAfterUnixSeconds: String(Math.round(Date.now() / 1000) + days * 86400 + 3600) },
   });
-  const cluster = { replicaId: "cp-1-bffb2f77", leaderId: "cp-1-bffb2f77", replicas: [replica("cp-1", 90), replica("cp-2", 9, true)], notes: ["cp-2-bffb2f77: renew it"] };
+  const cluster = { replicaId: "cp-1-bffb2f77", leaderId: "cp-1-bffb2f77", replicas: [replica("cp-1", 90), replica("cp-10", 90), replica("cp-2", 9, true)], notes: ["cp-2-bffb2f77: renew it"] };
   await page.route("**/api/cluster?*", (route) => route.fulfill({ json: cluster }));
   await open("Cluster");
   await see(".figures", "Last snapshot9 hours agoCertificate expiresin 9 daysCN=cp-2, listener cluster of cp-2");
@@ -428,6 +443,21 @@ async function traffic() {
   assert.deepEqual(await colouredAsFaults(), ["in 9 days"]);
   cluster.replicas[0].firstCertificate.notAfterUnixSeconds = "0";
   await see(".figures .bad", "not valid");
+  assert.deepEqual(await page.locator("[data-label=Replica]").allInnerTexts(), ["cp-1", "cp-2", "cp-10"]);
+
+  // The title of a tab in the background follows the fleet too.
+  await page.evaluate(() => Object.defineProperty(document, "hidden", { value: true, configurable: true }));
+  fleet = hubFleet(5, ["down", "carries"]);
+  await titled("degraded · Cluster · slim-cp");
+  await page.evaluate(() => delete document.hidden);
+
+  // A replica without power refuses no request, so the bar must not wait for the request's timeout of 15 s.
+  let answer;
+  const answered = new Promise((resolve) => { answer = resolve; });
+  await page.route("**/api/cluster?*", (route) => answered.then(() => route.fulfill({ json: cluster })));
+  await see("#alert", "has not answered for");
+  answer();
+  await page.locator("#alert p").waitFor({ state: "detached" });
 }
 
 async function token() {

@@ -1,0 +1,58 @@
+package watch
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// hubTracker turns changes of the paths between sites into events that say from which hub to which the
+// routes have moved. Its zero value is ready for use.
+type hubTracker struct {
+	// last has the hubs that paths passed most recently. It stays while they pass none, as when all hubs are down.
+	last []string
+	// left has the hubs that the routes have moved away from, until they are back.
+	left []string
+}
+
+// moves returns the event for a move of the routes between two views, or nothing. It computes paths
+// only if their revision has changed, which a fleet that merely grows does not cause.
+func (t *hubTracker) moves(before, after *fsm.View) []*slimcppb.Event {
+	if before.TreesRevision() == after.TreesRevision() {
+		return nil
+	}
+	if hubs := diagnose.HubsOnPaths(before); len(hubs) > 0 {
+		t.last = hubs
+	}
+	from, to := t.last, diagnose.HubsOnPaths(after)
+	if len(to) == 0 {
+		return nil
+	}
+	if t.last = to; len(from) == 0 || slices.Equal(from, to) {
+		return nil
+	}
+	source, target, direction := without(from, to), without(to, from), " to "
+	detail := "from "
+	if len(source) == 0 {
+		source, detail = from, "partly from "
+	}
+	if len(target) == 0 {
+		target = to
+	}
+	if len(without(target, t.left)) == 0 {
+		t.left, direction = nil, " back to "
+	} else {
+		t.left = source
+	}
+	event := clusterEvent("routes", "MOVED", detail+strings.Join(source, ", ")+direction+strings.Join(target, ", "))
+	event.Groups = slices.Sorted(slices.Values(slices.Concat(source, target)))
+	return []*slimcppb.Event{event}
+}
+
+// without returns the names that are not among others.
+func without(names, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(others, name) })
+}

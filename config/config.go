@@ -135,8 +135,8 @@ type Adjacency struct {
 	Neighbors []string
 }
 
-// EnforceNodeConnection has the connection settings that are imposed on every link. A nil field leaves
-// the setting to the node.
+// EnforceNodeConnection has the connection settings that are imposed on every link. For a nil field,
+// the defaults of package southbound/push apply.
 type EnforceNodeConnection struct {
 	Backoff   *uint32        // milliseconds between two attempts to connect
 	Timeout   *uint32        // milliseconds for one attempt

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -27,7 +28,7 @@ func (t *commandTree) replicaConfigCommand() *cobra.Command {
 			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
 			"It does not open files of certificates or keys, ports or the data directory.\n\n" +
 			"A replica's file in a directory of \"config generate\" finds its folder under /etc/slim-cp, as it will on its machine.\n\n" +
-			"A sidecar's file is known by its keys. It is checked with the certificates and tokens that it names.\n\n" +
+			"A sidecar's file is known by its keys. It is checked with the certificates and tokens that it names. A node's file is recognized, but not checked.\n\n" +
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
 		RunE: func(command *cobra.Command, _ []string) error { return checkConfig(command, file, strict) },
 	}
@@ -75,7 +76,23 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 		problems = append(problems, preflight.Check(path, settings)...)
 		problems = append(problems, preflight.SharedAuthorities(ctx, path, settings)...)
 	}
+	// A node keeps all its settings under "services", which a replica ignores as an unknown key.
+	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return p.Key == "services" }); at >= 0 && !hasListener(ctx, path) {
+		problems[at].Text = "this is a SLIM node's file, which only the node can check; a replica that got it would be open to everybody"
+		return problems, " was not checked as a node's file"
+	}
 	return problems, " is valid"
+}
+
+// hasListener reports whether a file has the section of a replica's northbound or southbound listener.
+func hasListener(ctx context.Context, path string) bool {
+	var sections struct{ Northbound, Southbound any }
+	text, err := input.Read(ctx, path, input.Configuration)
+	if err != nil {
+		return false
+	}
+	root, _ := input.ParseYAML(text, input.Configuration)
+	return root != nil && root.Decode(&sections) == nil && (sections.Northbound != nil || sections.Southbound != nil)
 }
 
 func checkConfig(command *cobra.Command, path string, strict bool) error {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 )
 
@@ -116,6 +117,11 @@ func (t *commandTree) generate(command *cobra.Command, dir string, request clust
 	}
 	if err != nil {
 		return err
+	}
+	for _, name := range request.Operators {
+		if command.Flags().Changed("operator") && result.Roles[name] == caller.Admin.String() {
+			result.Warnings = append(result.Warnings, "--operator is the same as --admin: "+name+" has the role admin, not the role operator")
+		}
 	}
 	defer warn(command, result.Warnings...) // Print warnings last, so that they do not scroll away.
 	return printGenerated(command, dir, request, result)

@@ -29,7 +29,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		arguments, begins string
 		says              []string
 	}{
-		{"cp-1 cp-2 cp-3 --operator admin,alice", "Wrote the files of a new cluster of 3 replica(s)", []string{"git is no backup", "group invite hub > hub.invitation"}},
+		{"cp-1 cp-2 cp-3 --admin admin,alice", "Wrote the files of a new cluster of 3 replica(s)", []string{"git is no backup", "group invite hub > hub.invitation"}},
 		{"", "This is the existing cluster", []string{"No file has changed."}},
 		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "administrator's: admin, alice, and any other", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
@@ -226,6 +226,12 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	wantOutcome(t, invite("--tls.ca_file both.pem"), ExitUsage, "--address is missing")
 	writeFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
 	wantOutcome(t, invite(""), ExitFailed, "invitations.yaml has no addresses")
+}
+
+func TestGenerateWarnsThatOperatorMakesAnAdministrator(t *testing.T) {
+	isolate(t)
+	wantNoParts(t, generateLine(t, "cp-1 --admin alice").stderr, "--operator")
+	wantParts(t, generateLine(t, "--operator carol").stderr, "--operator", "carol has the role admin")
 }
 
 func TestGenerateAddsAdministratorsByEitherFlag(t *testing.T) {

@@ -42,7 +42,7 @@ func (t *commandTree) groupCommand(word groupTermAndRPCs) *cobra.Command {
 			return t.removeGroup(command, word, args[0])
 		}, t.groupNames)
 	t.addGroupFlag(list, "only this `group`")
-	t.addSortFlag(list, groupListing(word))
+	t.addSortFlag(list, t.groupListing(word))
 	t.addVerboseFlag(list, "list all nodes of each group")
 	return nounCommand(&cobra.Command{
 		Use:   word.singular,
@@ -134,8 +134,12 @@ func (t *commandTree) fetchGroups(command *cobra.Command, action string, word gr
 	return answer.GetDomains(), err
 }
 
-func groupListing(word groupTermAndRPCs) listing {
-	return listing{documentKey: word.singular + "s", columns: word.columnHeading + " NODES NODE_COUNT", upstreamWideColumns: "NODE_COUNT", listColumns: "NODES"}
+func (t *commandTree) groupListing(word groupTermAndRPCs) listing {
+	list := listing{documentKey: word.singular + "s", columns: word.columnHeading + " NODES NODE_COUNT", upstreamWideColumns: "NODE_COUNT", listColumns: "NODES"}
+	if t.vocabulary.isSlimCP {
+		list.columns += " STATUS"
+	}
+	return list
 }
 
 func (t *commandTree) listGroups(command *cobra.Command, word groupTermAndRPCs) error {
@@ -143,14 +147,24 @@ func (t *commandTree) listGroups(command *cobra.Command, word groupTermAndRPCs) 
 	if err != nil {
 		return err
 	}
+	var statuses map[string]groupStatus
+	if t.vocabulary.isSlimCP && (t.format.isHumanReadable() || t.sortBy != "") {
+		if statuses, err = t.fetchGroupStatuses(command); err != nil {
+			return err
+		}
+	}
 	entries = filterSlice(entries, func(entry *controlplanepb.DomainEntry) bool {
 		return t.groupFilter == "" || entry.GetDomainName() == t.groupFilter
 	})
-	list := groupListing(word)
+	list := t.groupListing(word)
 	list.heading = countText(len(entries), word.singular)
 	for _, entry := range entries {
 		nodes := entry.GetNodes()
-		list.add(entry, entry.GetDomainName(), t.wordsCell(nodes, "(no nodes connected)"), strconv.Itoa(len(nodes)))
+		cells := []string{entry.GetDomainName(), t.wordsCell(nodes, "(no nodes connected)"), strconv.Itoa(len(nodes))}
+		if t.vocabulary.isSlimCP {
+			cells = append(cells, statuses[entry.GetDomainName()].String())
+		}
+		list.add(entry, cells...)
 	}
 	return t.print(command, list)
 }

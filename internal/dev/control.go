@@ -36,7 +36,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 				c.awaitSidecars(life)
 				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
 			case name != "" && !slices.Contains(replicaNames, name):
-				http.Error(w, fmt.Sprintf("replica %.64q not found; there are %s, and the groups and nodes of \"node list\"", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
+				http.Error(w, fmt.Sprintf("%.64q not found among %s and the simulated groups and nodes; start or stop a real node yourself", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
 			default:
 				outcome, err := do(life, name)
 				if err != nil {

@@ -93,6 +93,26 @@ func TestSiteChartRunsTheNodeThatJoinDescribes(t *testing.T) {
 	}
 }
 
+func TestSiteChartWarnsUnlessATolerationShortensTheWait(t *testing.T) {
+	t.Parallel()
+	values := write(t, t.TempDir(), site.ValuesFile, string(joinedSites(t)["a site"][site.ValuesFile]))
+	const unreachable = `"key": "node.kubernetes.io/unreachable", "operator": "Exists"`
+	for toleration, warns := range map[string]bool{
+		``:                                     true,
+		`{"key": "gpu", "operator": "Exists"}`: true,
+		`{` + unreachable + `}`:                true,
+		`{` + unreachable + `, "effect": "NoExecute", "tolerationSeconds": 600}`: true,
+		`{` + unreachable + `, "effect": "NoExecute", "tolerationSeconds": 10}`:  false,
+		`{"operator": "Exists", "effect": "NoExecute", "tolerationSeconds": 0}`:  false,
+	} {
+		notes := run(t, "helm", "install", "slim", siteChart, "--dry-run=client", "--values", values,
+			"--set", "replicaCount=1", "--set-json", "tolerations=["+toleration+"]")
+		if got := strings.Contains(notes, "Warning: without short tolerations"); got != warns {
+			t.Errorf("with [%s] it warns: %v", toleration, got)
+		}
+	}
+}
+
 func TestSiteChartRendersValues(t *testing.T) {
 	t.Parallel()
 	files := joinedSites(t)["a hub"]

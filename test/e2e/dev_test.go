@@ -46,7 +46,7 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 	wantAtDesk(t, d, `export SLIM_CP_CONTEXTS_FILE=contexts; "$CP" context add c --server 127.0.0.1:9; "$CP" context use c; "$CP" status`, 1, "at 127.0.0.1:9: UNAVAILABLE")
 	wantAtDesk(t, d, `trap 'chmod 700 "$TMPDIR"/*' EXIT; chmod 770 "$TMPDIR"/*; "$CP" status`, 1, "at 127.0.0.1:50051: UNAVAILABLE")
 	wantAtDesk(t, d, `"$CP" dev --port 14050`, 1, "address already in use")
-	wantAtDesk(t, d, `"$CP" dev kill cp-9`, 1, `"cp-9" not found`)
+	wantAtDesk(t, d, `"$CP" dev kill cp-9`, 1, `"cp-9" not found among cp-1, cp-2, cp-3 and the simulated groups and nodes; start or stop a real node yourself`)
 
 	// A second cluster takes other ports, and its commands say which one they mean.
 	second, commands := d.Dev(t, "--groups 1")

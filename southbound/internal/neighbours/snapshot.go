@@ -94,8 +94,9 @@ func deriveKeys(secret fsm.Secret, ring keyring.Keyring) groupKeys {
 	return keys
 }
 
-// sameTopology reports whether two views have the same topology. It compares pointers, since views
-// share the records that have not changed.
+// sameTopology reports whether two views have the same topology. It compares the fleet configuration
+// and the rendered segments by pointer, since views share what has not changed, and the segments that
+// the API manages by value.
 func sameTopology(a, b *fsm.View) bool {
 	if a.Fleet() != b.Fleet() || a.Rendered() != b.Rendered() {
 		return false

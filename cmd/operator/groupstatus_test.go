@@ -1,0 +1,45 @@
+package operator
+
+import (
+	"regexp"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+)
+
+// alphaStub lists the two nodes of the group alpha. The first connected of them are connected.
+type alphaStub struct {
+	stub
+	connected int
+	// sidecars has a bit for each node with a sidecar.
+	sidecars byte
+}
+
+func (s *alphaStub) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
+	stream.SetTrailer(metadata.Pairs("slimcp-held-bin", string([]byte{s.sidecars})))
+	for i, id := range []string{"alpha/gateway-1", "alpha/gateway-2"} {
+		node := &controlplanepb.NodeEntry{Id: id, Domain: "alpha", Status: controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED}
+		if i < s.connected {
+			node.Status = controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
+		}
+		if err := stream.Send(node); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func TestGroupListShowsEachGroupsStatus(t *testing.T) {
+	isolate(t)
+	for want, server := range map[string]*alphaStub{
+		"CONNECTED": {connected: 2}, "CONNECTED (1 of 2)": {connected: 1, sidecars: 0b11}, "CUT OFF": {sidecars: 0b10}, "DOWN": {},
+	} {
+		got := runLine(t, serve(t, server), "group list", ExitDone).stdout
+		if !regexp.MustCompile(`(?m)^  alpha .* 2 +` + regexp.QuoteMeta(want) + `\n  delta .* 0 +-$`).MatchString(got) {
+			t.Errorf("want %s:\n%s", want, got)
+		}
+	}
+}

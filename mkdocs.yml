@@ -89,6 +89,7 @@ nav:
       - repository/CHANGELOG.md
   - Internals:
       - internals/architecture.md
+      - internals/route.md
       - internals/protocol.md
       - internals/sidecar.md
       - internals/fsm.md

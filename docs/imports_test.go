@@ -16,7 +16,7 @@ import (
 const module = "github.com/slim-cp/slim-cp/"
 
 // ranks returns the place of each package in the part of a page that lists them, which ends at the next
-// main heading. A place is a row of a table, or a step in a line of arrows.
+// main heading. A place is a row of a table.
 func ranks(t *testing.T, page, head string) map[string]int {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -31,11 +31,8 @@ func ranks(t *testing.T, page, head string) map[string]int {
 	rank := map[string]int{}
 	var places []string
 	for line := range strings.Lines(table) {
-		switch {
-		case strings.HasPrefix(line, "|"):
+		if strings.HasPrefix(line, "|") {
 			places = append(places, strings.Split(line, "|")[1])
-		case strings.HasPrefix(line, "`"):
-			places = append(places, strings.Split(line, "→")...)
 		}
 	}
 	for at, place := range places {

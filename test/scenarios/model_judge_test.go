@@ -66,19 +66,20 @@ func (m *model) judge(deadline time.Duration) {
 	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings())
 }
 
-// awaitRepair lets the repairDeadline pass. The end of a hold-down moves routes like any other event, so one that is
-// due just before the deadline is brought forward to now.
+// awaitRepair lets the repairDeadline pass. The end of a hold-down moves routes like any other event, so if one is
+// due just before the deadline, the wait lasts until releaseTime after it. It sends nothing to the control plane.
 func (m *model) awaitRepair() {
+	wait := repairDeadline()
 	for _, member := range m.members {
 		node, known := m.w.View().Node(member.node.ID())
 		if !known || !node.IsHeldDown() || node.Drained() {
 			continue
 		}
-		if ahead := repairDeadline() - time.Until(node.Aside.HeldUntil); ahead >= 0 && ahead < releaseTime {
-			m.setDrained(member, false) // This ends a hold-down.
+		if left := time.Until(node.Aside.HeldUntil); left <= repairDeadline() {
+			wait = max(wait, left+releaseTime)
 		}
 	}
-	m.pass(repairDeadline())
+	m.pass(wait)
 }
 
 // expectExplained fails unless, within some time, each session works or has a cause. Unless causes

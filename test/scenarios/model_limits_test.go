@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -56,6 +57,82 @@ func TestJudgeExcusesOnlyWhatLooksLikeAScaleDown(t *testing.T) {
 				if excused := m.mayStayQuiet(session{from: node}, status); excused != c.excused {
 					t.Errorf("a loss without an alert is excused: %t; status has %v", excused, status)
 				}
+			})
+		})
+	}
+}
+
+// A node whose record the control plane has lost is no stranger, although the state knows neither.
+func TestJudgeExcusesOnlyANodeThatHungBeforeItRegistered(t *testing.T) {
+	register := func(w *world.World, node *dataplane.Node) {
+		w.Start(node)
+		w.Settle()
+	}
+	loseRecord := func(w *world.World, node *dataplane.Node) {
+		w.Isolate(node, true)
+		pass(time.Minute)
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: node.ID()}}})
+	}
+	kill := func(_ *world.World, node *dataplane.Node) { node.Kill() }
+	startUnheard := func(w *world.World, node *dataplane.Node) {
+		w.Isolate(node, true)
+		w.Start(node)
+		pass(time.Second)
+	}
+	type steps = []func(*world.World, *dataplane.Node)
+	for name, c := range map[string]struct {
+		steps
+		excused bool
+	}{
+		"it never registered":                {steps{startUnheard}, true},
+		"only an earlier process registered": {steps{register, loseRecord, kill, startUnheard}, true},
+		"it is registered":                   {steps{register}, false},
+		"the state has lost its record":      {steps{register, loseRecord}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+				node := w.AddNode("a", "1")
+				for _, step := range c.steps {
+					step(w, node)
+				}
+				m := &model{t: t, w: w, members: []*member{{node: node, running: true}}}
+				m.keepSilent(m.members[0])
+				if excused := m.mayStayQuiet(session{from: node}, m.findings()); excused != c.excused {
+					t.Errorf("a loss without an alert is excused: %t", excused)
+				}
+			})
+		})
+	}
+}
+
+// The judge must leave the end of a hold-down to the control plane, or it would not notice one that never ends.
+func TestJudgeWaitsOnlyForAHoldDownThatEndsJustBeforeItsDeadline(t *testing.T) {
+	for name, c := range map[string]struct{ beforeDeadline, longer time.Duration }{
+		"just before": {time.Second, releaseTime - time.Second},
+		"long before": {releaseTime + time.Second, 0},
+		"afterwards":  {-time.Second, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+				for range 4 {
+					f.crash(f.a)
+				}
+				heldUntil := f.Record("a/n").Aside.HeldUntil
+				lead := time.Until(heldUntil) - repairDeadline() + c.beforeDeadline
+				if lead < 0 {
+					t.Fatalf("the hold-down is %v too short for this test", -lead)
+				}
+				pass(lead)
+				f.Replica().Stall(true) // This is the fault: the control plane cannot end the hold-down.
+				began := time.Now()
+				(&model{t: t, w: f.World, members: []*member{{node: f.a, running: true}}}).awaitRepair()
+				if longer := time.Since(began) - repairDeadline(); longer != c.longer {
+					t.Errorf("the judge has waited %v longer, want %v", longer, c.longer)
+				}
+				if !f.Record("a/n").IsHeldDown() {
+					t.Error("the judge has ended the hold-down")
+				}
+				f.Replica().Stall(false)
 			})
 		})
 	}

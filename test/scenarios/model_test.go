@@ -190,7 +190,7 @@ type member struct {
 	isolated bool // from the control plane
 	cut      bool // The model has cut a stream of this process, so it may have given up.
 	// keptSilent is true while the node stays stalled for the first judgement, and hangsUnregistered if the log
-	// has lacked its registration since before that.
+	// had got no registration of its process by then.
 	keptSilent, hangsUnregistered bool
 	// departedDrained says whether the node was drained when it departed, by its last session. It has an entry only if
 	// a step has drained or undrained the node since.
@@ -289,6 +289,16 @@ func twoHubs() (segments []*slimcppb.Segment) {
 	return segments
 }
 
+// keepSilent lets a stalled node stay silent for the first judgement, as in a dial without a bound.
+func (m *model) keepSilent(member *member) {
+	member.keptSilent, member.hangsUnregistered = true, !m.w.HasRegistered(member.node)
+	m.mends = append(m.mends, func() {
+		m.note("stall %s false", member.node.ID())
+		member.node.Stall(false)
+		member.keptSilent, member.hangsUnregistered = false, false
+	})
+}
+
 // rest ends every fault and lets the world settle.
 func (m *model) rest() {
 	m.note("rest")
@@ -297,14 +307,8 @@ func (m *model) rest() {
 	m.w.Replica().Forget(0)
 	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
-		if member.silent && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
-			_, known := m.w.View().Node(member.node.ID())
-			member.keptSilent, member.hangsUnregistered = true, !known
-			m.mends = append(m.mends, func() {
-				m.note("stall %s false", member.node.ID())
-				member.node.Stall(false)
-				member.keptSilent, member.hangsUnregistered = false, false
-			})
+		if member.silent && member.running && staysSilent {
+			m.keepSilent(member)
 		} else {
 			member.node.Stall(false)
 		}

@@ -77,10 +77,18 @@ func AsCopy(options *dataplane.NodeOptions) { options.Copy = true }
 // Start starts a node's process.
 func (w *World) Start(node *dataplane.Node) {
 	w.t.Helper()
+	w.log.registered.Delete(node.ID())
 	w.StartSidecar(node)
 	if err := node.Start(); err != nil {
 		w.t.Fatal(err)
 	}
+}
+
+// HasRegistered reports whether the log has got a registration of a node since Start. It does not ask
+// the state, so a judge that uses it notices a record that the control plane has lost.
+func (w *World) HasRegistered(node *dataplane.Node) bool {
+	_, ok := w.log.registered.Load(node.ID())
+	return ok
 }
 
 // Name is the name of one application; the same text gives the same instance.

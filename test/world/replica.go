@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"sync"
 	"time"
 
@@ -29,6 +30,8 @@ type raftLog struct {
 	term   uint64
 	random *rand.Rand
 	last   *slimcppb.Command
+	// registered has the ids of the nodes whose present process has had a RegisterNode appended.
+	registered sync.Map
 }
 
 func newRaftLog(seed uint64, journal *journal) *raftLog {
@@ -58,6 +61,9 @@ func (l *raftLog) append(term uint64, command *slimcppb.Command) (fsm.Result, er
 	logged.Schema = l.store.View().ActiveSchema()
 	logged.TimeUnixNanos, logged.Seed = time.Now().UnixNano(), l.random.Uint64()
 	l.journal.add("LOG %d: %v", l.index, logged)
+	if register := logged.GetRegisterNode(); register != nil {
+		l.registered.Store(path.Join(register.GetGroup(), register.GetNode()), true)
+	}
 	result := l.store.Apply(l.index, term, &slimcppb.Entry{Commands: []*slimcppb.Command{logged}})[0]
 	if result.Err != nil {
 		l.journal.add("LOG %d is refused: %v", l.index, result.Err)

@@ -17,8 +17,10 @@ import (
 const aftermath = 7 * time.Second
 
 // startBystanders returns when applications on some pairs of nodes talk in both directions.
-func (l *lab) startBystanders(pairs ...[2]*machine) {
-	const prefix = "bystander-"
+func (l *lab) startBystanders(pairs ...[2]*machine) { l.startTalkers("bystander-", pairs...) }
+
+// startTalkers is startBystanders for applications whose names have a prefix of their own.
+func (l *lab) startTalkers(prefix string, pairs ...[2]*machine) {
 	orders := map[*machine][]string{}
 	for _, ends := range pairs {
 		for i, from := range ends {

@@ -78,6 +78,13 @@ func (n *network) saturate(a, b *host) {
 	}
 }
 
+// attachments returns how often the node's sidecar has attached to a replica. Its warning "not attached
+// to the cluster" does not count.
+func (m *machine) attachments() int {
+	log := m.sidecar.Text(process.Stderr)
+	return strings.Count(log, "attached to the cluster") - strings.Count(log, "not attached to the cluster")
+}
+
 // A site of two nodes, of which one is the gateway.
 var siteAndHub = held(layout{fleet: "a1@1 a2@2 b1@3", links: "ab", diallers: "a"})
 
@@ -94,12 +101,11 @@ func TestTrafficOnASlowNetworkMovesNoSidecar(t *testing.T) {
 			t.Parallel()
 			l := startLab(t, variant{drill{layout: siteAndHub}, secure, standard})
 			gateway := l.gateway("a")
-			attachments := func() int { return strings.Count(gateway.sidecar.Text(process.Stderr), "attached to the cluster") }
-			before := attachments()
+			before := gateway.attachments()
 			if l.net.narrow(gateway.host, c.shape, nil); c.saturated {
 				l.net.saturate(gateway.host, l.net.add(0))
 			}
-			if poll(2*time.Minute, func() bool { return attachments() != before }); attachments() != before {
+			if poll(2*time.Minute, func() bool { return gateway.attachments() != before }); gateway.attachments() != before {
 				t.Errorf("the sidecar has left its replica:\n%s", gateway.sidecar.Text(process.Stderr))
 			}
 		})
@@ -107,15 +113,19 @@ func TestTrafficOnASlowNetworkMovesNoSidecar(t *testing.T) {
 }
 
 // TCP doubles its pause each time that it loses the same packet again, so no timeout tells such a line from a silent
-// replica. The sidecar may therefore move, but that must cost no message and no link.
+// replica. The sidecar may therefore move, but seldom. That must cost no message and no link, and afterwards
+// the sidecar must serve a new name over the same line.
 //
 // The other nodes are spared the line. Its pauses also outlast their keepalives, which would end a link whether or
 // not the sidecar moves.
 func TestTrafficLosesNothingWhileASidecarsNetworkDropsPackets(t *testing.T) {
+	const maxMoves = 6 // in two minutes; a sidecar that left at each timeout would move every two seconds
 	prepare(t)
 	l := startLab(t, variant{drill{layout: siteAndHub}, secure, standard})
 	gateway := l.gateway("a")
-	l.startBystanders([2]*machine{gateway, l.gateway("b")})
+	ends := [2]*machine{gateway, l.gateway("b")}
+	l.startBystanders(ends)
+	before := gateway.attachments()
 	otherNodes := map[*host]bool{}
 	for _, n := range l.nodes {
 		otherNodes[n.host] = n != gateway
@@ -126,10 +136,14 @@ func TestTrafficLosesNothingWhileASidecarsNetworkDropsPackets(t *testing.T) {
 		poll(2*time.Minute, func() bool { return false })
 		return nil
 	})
-	t.Logf("the sidecar has attached %d times", strings.Count(gateway.sidecar.Text(process.Stderr), "attached to the cluster"))
+	moves := gateway.attachments() - before
+	if t.Logf("the sidecar has moved %d times", moves); moves > maxMoves {
+		harm = append(harm, fmt.Sprintf("that is more than %d moves", maxMoves))
+	}
 	if len(harm) > 0 {
 		t.Errorf("%s\n%s", strings.Join(harm, "\n"), l.state())
 	}
+	l.startTalkers("newcomer-", ends) // Old routes outlive a sidecar that never attaches again, but new ones need it.
 }
 
 // The bytes are those of IP packets, so they include the headers of TLS, TCP and IP.

@@ -53,6 +53,7 @@ type batchPart struct {
 type History struct {
 	store   *fsm.Store
 	stopped chan struct{}
+	hubs    hubTracker // only Run uses it
 
 	mu              sync.Mutex
 	parts           []*batchPart
@@ -79,7 +80,6 @@ func (h *History) Run(ctx context.Context) {
 	feed := h.store.Subscribe()
 	defer feed.Close()
 	var before *fsm.View
-	var hubs hubTracker
 	for {
 		changes, view, err := feed.Next(ctx)
 		if err != nil {
@@ -90,14 +90,14 @@ func (h *History) Run(ctx context.Context) {
 			h.mu.Lock()
 			h.losses, h.lossesSince = nil, view.Clock()
 			h.mu.Unlock()
-			hubs = hubTracker{}
+			h.hubs.last, h.hubs.left = nil, nil
 			h.addBatch(nil, view)
 		case view.Index() > before.Index():
 			if view.Clock().Before(before.Clock()) {
 				h.setTimesBack(view.Clock())
 			}
 			h.addLosses(lossesIn(changes.Links, view), view.Clock())
-			h.addBatch(buildBatch(changes, before, view, hubs.moves(before, view)), view)
+			h.addBatch(buildBatch(changes, before, view, h.hubs.moves(before, view)), view)
 		}
 		before = view
 		sleep.For(ctx, batchInterval)

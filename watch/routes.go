@@ -5,13 +5,18 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// ReportMoves adds an event for each move of the routes between hubs. hubsOnPaths returns the sorted
+// names of the hubs that the paths between sites pass. Call it before Run.
+func (h *History) ReportMoves(hubsOnPaths func(*fsm.View) []string) { h.hubs.hubsOnPaths = hubsOnPaths }
+
 // hubTracker turns changes of the paths between sites into events that say from which hub to which the
-// routes have moved. Its zero value is ready for use.
+// routes have moved.
 type hubTracker struct {
+	// hubsOnPaths is the function of ReportMoves. While it is nil, there are no such events.
+	hubsOnPaths func(*fsm.View) []string
 	// last has the hubs that paths passed most recently. It stays while they pass none, as when all hubs are down.
 	last []string
 	// left has the hubs that the routes have moved away from, until they are back.
@@ -21,13 +26,13 @@ type hubTracker struct {
 // moves returns the event for a move of the routes between two views, or nothing. It computes paths
 // only if their revision has changed, which a fleet that merely grows does not cause.
 func (t *hubTracker) moves(before, after *fsm.View) []*slimcppb.Event {
-	if before.TreesRevision() == after.TreesRevision() {
+	if t.hubsOnPaths == nil || before.TreesRevision() == after.TreesRevision() {
 		return nil
 	}
-	if hubs := diagnose.HubsOnPaths(before); len(hubs) > 0 {
+	if hubs := t.hubsOnPaths(before); len(hubs) > 0 {
 		t.last = hubs
 	}
-	from, to := t.last, diagnose.HubsOnPaths(after)
+	from, to := t.last, t.hubsOnPaths(after)
 	if len(to) == 0 {
 		return nil
 	}

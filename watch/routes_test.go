@@ -3,15 +3,21 @@ package watch_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/watch"
 )
 
 func TestRoutesThatMoveBetweenHubsAreEvents(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
-		history := follow(t, w)
+		history := watch.New(w.Store())
+		history.ReportMoves(diagnose.HubsOnPaths)
+		go history.Run(t.Context())
+		synctest.Wait()
 		watcher := from(history, w.View(), slimcppb.EventKind_EVENT_KIND_CLUSTER)
 		expect := func(step string, want ...string) {
 			t.Helper()

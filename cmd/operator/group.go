@@ -143,15 +143,16 @@ func (t *commandTree) groupListing(word groupTermAndRPCs) listing {
 }
 
 func (t *commandTree) listGroups(command *cobra.Command, word groupTermAndRPCs) error {
-	entries, err := t.fetchGroups(command, "list "+word.singular+"s", word)
-	if err != nil {
-		return err
-	}
 	var statuses map[string]groupStatus
+	var err error
 	if t.vocabulary.isSlimCP && (t.format.isHumanReadable() || t.sortBy != "") {
 		if statuses, err = t.fetchGroupStatuses(command); err != nil {
 			return err
 		}
+	}
+	entries, err := t.fetchGroups(command, "list "+word.singular+"s", word)
+	if err != nil {
+		return err
 	}
 	entries = filterSlice(entries, func(entry *controlplanepb.DomainEntry) bool {
 		return t.groupFilter == "" || entry.GetDomainName() == t.groupFilter

@@ -143,3 +143,42 @@ func TestLeaveAfterATransferThatTimedOut(t *testing.T) {
 		}
 	})
 }
+
+// hangingTimeoutNow is a transport whose first TimeoutNow hangs until a channel is closed, and then fails.
+type hangingTimeoutNow struct {
+	cluster.PeerTransport
+	release chan struct{}
+}
+
+func (h hangingTimeoutNow) TimeoutNow(id raft.ServerID, target raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
+	select {
+	case <-h.release:
+		return h.PeerTransport.TimeoutNow(id, target, request, response)
+	default:
+		<-h.release
+		return errors.New("lost")
+	}
+}
+
+func TestTransferThatNeverBeganCanBeRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, release := newEnsemble(t), make(chan struct{})
+		a := e.start("a", func(o *cluster.Options) {
+			*o = o.WithTransport(func(t cluster.PeerTransport) cluster.PeerTransport { return hangingTimeoutNow{t, release} })
+		})
+		b, c := e.start("b"), e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		other := a.Raft().LeadershipTransferToServer(raft.ServerID(b.ReplicaID()), "b:1")
+		synctest.Wait()
+		if _, err := a.TransferLeadership(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("during another transfer: %v", err)
+		}
+		close(release)
+		_ = other.Error()
+		synctest.Wait()
+		if to, err := a.TransferLeadership(t.Context(), "c"); err != nil || to != c.ReplicaID() {
+			t.Errorf("afterwards: %q, %v", to, err)
+		}
+	})
+}

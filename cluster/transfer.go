@@ -45,7 +45,9 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	if err := m.tellToLead(ctx, target); err != nil {
-		m.failedTransferTerms[target.ReplicaID] = term
+		if errors.Is(err, ErrUnknownOutcome) { // otherwise the target was not tried
+			m.failedTransferTerms[target.ReplicaID] = term
+		}
 		return "", err
 	}
 	elected, ok := m.awaitLeaderAfter(ctx, term)
@@ -84,8 +86,11 @@ func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error 
 		return nil
 	}
 	err = fmt.Errorf("transfer of the leadership to %s: %w", target.ReplicaID, err)
-	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
-		return err
+	switch {
+	case errors.Is(err, raft.ErrNotLeader):
+		return fmt.Errorf("%w: %w", ErrNotLeader, err)
+	case errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
+		return fmt.Errorf("%w: %w", ErrMembership, err)
 	}
 	return &UnknownOutcomeError{Cause: err}
 }

@@ -84,6 +84,9 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	if notes := r.statusSources.operatorNotes.Load(); notes != nil {
 		d.Notes = (*notes)()
 	}
+	if damage := r.dir.SnapshotDamage(); damage != nil {
+		d.Notes = append(slices.Clip(d.Notes), "it has not replaced a damaged snapshot yet, and may be unable to restart or to feed another replica: "+damage.Error())
+	}
 	if digests := r.statusSources.roleDigests.Load(); digests != nil {
 		d.Roles = (*digests)()
 	}

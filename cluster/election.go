@@ -43,8 +43,8 @@ type electionRaft struct {
 }
 
 func (v electionRaft) State() election.State {
-	if v.dir.FenceReason() != "" {
-		return election.State{} // A fenced replica takes no part in Raft, and so counts as down.
+	if v.gate.CheckTakesPart() != nil {
+		return election.State{} // A replica that takes no part in Raft counts as down.
 	}
 	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID()}
 	state.LastIndex, state.LastTerm = v.gate.LastEntry()

@@ -342,21 +342,22 @@ func TestDeathBetweenTheTwoWritesOfAVote(t *testing.T) {
 	})
 }
 
-// A former leader whose log goes on where the others' snapshot begins is sent
-// that snapshot for ever, unless enough of the log is kept.
+// The library would send a former leader whose log goes on where the others' snapshot ends that
+// snapshot for ever.
 // See hashicorp/raft#697.
 func TestFormerLeaderWithALongTailCatchesUp(t *testing.T) {
-	t.Parallel()
-	if formerLeaderIsStuck(t, timeout, func(*cluster.Options) {}) {
-		t.Error("it does not catch up")
+	for name, change := range map[string]func(*cluster.Options){
+		"by the log":    func(*cluster.Options) {},
+		"by a snapshot": func(o *cluster.Options) { *o = o.WithTrailingLogs(1) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				if formerLeaderIsStuck(t, timeout, change) {
+					t.Error("it does not catch up")
+				}
+			})
+		})
 	}
-}
-
-func TestFormerLeaderWithALongTailIsStuckOverAShortLog(t *testing.T) {
-	suite.LibraryFault(t)
-	inProcess(t, func() bool {
-		return formerLeaderIsStuck(t, 2*time.Second, func(o *cluster.Options) { *o = o.WithTrailingLogs(1) })
-	})
 }
 
 // formerLeaderIsStuck cuts a leader off with proposals of its own, and reports

@@ -33,6 +33,9 @@ func fillDisk(t *testing.T, path string) (clean func()) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		if link, err := entry.Info(); err != nil || link.Mode().Perm()&0o200 == 0 { // it is open for reading only
+			continue
+		}
 		full, err := syscall.Open("/dev/full", syscall.O_RDWR|syscall.O_CLOEXEC, 0)
 		if err != nil {
 			t.Fatal(err)

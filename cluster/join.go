@@ -47,6 +47,9 @@ func (m *membership) bootstrap(ctx context.Context) error {
 		if held := m.bootstrapPromise; held.replicaID != m.raft.ownID && time.Now().Before(held.expiresAt) {
 			return fmt.Errorf("%w: %s is forming the cluster, and this replica will join it", ErrMembership, held.replicaID)
 		}
+		if err := m.dir.UndoInterruptedBootstrap(); err != nil {
+			return fmt.Errorf("%w: %w", ErrMembership, err)
+		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
 			Suffrage: raft.Voter, ID: raft.ServerID(m.raft.ownID), Address: raft.ServerAddress(m.options.Peers.Advertise),
 		}}}

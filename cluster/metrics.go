@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -80,11 +79,7 @@ func commandType(command *slimcppb.Command) string {
 }
 
 // runLogMetrics publishes bbolt's statistics of the log file until the context ends.
-func (r *Replica) runLogMetrics(ctx context.Context) {
-	if bolt, ok := r.dir.Log.Stable.(*raftboltdb.BoltStore); ok {
-		bolt.RunMetrics(ctx, logStatsInterval)
-	}
-}
+func (r *Replica) runLogMetrics(ctx context.Context) { r.dir.Log.RunMetrics(ctx, logStatsInterval) }
 
 // Collectors returns the metrics of this replica and of its cluster.
 func (r *Replica) Collectors() []prometheus.Collector {

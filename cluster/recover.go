@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"path/filepath"
 	"strings"
 	"time"
@@ -49,7 +50,8 @@ type Recovery struct {
 }
 
 // Recover makes the replica of a data directory the only member of its cluster, after the quorum is
-// lost permanently. The replica must not be running. The directory is copied first.
+// lost permanently. The replica must not be running. The directory is copied first, and a crash leaves
+// it as it was, or recovered.
 //
 // The state gets a new generation, and the ids of the other members are barred: they must set their
 // data aside and join again. If they keep running as a cluster, there are two clusters. The first
@@ -67,8 +69,8 @@ func Recover(ctx context.Context, options RecoverOptions) (recovery Recovery, er
 	if err != nil || options.DryRun || ctx.Err() != nil {
 		return recovery, cmp.Or(err, ctx.Err())
 	}
-	recovery.Backup = fmt.Sprintf("%s.before-recovery-%s", filepath.Clean(options.DataDir), time.Now().UTC().Format("20060102T150405Z"))
-	if err := stopped.Copy(recovery.Backup); err != nil {
+	backup := fmt.Sprintf("%s.before-recovery-%s", filepath.Clean(options.DataDir), time.Now().UTC().Format("20060102T150405Z"))
+	if recovery.Backup, err = stopped.Copy(backup); err != nil {
 		return recovery, fmt.Errorf("copy the data directory: %w", err)
 	}
 	if err := executeRecovery(stopped, &recovery, options); err != nil {
@@ -93,11 +95,11 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 	if err := stopped.CheckState(); err != nil {
 		return recovery, err
 	}
-	dir, err := stopped.Open(true, logger)
+	dir, err := stopped.Read(logger)
 	if err != nil {
 		return recovery, err
 	}
-	found, err := replayDataDir(dir)
+	found, err := replayDataDir(dir, math.MaxUint64)
 	if err := errors.Join(err, dir.Close()); err != nil {
 		return recovery, asStoreFailure(err)
 	}
@@ -114,99 +116,8 @@ func errRecoverRemoved(found Recovery) error {
 	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join again", ErrRemoved, found.ClusterID, found.ReplicaID)
 }
 
-// replayResult is the result of replaying a replica's snapshot and log.
-type replayResult struct {
-	store          *fsm.Store
-	configuration  raft.Configuration
-	lastIndex      uint64 // index of the last entry that can be read
-	droppedEntries uint64 // entries after lastIndex
-	dropReason     string
-}
-
-// replayDataDir rebuilds the state from the snapshot and the log, as raft.RecoverCluster will, but writes nothing.
-func replayDataDir(dir *datadir.Dir) (found replayResult, err error) {
-	defer func() {
-		if reason := recover(); reason != nil { // the libraries panic on damage that no checksum covers
-			err = fmt.Errorf("the log cannot be read: %v", reason)
-		}
-	}()
-	found.store = fsm.New()
-	machine := &stateMachine{store: found.store, fail: func(error) {}, onLeaderStarted: func() {}}
-	if err := found.restoreNewestSnapshot(dir, machine); err != nil {
-		return found, err
-	}
-	first, err := dir.Log.Logs.FirstIndex()
-	if err != nil {
-		return found, err
-	}
-	end, err := dir.Log.Logs.LastIndex()
-	if err != nil {
-		return found, err
-	}
-	if end > found.lastIndex && first > found.lastIndex+1 {
-		return found, fmt.Errorf("the log begins at index %d, and the snapshot ends at index %d", first, found.lastIndex)
-	}
-	for index := found.lastIndex + 1; index <= end; index++ {
-		var entry raft.Log
-		if err := dir.Log.Logs.GetLog(index, &entry); err != nil {
-			found.droppedEntries, found.dropReason = end-index+1, fmt.Sprintf("entry %d cannot be read: %v", index, err)
-			return found, nil
-		}
-		switch entry.Type {
-		case raft.LogCommand:
-			machine.Apply(&entry)
-		case raft.LogConfiguration:
-			found.configuration = raft.DecodeConfiguration(entry.Data)
-		}
-		if machine.stopErr != nil {
-			return found, machine.stopErr
-		}
-		found.lastIndex = index
-	}
-	return found, nil
-}
-
-// restoreNewestSnapshot restores the newest snapshot that can be read into the state machine.
-func (s *replayResult) restoreNewestSnapshot(dir *datadir.Dir, machine *stateMachine) error {
-	snapshots, err := dir.Snapshots.List()
-	if err != nil {
-		return err
-	}
-	for _, snapshot := range snapshots {
-		_, content, err := dir.Snapshots.Open(snapshot.ID)
-		if err != nil {
-			continue
-		}
-		err = errors.Join(machine.Restore(content), content.Close())
-		if machine.stopErr != nil {
-			return machine.stopErr
-		}
-		if err == nil {
-			s.configuration, s.lastIndex = snapshot.Configuration, snapshot.Index
-			return nil
-		}
-	}
-	if len(snapshots) > 0 {
-		return errors.New("no snapshot can be read")
-	}
-	return nil
-}
-
 // executeRecovery rewrites the data directory as planRecovery has planned.
-func executeRecovery(stopped *datadir.Stopped, recovery *Recovery, options RecoverOptions) (err error) {
-	dir, err := stopped.Open(false, options.Logger)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, dir.Close()) }()
-	if err := stopped.AcceptLogUpTo(recovery.LastIndex); err != nil {
-		return asStoreFailure(err)
-	}
-	if recovery.Cut > 0 {
-		if err := dir.Log.Logs.DeleteRange(recovery.LastIndex+1, recovery.LastIndex+recovery.Cut); err != nil {
-			return asStoreFailure(err)
-		}
-	}
+func executeRecovery(stopped *datadir.Stopped, recovery *Recovery, options RecoverOptions) error {
 	config := raft.DefaultConfig()
 	config.LocalID, config.Logger = raft.ServerID(recovery.ReplicaID), options.Logger
 	_, transport := raft.NewInmemTransport(raft.ServerAddress(options.Advertise))
@@ -214,15 +125,12 @@ func executeRecovery(stopped *datadir.Stopped, recovery *Recovery, options Recov
 		stateMachine:  stateMachine{store: fsm.New(), fail: func(error) {}, onLeaderStarted: func() {}},
 		formerMembers: recovery.Members, survivorID: recovery.ReplicaID,
 	}
-	err = raft.RecoverCluster(config, machine, dir.Log.Logs, dir.Log.Stable, dir.Snapshots, transport, raft.Configuration{
-		Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(options.Advertise)}},
+	err := stopped.Rewrite(recovery.LastIndex, options.Logger, func(logs raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStore) error {
+		return raft.RecoverCluster(config, machine, logs, stable, snapshots, transport, raft.Configuration{
+			Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(options.Advertise)}},
+		})
 	})
 	if err := cmp.Or(machine.stopErr, err); err != nil {
-		return asStoreFailure(err)
-	}
-	// Delete the file of membership keys last. The next start takes the keys from the recovered state,
-	// but after a failed recovery the replica needs the old keys to prove its membership.
-	if err := stopped.DeleteKeysFile(); err != nil {
 		return asStoreFailure(err)
 	}
 	recovery.State = machine.info

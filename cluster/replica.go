@@ -41,6 +41,7 @@ type Replica struct {
 	leader        *leader
 	leaderClient  leaderClient
 	logKeeper     *logKeeper
+	fileKeeper    *fileKeeper
 	readiness     *readiness
 	reader        *linearizableReader
 	poller        *memberPoller

@@ -190,11 +190,12 @@ func (r *Replica) installSnapshot(file datadir.StagedFile, info fsm.SnapshotInfo
 }
 
 // restoreInRaft records on the disk that a restore is pending, has Raft install the snapshot, and
-// returns when a quorum has the restored state. If this replica has the state but it is not known
-// whether the others get it, the replica stops. Its next start drops the restore, unless the others
-// have it (see package datadir).
+// returns when a quorum has the restored state. If this replica may have the state, in memory or on
+// its disk, but it is not known whether the others get it, the replica stops. Its next start drops the
+// restore, unless the others have it (see package datadir).
 func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generation uint64) error {
-	if err := r.dir.BeginRestore(r.raft.CurrentTerm(), r.raft.LastIndex()); err != nil {
+	lastIndex := r.raft.LastIndex()
+	if err := r.dir.BeginRestore(r.raft.CurrentTerm(), lastIndex); err != nil {
 		return err
 	}
 	if memory, ok := r.dir.Snapshots.(*raftlog.MemorySnapshots); ok {
@@ -202,12 +203,15 @@ func (r *Replica) restoreInRaft(meta *raft.SnapshotMeta, file io.Reader, generat
 		defer memory.KeepRestored(false)
 	}
 	err := r.raft.Restore(meta, file, restoreTimeout)
-	if err != nil && r.store.View().Generation() == generation {
-		r.life.fail(fmt.Errorf("%w: %w", ErrRestoreOpen, err))
+	if err != nil && (r.store.View().Generation() == generation || r.dir.NewestSnapshot().Index > lastIndex || r.life.failure() != nil) {
+		r.life.fail(fmt.Errorf("%w: %w; start the replica again, which keeps or drops the restore", ErrRestoreOpen, err))
 		return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", err)}
 	}
 	if unmarked := r.dir.EndRestore(); unmarked != nil {
 		r.life.fail(unmarked)
+		if err == nil { // The next start may drop the restore.
+			return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", unmarked)}
+		}
 	}
 	if err != nil {
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)

@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"encoding/json"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,13 +24,22 @@ func (e *ensemble) image(name string) string {
 // setBoots makes an image one that was taken during a later start.
 func setBoots(tb testing.TB, image string, boots uint64) {
 	tb.Helper()
+	rewriteIdentity(tb, image, func(identity map[string]any) { identity["boots"] = boots })
+}
+
+// rewriteIdentity writes a directory's identity as version 0.8.0 does at each start: with only the
+// fields that it knows.
+func rewriteIdentity(tb testing.TB, image string, change func(identity map[string]any)) {
+	tb.Helper()
 	path := filepath.Join(image, "identity.json")
 	content, err := os.ReadFile(path)
 	identity := map[string]any{}
 	if err == nil {
 		err = json.Unmarshal(content, &identity)
 	}
-	identity["boots"] = boots
+	delete(identity, "checksum")
+	delete(identity, "max_term")
+	change(identity)
 	if err == nil {
 		content, err = json.Marshal(identity)
 	}
@@ -62,10 +70,8 @@ func TestAcknowledgedEntriesAreNotGivenUp(t *testing.T) {
 					setBoots(t, image, laterBoots)
 				}
 				// Whoever is elected with it has a later term than a ever had.
-				bolt := openBolt(t, image)
-				if err := errors.Join(bolt.SetUint64([]byte("CurrentTerm"), 1000), bolt.Close()); err != nil {
-					t.Fatal(err)
-				}
+				rewriteIdentity(t, image, func(map[string]any) {})
+				setStored(t, image, "CurrentTerm", 1000)
 				waitReady(t, e.start("b"))
 				for i := range 3 {
 					propose(t, e.replicas["a"], register(i))

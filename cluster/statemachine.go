@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -27,6 +28,10 @@ type stateMachine struct {
 	onApplied func(index, term uint64)
 	// onChanged, if not nil, is called after each applied batch and each restored snapshot.
 	onChanged func()
+	// onRestored, if not nil, is called when a snapshot was restored. An error stops the replica.
+	onRestored func() error
+	// restorePending, if not nil, reports whether an operator's restore may still be dropped.
+	restorePending func() bool
 
 	leaderTerm uint64
 	// stopErr is set once an entry could not be applied. Nothing is applied and
@@ -55,7 +60,7 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 		}
 		entry := &slimcppb.Entry{}
 		if err := proto.Unmarshal(log.Data, entry); err != nil {
-			undecodable = fmt.Errorf("%w: log entry %d cannot be read: %w", ErrStoreFailed, log.Index, err)
+			undecodable = fmt.Errorf("%w: log entry %d cannot be read: %w; %s", ErrStoreFailed, log.Index, err, datadir.SetAsideAdvice)
 			break
 		}
 		batch = append(batch, fsm.Batch{Index: log.Index, Term: log.Term, Entry: entry})
@@ -98,6 +103,9 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.stopErr != nil {
 		return nil, m.stopErr
 	}
+	if m.restorePending != nil && m.restorePending() { // A snapshot would delete what undoes the restore.
+		return nil, errors.New("a restore is under way")
+	}
 	return stateSnapshot(m.store.Capture().Write), nil
 }
 
@@ -113,6 +121,12 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 			m.stop(fmt.Errorf("%w: %w", ErrUnknownSchema, err))
 		}
 		return err
+	}
+	if m.onRestored != nil {
+		if err := m.onRestored(); err != nil {
+			m.stop(err)
+			return err
+		}
 	}
 	m.runChangeCallbacks()
 	return nil

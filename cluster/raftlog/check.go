@@ -72,7 +72,7 @@ func checkAndMeasure(path string, size *Size) error {
 
 // damagedFileError returns the ErrFailed for a damaged log file, with the remedy.
 func damagedFileError(path string, reason any) error {
-	return fmt.Errorf("%w: %s is damaged: %v; set the data directory aside and let the replica join again", ErrFailed, path, reason)
+	return fmt.Errorf("%w: %s is damaged: %v; %s", ErrFailed, path, reason, setAsideAdvice)
 }
 
 // fileCheck walks the pages of a log file. It reads the file instead of mapping it, so that a bad

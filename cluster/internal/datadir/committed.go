@@ -8,12 +8,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -37,8 +37,10 @@ type Position struct{ Index, Term uint64 }
 // overwrite them. All entries up to the index were applied here, so they never change again.
 type commitTracker struct {
 	logger hclog.Logger
-	file   *os.File // nil: in memory only
 	latest atomic.Pointer[Position]
+
+	fileMu sync.Mutex
+	file   *os.File // nil: in memory only
 
 	changed    chan struct{} // signalled when latest is newer than the index in the file
 	closing    chan struct{}
@@ -57,21 +59,21 @@ func openCommitTracker(dir string, logger hclog.Logger) (*commitTracker, error) 
 	c := newCommitTracker()
 	c.logger = logger
 	path := filepath.Join(dir, committedFile)
+	flags := os.O_WRONLY | os.O_CREATE
 	index, err := readCommitted(path)
-	if errors.Is(err, errCommittedDamaged) {
-		logger.Warn("cannot read the index of the last committed entry, writing it again", "file", path)
+	if errors.Is(err, errDamaged) {
+		logger.Warn("the index of the last committed entry is damaged, writing it again", "file", path)
+		flags |= os.O_TRUNC
 	} else if err != nil {
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	c.latest.Store(&Position{Index: index})
-	if c.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+	if c.file, err = os.OpenFile(path, flags, 0o600); err != nil {
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	go c.runWriter()
 	return c, nil
 }
-
-var errCommittedDamaged = errors.New("damaged")
 
 // readCommitted returns the index in the file, or 0 if there is no file.
 func readCommitted(path string) (uint64, error) {
@@ -90,7 +92,7 @@ func readCommitted(path string) (uint64, error) {
 		return 0, nil
 	}
 	if len(content) != committedBytes || binary.BigEndian.Uint64(content[8:]) != xxhash.Sum64(content[:8]) {
-		return 0, errCommittedDamaged
+		return 0, errDamaged
 	}
 	return binary.BigEndian.Uint64(content), nil
 }
@@ -102,9 +104,20 @@ func encodeCommitted(index uint64) []byte {
 
 func (c *commitTracker) position() Position { return *c.latest.Load() }
 
-// LastCommitted returns the last entry that is known to be committed. The term is 0 if it
-// has to be looked up in the log.
+// LastCommitted returns the last entry that is known to be committed. The term is 0 if that
+// entry cannot be read.
 func (d *Dir) LastCommitted() Position { return d.committed.position() }
+
+// lookUpCommittedTerm adds the term to the committed index that the file has.
+func (d *Dir) lookUpCommittedTerm() {
+	known := d.LastCommitted()
+	if snapshot := d.snapshots.newest(); snapshot.Index == known.Index {
+		known = snapshot
+	} else {
+		known.Term, _ = d.TermAt(known.Index)
+	}
+	d.committed.latest.Store(&known)
+}
 
 // RecordApplied records that an entry was applied, and is therefore committed. The goroutine that
 // applies the log calls it. It never blocks.
@@ -127,8 +140,7 @@ func (c *commitTracker) lowerTo(index uint64) error {
 	if c.file == nil {
 		return nil
 	}
-	_, err := c.file.WriteAt(encodeCommitted(index), 0)
-	return errors.Join(err, c.file.Sync())
+	return errors.Join(c.withFile(c.writeTo), c.withFile((*os.File).Sync))
 }
 
 // runWriter writes the committed index to the file, concurrently with Apply. It writes at once, in case
@@ -141,48 +153,60 @@ func (c *commitTracker) runWriter() {
 		var err error
 		select {
 		case <-c.changed:
-			_, err = c.file.WriteAt(encodeCommitted(c.position().Index), 0)
+			err = c.withFile(c.writeTo)
 			if unsynced == nil {
 				unsynced = time.After(committedSyncInterval)
 			}
 		case <-unsynced:
 			unsynced = nil
-			err = c.file.Sync()
+			err = c.withFile((*os.File).Sync)
 		case <-c.closing:
 			return
 		}
 		if err != nil && !failed {
-			c.logger.Warn("cannot write the index of the last committed entry", "file", c.file.Name(), "error", err)
+			c.logger.Warn("cannot write the index of the last committed entry", "error", err)
 		}
 		failed = err != nil
 	}
+}
+
+func (c *commitTracker) withFile(use func(*os.File) error) error {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	return use(c.file)
+}
+
+func (c *commitTracker) writeTo(file *os.File) error {
+	_, err := file.WriteAt(encodeCommitted(c.position().Index), 0)
+	return err
+}
+
+// repair writes a new file if the open one was deleted or replaced.
+func (c *commitTracker) repair() (bool, error) {
+	c.fileMu.Lock()
+	defer c.fileMu.Unlock()
+	if isInPlace(c.file) {
+		return false, nil
+	}
+	file, err := os.OpenFile(c.file.Name(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return false, err
+	}
+	c.file, file = file, c.file
+	return true, errors.Join(c.writeTo(c.file), file.Close())
 }
 
 // close writes the file for the last time.
 func (c *commitTracker) close() error {
 	close(c.closing)
 	<-c.writerDone
-	_, err := c.file.WriteAt(encodeCommitted(c.position().Index), 0)
-	return errors.Join(err, c.file.Sync(), c.file.Close())
+	return errors.Join(c.writeTo(c.file), c.file.Sync(), c.file.Close())
 }
 
 // lastIndex returns the index of the last log entry, or of the newest snapshot if that is higher.
 func (d *Dir) lastIndex() (uint64, error) {
 	last, err := d.Log.Logs.LastIndex()
-	if err != nil {
-		return 0, err
-	}
-	snapshot, err := d.snapshotIndex()
-	return max(last, snapshot), err
-}
-
-// snapshotIndex returns the index of the newest snapshot, or 0 if there is none.
-func (d *Dir) snapshotIndex() (uint64, error) {
-	snapshots, err := d.Snapshots.List()
-	if err != nil || len(snapshots) == 0 {
-		return 0, err
-	}
-	return snapshots[0].Index, nil
+	return max(last, d.snapshots.newest().Index), err
 }
 
 // checkLogReachesCommitted refuses a data directory whose log ends before the stored committed index. That means
@@ -196,40 +220,4 @@ func (d *Dir) checkLogReachesCommitted() (err error) {
 			SetAsideAdvice, raftlog.ErrFailed, d.root, d.StartIndex, known)
 	}
 	return nil
-}
-
-// ErrDropsCommitted means that a leader lacks entries that are committed here.
-var ErrDropsCommitted = errors.New("committed entries would be lost")
-
-// ProtectCommitted wraps a log store so that it refuses to drop committed entries; an in-memory log is
-// returned unchanged. raftnet.Gate already refuses a leader's requests that would drop them, before the
-// Raft library sees them. This is a second line of defence.
-func (d *Dir) ProtectCommitted(logs raft.LogStore) raft.LogStore {
-	if d.root == "" {
-		return logs
-	}
-	return &committedGuardLogs{LogStore: logs, dir: d}
-}
-
-type committedGuardLogs struct {
-	raft.LogStore
-	dir *Dir
-}
-
-// DeleteRange fences the replica instead of truncating committed entries at the end of the log. Entries
-// that a snapshot covers may be deleted.
-func (s *committedGuardLogs) DeleteRange(first, last uint64) error {
-	known := s.dir.LastCommitted()
-	if first > known.Index {
-		return s.LogStore.DeleteRange(first, last)
-	}
-	snapshot, err := s.dir.snapshotIndex()
-	if err != nil {
-		return err
-	}
-	if last <= snapshot {
-		return s.LogStore.DeleteRange(first, last)
-	}
-	s.dir.Fence(fmt.Sprintf("its log was to be cut off from index %d on, and is committed up to index %d", first, known.Index))
-	return fmt.Errorf("%w: entries from index %d on are committed up to index %d", ErrDropsCommitted, first, known.Index)
 }

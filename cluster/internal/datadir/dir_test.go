@@ -30,7 +30,7 @@ func filled(t *testing.T, path string, entries uint64) (*Dir, *int) {
 	dir, judged, err := open(t, path)
 	must(t, err)
 	for index := range entries {
-		must(t, dir.Log.Logs.StoreLog(&raft.Log{Index: index + 1, Term: 1}))
+		must(t, errors.Join(dir.Log.Stable.SetUint64(keyCurrentTerm, 1), dir.Log.Logs.StoreLog(&raft.Log{Index: index + 1, Term: 1})))
 	}
 	return dir, judged
 }
@@ -139,7 +139,7 @@ func TestCommittedEntriesAreGivenUpOnlyByARecovery(t *testing.T) {
 	}
 	stopped, err := LockStopped(path)
 	must(t, err)
-	must(t, errors.Join(stopped.AcceptLogUpTo(3), stopped.Release()))
+	must(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
 	if again, _ := filled(t, path, 0); again.StartIndex != 3 || again.LastCommitted().Index != 3 || again.FenceReason() != "" {
 		t.Errorf("accepted: the log ends at %d, committed is %d, fenced %q", again.StartIndex, again.LastCommitted().Index, again.FenceReason())
 	}
@@ -190,7 +190,7 @@ func TestARecoveryMendsTheCommittedIndex(t *testing.T) {
 	must(t, errors.Join(dir.Close(), os.WriteFile(filepath.Join(path, committedFile), []byte("damaged"), 0o600)))
 	stopped, err := LockStopped(path)
 	must(t, err)
-	must(t, errors.Join(stopped.AcceptLogUpTo(3), stopped.Release()))
+	must(t, errors.Join(recoverAt(stopped, 3), stopped.Release()))
 	if again, _ := filled(t, path, 0); again.LastCommitted().Index != 3 {
 		t.Errorf("committed is %d", again.LastCommitted().Index)
 	}

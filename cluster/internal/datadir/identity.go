@@ -2,9 +2,8 @@ package datadir
 
 import (
 	"cmp"
-	"encoding/json"
+	"errors"
 	"fmt"
-	"os"
 	"sync"
 
 	"github.com/google/uuid"
@@ -35,6 +34,9 @@ type identityRecord struct {
 	// used, so no two starts have the same number unless the directory was copied, or restored from an
 	// older image.
 	Boots uint64 `json:"boots,omitempty"`
+	// MaxTerm is an upper bound of the stored Raft term (see checkTerm). It is 0 if version 0.8.0 or an
+	// earlier one has started last, since these drop the field when they count their start.
+	MaxTerm uint64 `json:"max_term,omitempty"`
 }
 
 func newIdentity(dir dirPath, name string) *Identity {
@@ -47,17 +49,16 @@ func newIdentity(dir dirPath, name string) *Identity {
 // loadIdentity returns an error that is fs.ErrNotExist if the directory has no
 // identity yet.
 func loadIdentity(dir dirPath) (*Identity, error) {
-	path := dir.path(identityFile)
-	content, err := os.ReadFile(path)
+	i := &Identity{dir: dir}
+	err := dir.readChecked(identityFile, &i.record)
+	if errors.Is(err, errDamaged) {
+		return nil, fmt.Errorf("%w: %w; %s", raftlog.ErrOpen, err, SetAsideAdvice)
+	}
 	if err != nil {
 		return nil, err
 	}
-	i := &Identity{dir: dir}
-	if err := json.Unmarshal(content, &i.record); err != nil {
-		return nil, fmt.Errorf("%w: %s is damaged: %w; %s", raftlog.ErrOpen, path, err, SetAsideAdvice)
-	}
 	if i.record.ReplicaID == "" {
-		return nil, fmt.Errorf("%w: %s is damaged: replica_id is missing; %s", raftlog.ErrOpen, path, SetAsideAdvice)
+		return nil, fmt.Errorf("%w: %s is damaged: replica_id is missing; %s", raftlog.ErrOpen, dir.path(identityFile), SetAsideAdvice)
 	}
 	return i, nil
 }
@@ -99,12 +100,34 @@ func (i *Identity) SetJoiningClusterID(clusterID string) error {
 	})
 }
 
-// countBoot durably increments the number of starts.
-func (i *Identity) countBoot() error {
+// countBoot durably increments the number of starts, and sets MaxTerm for the term of this start.
+func (i *Identity) countBoot(term uint64) error {
 	return i.update(func(record *identityRecord) error {
 		record.Boots++
+		record.MaxTerm = term + termReserve
 		return nil
 	})
+}
+
+// allowTerm durably raises MaxTerm, if a term that is about to be stored is above it.
+func (i *Identity) allowTerm(term uint64) error {
+	return i.update(func(record *identityRecord) error {
+		if term > record.MaxTerm {
+			record.MaxTerm = term + termReserve
+		}
+		return nil
+	})
+}
+
+// repairIdentity writes the file again if it differs from the identity in memory.
+func (i *Identity) repairIdentity() (bool, error) {
+	i.mu.Lock()
+	defer i.mu.Unlock()
+	var stored identityRecord
+	if i.dir.readChecked(identityFile, &stored) == nil && stored == i.record {
+		return false, nil
+	}
+	return true, i.dir.writeChecked(identityFile, i.record)
 }
 
 // AdoptClusterID stores the state's cluster id if the directory has none yet, and returns an error if
@@ -135,11 +158,7 @@ func (i *Identity) update(change func(*identityRecord) error) error {
 	if err := change(&record); err != nil || record == i.record {
 		return err
 	}
-	content, err := json.MarshalIndent(record, "", "  ")
-	if err != nil {
-		return err
-	}
-	if err := i.dir.write(identityFile, append(content, '\n')); err != nil {
+	if err := i.dir.writeChecked(identityFile, record); err != nil {
 		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
 	i.record = record

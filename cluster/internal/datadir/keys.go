@@ -1,14 +1,12 @@
 package datadir
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
+	"sync"
 	"sync/atomic"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -32,24 +30,59 @@ type keysRecord struct {
 // Keys are a replica's persisted membership keys, the shared secrets with which replicas prove that
 // they are members. Keys implements peer.Keys.
 type Keys struct {
-	path     string
+	root     dirPath
+	onRepair func(file string)
 	isMember func(replicaID string) bool
 	current  atomic.Pointer[keysRecord]
+	writeMu  sync.Mutex
 }
 
 // LoadKeys reads the membership keys from the disk. isMember reports whether a replica is in Raft's
 // configuration; Keys.Required needs that for a replica that has not reported which key it has.
 func (d *Dir) LoadKeys(isMember func(replicaID string) bool) (*Keys, error) {
-	k, record := &Keys{path: d.root.path(keysFile), isMember: isMember}, &keysRecord{}
-	content, err := os.ReadFile(k.path)
-	if err == nil {
-		err = json.Unmarshal(content, record)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %s is damaged: %w; replace it with the file of another member", raftlog.ErrOpen, k.path, err)
+	k, record := &Keys{root: d.root, onRepair: d.warnOfRepair, isMember: isMember}, &keysRecord{}
+	if err := d.root.readChecked(keysFile, record); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: %w; replace it with the file of another member", raftlog.ErrOpen, err)
 	}
 	k.current.Store(record)
 	return k, nil
+}
+
+// RebuildKeys writes the file of membership keys again if it is missing or damaged, from the state as
+// far as it is known to be committed. It is called before LoadKeys. If that state cannot be read or has
+// no keys, the file stays as it is.
+func (d *Dir) RebuildKeys(committedState func() (*fsm.View, error)) error {
+	problem := d.root.readChecked(keysFile, &keysRecord{})
+	if d.LastCommitted().Index == 0 || !errors.Is(problem, fs.ErrNotExist) && !errors.Is(problem, errDamaged) {
+		return nil
+	}
+	view, err := committedState()
+	if err != nil || len(view.MembershipKeys()) == 0 {
+		return nil // The start reads the same state next, and reports what is wrong with it.
+	}
+	if err := d.root.writeChecked(keysFile, keysRecordOf(view)); err != nil {
+		return fmt.Errorf("%w: %w; %s", raftlog.ErrFailed, err, restartAdvice)
+	}
+	if errors.Is(problem, errDamaged) { // A recovery deletes the file on purpose.
+		d.warnOfRepair(keysFile)
+	}
+	return nil
+}
+
+// Repair writes the file again if it is missing, damaged or older than the keys in memory. The rules of
+// Dir.Repair apply.
+func (k *Keys) Repair() error {
+	k.writeMu.Lock()
+	defer k.writeMu.Unlock()
+	current, stored := k.current.Load(), &keysRecord{}
+	if current.Newest == 0 || k.root.readChecked(keysFile, stored) == nil && stored.Index >= current.Index {
+		return nil
+	}
+	if err := k.root.writeChecked(keysFile, current); err != nil {
+		return err
+	}
+	k.onRepair(keysFile)
+	return nil
 }
 
 // Newest implements peer.Keys.
@@ -88,22 +121,25 @@ func (k *Keys) UpdateFrom(view *fsm.View) error {
 	if same {
 		return nil
 	}
-	record := &keysRecord{Index: view.Index(), Newest: newest, Keys: map[uint64][]byte{}, Reported: map[string]uint64{}}
-	for _, key := range keys {
-		record.Keys[key.GetIndex()] = key.GetValue()
+	record := keysRecordOf(view)
+	k.writeMu.Lock()
+	defer k.writeMu.Unlock()
+	if err := k.root.writeChecked(keysFile, record); err != nil {
+		return err
+	}
+	k.current.Store(record)
+	return nil
+}
+
+func keysRecordOf(view *fsm.View) *keysRecord {
+	record := &keysRecord{Index: view.Index(), Keys: map[uint64][]byte{}, Reported: map[string]uint64{}}
+	for _, key := range view.MembershipKeys() { // the newest last
+		record.Newest, record.Keys[key.GetIndex()] = key.GetIndex(), key.GetValue()
 	}
 	for replica := range view.Replicas() {
 		if replica.MembershipKey != 0 {
 			record.Reported[replica.ID] = replica.MembershipKey
 		}
 	}
-	content, err := json.Marshal(record)
-	if err == nil {
-		err = durable.WriteFile(k.path, content)
-	}
-	if err != nil {
-		return err
-	}
-	k.current.Store(record)
-	return nil
+	return record
 }

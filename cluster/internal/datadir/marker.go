@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -48,7 +47,7 @@ func (m *marker) set(reason string, write func(content []byte)) {
 
 // load sets the marker from its file, if the file exists. If the file is empty, fallback is used as the reason.
 func (m *marker) load(path, fallback string) error {
-	content, err := os.ReadFile(path)
+	content, err := readSmallFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -57,6 +56,15 @@ func (m *marker) load(path, fallback string) error {
 	}
 	m.set(cmp.Or(strings.TrimSpace(string(content)), fallback), func([]byte) {})
 	return nil
+}
+
+// repair writes the marker's file again if the marker is set and the file is gone.
+func (m *marker) repair(root dirPath, name string) (bool, error) {
+	reason := reasonOf(&m.persistedReason)
+	if reason == "" || root.exists(name) {
+		return false, nil
+	}
+	return true, root.write(name, []byte(reason+"\n"))
 }
 
 func reasonOf(stored *atomic.Pointer[string]) string {

@@ -10,7 +10,6 @@ import (
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
@@ -75,40 +74,54 @@ func (s *Stopped) CheckState() error {
 	return nil
 }
 
-// Open opens the log and the snapshots as they are: it compacts nothing and generates no identity. Only
-// Log, Snapshots and Close of the returned Dir may be used.
-func (s *Stopped) Open(readOnly bool, logger hclog.Logger) (*Dir, error) {
-	log, err := raftlog.OpenChecked(s.root.path(raftlog.FileName), readOnly)
-	if err != nil {
+// Read opens the log and the snapshots, and changes nothing. Only Log, Snapshots and Close of the
+// returned Dir may be used.
+func (s *Stopped) Read(logger hclog.Logger) (*Dir, error) { return s.open(true, logger) }
+
+// open opens the log and the snapshots as they are: it compacts nothing and counts no start.
+func (s *Stopped) open(readOnly bool, logger hclog.Logger) (_ *Dir, err error) {
+	d := newDir(s.root, logger, func(error) {}) // A failed write also returns its error.
+	if d.Identity, err = s.Identity(); err != nil {
 		return nil, err
 	}
-	d := &Dir{root: s.root, Log: log, Snapshots: raft.NewDiscardSnapshotStore(), closers: []func() error{log.Close}}
-	if _, err := os.Stat(s.root.path(snapshotsDir)); readOnly && errors.Is(err, fs.ErrNotExist) {
+	if d.Log, err = raftlog.OpenChecked(s.root.path(raftlog.FileName), readOnly); err != nil {
+		return nil, err
+	}
+	d.closers, d.Snapshots = []func() error{d.Log.Close}, d.snapshots
+	if readOnly && !s.root.exists(snapshotsDir) {
 		return d, nil // Skip the snapshot store, since opening it would create its directory.
 	}
-	if err := d.openSnapshots(logger); err != nil {
+	err = d.snapshots.openFiles(s.root, logger)
+	if err == nil && !readOnly {
+		err = d.resolvePendingRecovery()
+	}
+	if err == nil {
+		if err = d.snapshots.load(d.logHas); err != nil {
+			err = fmt.Errorf("%w: %w; recover from another replica, or move that folder away to recover an older state", raftlog.ErrFailed, err)
+		}
+	}
+	if err != nil {
 		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }
 
-// Copy copies the directory, and gives the copy the same owner.
-func (s *Stopped) Copy(to string) error {
-	return errors.Join(copyDir(to, string(s.root)), chownTo(to, s.owner))
-}
-
-// AcceptLogUpTo applies an operator's decision that this log, up to an index, is the right one. No
-// later entry counts as committed, and the replica is not fenced any more.
-func (s *Stopped) AcceptLogUpTo(index uint64) error {
-	known, err := readCommitted(s.root.path(committedFile))
-	if known > index || errors.Is(err, errCommittedDamaged) {
-		err = s.root.write(committedFile, encodeCommitted(index))
+// Copy copies the directory, and gives the copy the same owner. The copy gets its name when it is
+// complete. If that name is taken, a number is appended; Copy returns the name that it has used.
+func (s *Stopped) Copy(to string) (string, error) {
+	unfinished := filepath.Clean(string(s.root)) + ".before-recovery.tmp"
+	if err := os.RemoveAll(unfinished); err != nil {
+		return "", err
 	}
-	return errors.Join(err, s.root.remove(fencedFile))
+	if err := errors.Join(copyDir(unfinished, string(s.root)), chownTo(unfinished, s.owner)); err != nil {
+		return "", err
+	}
+	name := to
+	for n := 2; dirPath(name).exists("."); n++ {
+		name = fmt.Sprintf("%s-%d", to, n)
+	}
+	return name, errors.Join(os.Rename(unfinished, name), durable.SyncDir(filepath.Dir(name)))
 }
-
-// DeleteKeysFile deletes the file of membership keys, so that the next start takes them from the state.
-func (s *Stopped) DeleteKeysFile() error { return os.RemoveAll(s.root.path(keysFile)) }
 
 // chownTo gives the files that root has created below dir to owner. Otherwise a replica that runs as
 // another user could not delete them; a snapshot that cannot be deleted counts as failed, and the log
@@ -153,7 +166,7 @@ func copyDir(to, from string) error {
 		target := filepath.Join(to, relative)
 		switch {
 		case entry.IsDir():
-			return os.MkdirAll(target, 0o700)
+			return makeSubdir(target)
 		case !entry.Type().IsRegular() || relative == lockFile:
 			return nil
 		}

@@ -329,7 +329,7 @@ type boundedConn struct {
 
 // boundRequests wraps an accepted connection, and limits the caller's requests. Members and non-members
 // have the same limits.
-func boundRequests(conn net.Conn, _ bool, callerBytes *atomic.Int64, refused func(error)) *boundedConn {
+func boundRequests(conn net.Conn, callerBytes *atomic.Int64, refused func(error)) *boundedConn {
 	return &boundedConn{Conn: conn, callerUnansweredBytes: callerBytes, onViolation: refused}
 }
 

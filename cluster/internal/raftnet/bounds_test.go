@@ -194,7 +194,7 @@ func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
 	for range maxRaftConns + 1 {
 		near, far := net.Pipe()
 		_ = far.Close()
-		conns = append(conns, boundRequests(near, false, held, func(error) {}))
+		conns = append(conns, boundRequests(near, held, func(error) {}))
 	}
 	for i, conn := range conns[:maxRaftConns] {
 		if !conn.chargeUnanswered(maxAppendBytes) {
@@ -226,7 +226,7 @@ func TestNothingIsReadBehindARefusedSnapshot(t *testing.T) {
 	request := far.sent.Bytes()[:far.sent.Len()-100]
 	for _, refused := range []bool{true, false} {
 		server, client := net.Pipe()
-		conn := boundRequests(server, false, new(atomic.Int64), func(err error) { t.Error(err) })
+		conn := boundRequests(server, new(atomic.Int64), func(err error) { t.Error(err) })
 		go func() {
 			_, _ = client.Write(far.sent.Bytes())
 			_ = client.Close()

@@ -127,11 +127,11 @@ func TestWhatAnAnswerConfirms(t *testing.T) {
 // A replica that is fenced neither answers nor asks.
 func TestAFencedReplicaTakesNoPart(t *testing.T) {
 	g := gateWith(t, 1)
-	if err := g.checkNotFenced(); err != nil {
+	if err := g.CheckTakesPart(); err != nil {
 		t.Errorf("before: %v", err)
 	}
 	g.Dir.Fence("a test")
-	if err := g.checkNotFenced(); !errors.Is(err, errFenced) {
+	if err := g.CheckTakesPart(); !errors.Is(err, errFenced) {
 		t.Errorf("it asks: %v", err)
 	}
 	for _, request := range []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}, &raft.AppendEntriesRequest{}, &raft.InstallSnapshotRequest{}, &raft.TimeoutNowRequest{}} {

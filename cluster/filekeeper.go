@@ -1,0 +1,73 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+)
+
+// fileCheckPeriod is how often a running replica checks the files of its data directory.
+const fileCheckPeriod = 2 * time.Second
+
+// fileKeeper notices that the files of a running replica were deleted, replaced or damaged. It writes
+// again what the replica has in memory, which is everything but the log.
+type fileKeeper struct {
+	dir                   *datadir.Dir
+	life                  *lifetime
+	writeFailures         *logWriteFailures
+	repairKeys            func() error // nil for a lone replica, which has no membership keys
+	takeSnapshot          func(context.Context) error
+	logger, limitedLogger hclog.Logger
+
+	logIsGone bool
+}
+
+func (k *fileKeeper) run(ctx context.Context) {
+	for ticks := time.Tick(fileCheckPeriod); ; {
+		select {
+		case <-ticks:
+		case <-k.dir.SnapshotDue():
+		case <-ctx.Done():
+			return
+		}
+		if k.checkLog() {
+			k.repair(ctx)
+		}
+	}
+}
+
+// checkLog reports whether the log's file is in order. It stops the replica if the file is damaged. If
+// the file is gone, the replica goes on as with a full disk, so that its state can still be saved.
+func (k *fileKeeper) checkLog() bool {
+	err := k.dir.Log.CheckFile()
+	switch {
+	case errors.Is(err, ErrStoreFailed):
+		k.life.fail(err)
+	case err != nil && !k.logIsGone:
+		k.logger.Error("this replica takes no part in Raft, since its log is gone", "error", err)
+		k.writeFailures.recordResult(err)
+	case err == nil && k.logIsGone:
+		k.logger.Info("the log is back")
+	}
+	k.logIsGone = err != nil
+	return err == nil
+}
+
+func (k *fileKeeper) repair(ctx context.Context) {
+	err := k.dir.Repair()
+	if k.repairKeys != nil {
+		err = errors.Join(err, k.repairKeys())
+	}
+	if k.dir.SnapshotDamage() != nil {
+		ctx, cancel := context.WithTimeout(ctx, logSnapshotTimeout)
+		defer cancel()
+		err = errors.Join(err, k.takeSnapshot(ctx))
+	}
+	if err != nil && ctx.Err() == nil {
+		k.limitedLogger.Warn("cannot repair the data directory yet", "error", err)
+	}
+}

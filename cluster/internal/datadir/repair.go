@@ -1,0 +1,60 @@
+package datadir
+
+import (
+	"errors"
+	"os"
+)
+
+// Repair checks that the files of a running replica are still those that it has written, and writes the
+// small ones again if somebody has deleted or changed them. For a snapshot it sets SnapshotDamage.
+//
+// Call it only while Log.CheckFile succeeds. Otherwise the directory may be another replica's by now,
+// or on its way to be deleted. It must not run concurrently with itself or with Close.
+func (d *Dir) Repair() error {
+	if d.root == "" {
+		return nil
+	}
+	d.snapshots.checkNewest()
+	var failures []error
+	for _, file := range []struct {
+		name   string
+		repair func() (repaired bool, err error)
+	}{
+		{lockFile, d.repairLock},
+		{identityFile, d.repairIdentity},
+		{committedFile, d.committed.repair},
+		{fencedFile, func() (bool, error) { return d.fenced.repair(d.root, fencedFile) }},
+		{distrustedFile, func() (bool, error) { return d.diverged.repair(d.root, distrustedFile) }},
+	} {
+		repaired, err := file.repair()
+		if repaired && err == nil {
+			d.warnOfRepair(file.name)
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
+}
+
+func (d *Dir) warnOfRepair(name string) {
+	d.logger.Warn("a file of the data directory was deleted, replaced or damaged, and is written again", "file", d.root.path(name))
+}
+
+// repairLock locks the directory again if the lock file is not the one that this process holds.
+func (d *Dir) repairLock() (bool, error) {
+	if isInPlace(d.lock) {
+		return false, nil
+	}
+	lock, err := lockDir(string(d.root))
+	if err != nil {
+		return false, err
+	}
+	d.lock, lock = lock, d.lock
+	return true, lock.Close()
+}
+
+// isInPlace reports whether an open file's path still leads to it.
+func isInPlace(file *os.File) bool {
+	opened, openedErr := file.Stat()
+	found, foundErr := os.Stat(file.Name())
+	return openedErr == nil && foundErr == nil && os.SameFile(opened, found)
+}

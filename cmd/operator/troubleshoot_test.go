@@ -42,7 +42,7 @@ func TestTroubleshootListsItsSectionsAndSuggestsOne(t *testing.T) {
 	isolate(t)
 	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  messages-do-not-arrive\n", "\n  backups-fail\n")
 	wantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
-	got := run(t, Options{}, "troubleshoot", "a-hub-is-dwon")
+	got := run(t, Options{}, "troubleshoot", "hub-is-down")
 	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != ExitFailed {
 		t.Errorf("exit code %d", got.code)
 	}
@@ -86,17 +86,17 @@ func TestTroubleshootTakesEveryAlertAndItsRunbook(t *testing.T) {
 func TestTroubleshootTakesWords(t *testing.T) {
 	isolate(t)
 	for query, want := range map[string]string{
-		"quorum":      "The quorum is lost\n\n",
-		"HUB down":    "  a-hub-is-down\n  a-hub-is-held-down\n",
-		"hub-is-down": "  a-hub-is-down\n",
-		"swapping":    "The leader changes often\n\n",
+		"quorum":   "The quorum is lost\n\n",
+		"HUB down": "  a-hub-is-down\n  a-hub-is-held-down\n",
+		"swapping": "The leader changes often\n\n",
 		"http://localhost/console/#/help?section=a-ca-is-wrong": "A CA is wrong\n\n",
 		"https://example.org/troubleshooting/#a-link-fails":     "A link fails or is down\n\n",
 	} {
 		wantParts(t, run(t, Options{}, append([]string{"troubleshoot"}, strings.Fields(query)...)...).stdout, want)
 	}
 	for query, want := range map[string]string{
-		"LINK_UNSTABEL": "did you mean LINK_UNSTABLE?", "SlimCPHubDwon": "did you mean SlimCPHubDown?", "xyzzy": "not found", "": "not found", "#": "not found",
+		"LINK_UNSTABEL": "did you mean LINK_UNSTABLE?", "SlimCPHubDwon": "did you mean SlimCPHubDown?", "xyzzy": "not found",
+		"no-such-section": "not found", "": "not found", "#": "not found",
 	} {
 		got := run(t, Options{}, "troubleshoot", query)
 		if checkErrorLine(t, got.stderr, want); got.code != ExitFailed {

@@ -18,7 +18,9 @@ type Code struct {
 var (
 	// sectionInURL matches the section at the end of a URL of the page, on GitHub, on the manual's site or in the console.
 	sectionInURL = regexp.MustCompile(`(?:troubleshooting(?:\.md|\.html|/)?#|help\?section=)([\w-]+)$`)
-	word         = regexp.MustCompile(`[\pL\pN]+`)
+	// nameLike matches a query that is written like a name, a code or a URL, and not as words.
+	nameLike = regexp.MustCompile(`^\S*[-_#/]\S*$`)
+	word     = regexp.MustCompile(`[\pL\pN]+`)
 )
 
 // Codes returns the rows of the page's table of reasons, and the alerts that its sections name after "Alert:" or "Alerts:".
@@ -55,8 +57,9 @@ func FindCode(name string) (Code, bool) {
 	return Code{}, false
 }
 
-// Search returns the one section that a name, a URL or a code leads to. For any other query it returns
-// the sections that have all its words in their title or, if there is none, anywhere.
+// Search returns the one section that a name, a URL or a code leads to. An unknown one leads to none,
+// so that a script notices it. For words, Search returns the sections that have them all in their title
+// or, if there is none, anywhere.
 func Search(query string) []Section {
 	name := query
 	if code, ok := FindCode(query); ok {
@@ -66,6 +69,9 @@ func Search(query string) []Section {
 	}
 	if section, ok := Find(name); ok {
 		return []Section{section}
+	}
+	if nameLike.MatchString(query) {
+		return nil
 	}
 	wanted := wordsOf(query)
 	var byTitle, byText []Section

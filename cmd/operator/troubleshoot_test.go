@@ -40,7 +40,7 @@ func TestHelpOfANewerReplicaStaysAPlaceInTheManual(t *testing.T) {
 
 func TestTroubleshootListsItsSectionsAndSuggestsOne(t *testing.T) {
 	isolate(t)
-	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  messages-do-not-arrive\n", "\n  backups-fail\n")
+	wantParts(t, run(t, Options{}, "troubleshoot").stdout, "Nodes and messages:\n  one-agent-does-not-reach-another-agent\n  messages-do-not-arrive\n", "\n  backups-fail\n")
 	wantParts(t, run(t, Options{}, "troubleshoot", "docs/troubleshooting.md#a-hub-is-down", "-o", "json").stdout, `"name": "a-hub-is-down"`, "GROUP_DISCONNECTED")
 	got := run(t, Options{}, "troubleshoot", "hub-is-down")
 	if checkErrorLine(t, got.stderr, "did you mean a-hub-is-down?"); got.code != ExitFailed {

@@ -73,7 +73,8 @@ func (c cut) during(x *trial, watched *machine, step func(context.Context)) (dow
 	ctx, cancel := context.WithCancel(x.t.Context())
 	defer cancel()
 	o := &outage{watched: watched, affected: c.affected(x, watched), cancel: cancel}
-	failFrom := c.call - 1 - x.random.IntN(4)
+	// A replica may stop after a failed sync. The longer distance then reaches beyond its next start.
+	failFrom := c.call - 1 - x.random.IntN(pick(x.random, 4, 16))
 	if c.failsSync {
 		watched.harm = judge.Interrupted
 	}

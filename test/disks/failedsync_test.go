@@ -10,8 +10,8 @@ import (
 	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
-// changesPerRound is enough changes for the calls at which drawFailedSync cuts the power.
-const changesPerRound = 6
+// changesPerRound is how many changes are made unless the power goes first. Each takes two syncs.
+const changesPerRound = 10
 
 // afterFailedMetaPage returns an aim that fails the sync of a meta page, and cuts the power at the next.
 func afterFailedMetaPage() func(*power, *machine, syncs.Call) fate {
@@ -26,7 +26,7 @@ func afterFailedMetaPage() func(*power, *machine, syncs.Call) fate {
 
 // drawFailedSync returns a cut that follows a failed sync among ordinary changes.
 func drawFailedSync(x *trial) cut {
-	c := cut{model: pick(x.random, volatile.Models...), failsSync: true, call: 2 + x.random.IntN(8), all: x.random.IntN(2) == 0}
+	c := cut{model: pick(x.random, volatile.Models...), failsSync: true, call: 2 + x.random.IntN(2*changesPerRound-1), all: x.random.IntN(2) == 0}
 	if x.random.IntN(2) == 0 {
 		c.aim = afterFailedMetaPage()
 	}

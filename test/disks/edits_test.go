@@ -86,24 +86,40 @@ func flipDigit(v victim) (string, error) {
 	return v.flip(content, offset, pick(v.random, bits...))
 }
 
-// flipAfter returns an edit that flips a bit in the last byte of a pattern's first match.
-func flipAfter(pattern string, bit int) edit {
-	return func(v victim) (string, error) {
-		content, err := os.ReadFile(v.path)
-		match := regexp.MustCompile(pattern).FindIndex(content)
-		if match == nil {
-			return "", errors.Join(err, fmt.Errorf("%s has no %s", v.path, pattern))
-		}
-		return v.flip(content, match[1]-1, bit)
+// find returns a file's content, and the offset of the last byte of a pattern's first match.
+func (v victim) find(pattern string) (content []byte, offset int, err error) {
+	content, err = os.ReadFile(v.path)
+	match := regexp.MustCompile(pattern).FindIndex(content)
+	if match == nil {
+		return nil, 0, errors.Join(err, fmt.Errorf("%s has no %s", v.path, pattern))
 	}
+	return content, match[1] - 1, nil
 }
 
-var (
-	// raiseIndex adds 4 to the first digit of a snapshot's index, so that the snapshot seems newer than the log.
-	raiseIndex = flipAfter(`"Index":\s*[1-3]`, 2)
-	// flipMemberID changes the id of cp-2 among a snapshot's members.
-	flipMemberID = flipAfter(`"ID":\s*"cp-2-[a-f]*\d`, 0)
-)
+// raiseIndex raises the first digit of a snapshot's index as far as one bit can, so that the snapshot
+// seems newer than the log. No bit raises a 7 or a 9, which are lowered.
+func raiseIndex(v victim) (string, error) {
+	content, offset, err := v.find(`"Index":\s*\d`)
+	if err != nil {
+		return "", err
+	}
+	best := 0
+	for bit := range 4 {
+		if digit := content[offset] ^ 1<<bit; digit <= '9' && digit > content[offset]^1<<best {
+			best = bit
+		}
+	}
+	return v.flip(content, offset, best)
+}
+
+// flipMemberID changes the id of cp-2 among a snapshot's members, in its first decimal digit if it has one.
+func flipMemberID(v victim) (string, error) {
+	content, offset, err := v.find(`"ID":\s*"cp-2-[a-f]{0,7}[0-9a-f]`)
+	if err != nil {
+		return "", err
+	}
+	return v.flip(content, offset, 0)
+}
 
 func truncate(v victim) (string, error) {
 	content, err := v.usedContent()

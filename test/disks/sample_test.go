@@ -11,8 +11,11 @@ import (
 	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
-// TestSample aims at faults that a short search would miss, and cuts the power once in each other step.
-func TestSample(t *testing.T) {
+// TestSample runs the aimed cases with a fixed seed.
+func TestSample(t *testing.T) { newRunner(t, 1, "make disks-ci", "").run(aimedCases()) }
+
+// aimedCases aim at faults that a search could miss, and cut the power once in each other step.
+func aimedCases() []testCase {
 	cases := []testCase{
 		{name: "failed-sync-1", run: failMetaPage},
 		{name: "failed-sync-2", run: failMetaPage},
@@ -33,7 +36,7 @@ func TestSample(t *testing.T) {
 	for call := 1; call <= 6; call++ {
 		cases = append(cases, testCase{name: fmt.Sprint("init-", call), run: cut{step: initiation, model: volatile.Journal, call: call}.run})
 	}
-	newRunner(t, 1, "make disks-ci", "").run(cases)
+	return cases
 }
 
 // dropRestore cuts the power when the leader and one follower have a restored snapshot, and the leader

@@ -47,7 +47,7 @@ func (x *trial) supervise() {
 			continue
 		}
 		if len(m.runs) >= maxStarts {
-			x.fail("%s stops at every start, although its files were not damaged: %q", m.name, outputOf(m.Process))
+			x.fail("%s stops at every start, although its files were not damaged: %s", m.name, judge.LastWords(outputOf(m.Process)))
 		}
 		x.start(m)
 	}

@@ -200,7 +200,6 @@ func restoreStep(name string, plan restorePlan) *step {
 // restore takes effect. The command is then repeated.
 func cutRestore(x *trial, c cut, plan restorePlan) {
 	x.load(pick(x.random, logged, restored))
-	late := pick(x.random, x.founders()...)
 	x.must(x.power.track(x.machines))
 	if x.start(x.cp2, x.cp3); plan.allRun {
 		x.start(x.cp1)
@@ -211,6 +210,8 @@ func cutRestore(x *trial, c cut, plan restorePlan) {
 	if plan.atFollower {
 		watched = x.followerOf(leader)
 	}
+	// The follower is late most often, since that is how it comes to keep a restore that the others drop.
+	late := pick(x.random, x.cp1, leader, x.followerOf(leader), x.followerOf(leader))
 	if plan.watchedBootsLate {
 		late = watched
 	}

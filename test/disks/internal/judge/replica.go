@@ -65,7 +65,7 @@ func (r Replica) Verdict() (Verdict, error) {
 
 func (r Replica) verdictOnStop() (Verdict, error) {
 	if r.Harm == Unharmed {
-		return "", fmt.Errorf("it has stopped with exit code %d, although its files are sound: %s", r.ExitCode, lastWords(r.Output))
+		return "", fmt.Errorf("it has stopped with exit code %d, although its files are sound: %s", r.ExitCode, LastWords(r.Output))
 	}
 	if err := CheckStop(r.ExitCode, r.Output); err != nil {
 		return "", err

@@ -24,7 +24,7 @@ var (
 // CheckStop returns an error unless a program has failed in good order: without a panic, and with last
 // words that name a cause and say what to do.
 func CheckStop(exitCode int, output []string) error {
-	words := lastWords(output)
+	words := LastWords(output)
 	switch at := slices.IndexFunc(output, crash.MatchString); {
 	case at >= 0:
 		return fmt.Errorf("it has crashed: %s", output[at])
@@ -38,8 +38,8 @@ func CheckStop(exitCode int, output []string) error {
 	return nil
 }
 
-// lastWords returns the message with which a program has ended, or else its last line.
-func lastWords(output []string) string {
+// LastWords returns the message with which a program has ended, or else its last line.
+func LastWords(output []string) string {
 	for i, line := range slices.Backward(output) {
 		if strings.HasPrefix(line, "Error") {
 			return strings.Join(slices.DeleteFunc(slices.Clone(output[i:]), logLine.MatchString), " ")

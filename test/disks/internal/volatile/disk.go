@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"syscall"
+	"time"
 )
 
 const (
@@ -36,9 +37,14 @@ type node struct {
 	content []byte
 	// written has the offsets of the pages that were reported to Write since the last sync.
 	written []int
+	// reportsWrites is true once a write to the file was reported.
+	reportsWrites bool
 	// dropped has the pages of a failed sync, by offset. Linux keeps them in memory as if they were on the
 	// disk, so a later sync omits them unless they are written again.
 	dropped map[int][]byte
+	// droppedVersion is the file's time of modification at that sync, if none of its writes were reported.
+	// Another time then means that the file was written anew, perhaps with the same content.
+	droppedVersion time.Time
 
 	// names are a directory's entries at its last sync. journaled also has the entries that lead to a file
 	// which was synced since.
@@ -138,6 +144,15 @@ func (n *node) readPages(buffer []byte, offsets []int) ([]byte, error) {
 	return buffer, nil
 }
 
+// modifiedAt returns when a file was last written, or the zero time if that is not known.
+func (n *node) modifiedAt() time.Time {
+	info, err := n.handle.Stat()
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
+}
+
 // pageAt returns a copy of a page of a file's content, with zeros beyond its end.
 func pageAt(content []byte, offset int) []byte {
 	page := make([]byte, pageBytes)
@@ -169,6 +184,10 @@ func (d *Disk) Sync(descriptor, path string) error {
 func (n *node) writeBack() ([]byte, error) {
 	written := n.written
 	n.written = nil
+	if !n.droppedVersion.IsZero() && !n.droppedVersion.Equal(n.modifiedAt()) {
+		clear(n.dropped)
+		n.droppedVersion = time.Time{}
+	}
 	if len(n.dropped) == 0 {
 		if len(n.content) >= largeBytes && len(written) > 0 {
 			return n.readPages(n.content, written)
@@ -212,6 +231,9 @@ func (d *Disk) FailSync(descriptor string) error {
 	if err != nil || n.isDir {
 		return err
 	}
+	if n.droppedVersion = n.modifiedAt(); n.reportsWrites {
+		n.droppedVersion = time.Time{}
+	}
 	content, err := n.read(nil)
 	for offset := 0; offset < len(content); offset += pageBytes {
 		if page := pageAt(content, offset); !bytes.Equal(page, pageAt(n.content, offset)) {
@@ -228,6 +250,7 @@ func (d *Disk) Write(descriptor string, offset, count int) error {
 	if err != nil {
 		return err
 	}
+	n.reportsWrites = true
 	for page := offset - offset%pageBytes; page < offset+count; page += pageBytes {
 		delete(n.dropped, page)
 		n.written = append(n.written, page)

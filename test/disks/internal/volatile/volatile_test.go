@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
 )
@@ -113,6 +114,18 @@ func TestFailedSyncDropsPagesUntilTheyAreWrittenAgain(t *testing.T) {
 		if got := f.afterLoss(volatile.Flushed)["old"]; got != want {
 			t.Errorf("written again: %v, the disk has %q", writesAgain, got)
 		}
+	}
+}
+
+func TestFailedSyncIsForgottenWhenTheFileIsWrittenAnew(t *testing.T) {
+	f := newFolder(t)
+	f.write("old", "after")
+	f.must(os.Chtimes(f.at("old"), time.Time{}, time.Now().Add(-time.Minute))) // The clock of files is coarse.
+	f.must(f.disk.FailSync(f.at("old")))
+	f.write("old", "after")
+	f.sync("old")
+	if got := f.afterLoss(volatile.POSIX)["old"]; got != "after" {
+		t.Errorf("the disk has %q", got)
 	}
 }
 

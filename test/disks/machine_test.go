@@ -25,7 +25,7 @@ import (
 // Settings of Raft. A case passes whoever is elected, so the timeouts only decide how long it takes.
 const (
 	usualTimeouts  = "heartbeat_timeout: 1s, leader_lease_timeout: 1s"
-	loneTimeouts   = "heartbeat_timeout: 100ms"
+	loneTimeouts   = "heartbeat_timeout: 100ms"                        // too short for a replica that others join
 	reluctant      = "heartbeat_timeout: 4s, leader_lease_timeout: 1s" // lets the others win an election
 	eagerSnapshots = usualTimeouts + ", snapshot_threshold: 8"
 	smallLog       = usualTimeouts + ", max_log_bytes: 33554432"

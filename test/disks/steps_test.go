@@ -56,7 +56,6 @@ func (x *trial) followerOf(leader *machine) *machine {
 
 // cutInit interrupts "cluster init". If the command was acknowledged, it is not repeated.
 func cutInit(x *trial, c cut) {
-	x.cp1.raft = loneTimeouts
 	x.must(x.power.track(x.machines))
 	x.start(x.cp1)
 	x.awaitStart(x.cp1)
@@ -155,7 +154,6 @@ func cutRecovery(x *trial, c cut) {
 	startsAtBoot := x.random.IntN(2) == 0
 	x.must(x.power.track(x.machines))
 	survivor := x.cp3
-	survivor.raft = loneTimeouts
 	command := func() error {
 		p := process.Start(x.t, process.Spec{
 			Name: "cluster recover", Path: binaries.Path("slim-cp"), Starter: survivor.Starter, LogLines: 4,

@@ -9,6 +9,7 @@
 #   containers   a Docker engine, docker-compose, mmdebstrap
 #   backup       rclone, SeaweedFS, openssl
 #   drills       ip, ss, haproxy
+#   etcd         etcd
 #
 # A program on the PATH is used as it is. The others come from conda-forge (by micromamba) or
 # from their Go module, into ~/.cache/slim-cp; or from Debian, which needs root.
@@ -46,6 +47,7 @@ debian() {
 }
 
 helm=helm:kubernetes-helm=4.2.0
+etcd=etcd:etcd=3.4.16
 for set; do
   case $set in
   release)
@@ -55,13 +57,13 @@ for set; do
     ;;
   test)
     debian haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream systemd-analyze:systemd ip:iproute2 &
-    conda $helm kube-apiserver:kubernetes-server=1.34.3 etcd:etcd=3.4.16
+    conda $helm kube-apiserver:kubernetes-server=1.34.3 $etcd
     conda kubectl:kubernetes-client=1.34.3
     wait $!
     ;;
   kube)
     debian containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins iptables:iptables conntrack:conntrack ip:iproute2 curl:curl &
-    conda $helm kube-apiserver:kubernetes-server=1.34.3 etcd:etcd=3.4.16
+    conda $helm kube-apiserver:kubernetes-server=1.34.3 $etcd
     conda kubectl:kubernetes-client=1.34.3
     conda kubelet:kubernetes-node=1.34.3 coredns:coredns=1.8.4
     wait $!
@@ -72,7 +74,8 @@ for set; do
     conda rclone:rclone=1.73.3 weed:seaweedfs=4.18
     ;;
   drills) debian ip:iproute2 haproxy:haproxy ;;
-  *) fail "unknown set $set: accepted: release, test, kube, containers, backup, drills" ;;
+  etcd) conda $etcd ;;
+  *) fail "unknown set $set: accepted: release, test, kube, containers, backup, drills, etcd" ;;
   esac
 done >&2
 echo "$PATH"

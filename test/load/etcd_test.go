@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,13 +15,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
-var etcdBinary = flag.String("etcd", "", "name or path of an etcd that BenchmarkFailover and BenchmarkMutations compare with")
-
-// etcdRetry is the time between two puts during a failover. A follower of etcd drops a put that it
-// has passed to a dead leader, and a caller that waited for that one would measure its own timeout.
-const etcdRetry = 10 * time.Millisecond
+var etcdBinary = flag.String("etcd", "", "name or path of an etcd that BenchmarkFailover, BenchmarkSlowDisks and BenchmarkMutations compare with")
 
 // These are the numbers of the fields of etcd's API that the benchmarks use.
 const (
@@ -73,8 +69,8 @@ func field(message []byte, wanted protowire.Number) []byte {
 	}
 }
 
-// formEtcd runs a cluster of etcd with its defaults.
-func formEtcd(b *testing.B) []*etcdMember {
+// formEtcd runs a cluster of etcd with its defaults. It takes no disks, or one for each member.
+func formEtcd(b *testing.B, disks ...*syncs.SlowDisk) []*etcdMember {
 	b.Helper()
 	binary, err := exec.LookPath(*etcdBinary)
 	if err != nil {
@@ -95,6 +91,9 @@ func formEtcd(b *testing.B) []*etcdMember {
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new",
 		}}
+		if disks != nil {
+			spec.Starter = disks[i].Start
+		}
 		members = append(members, &etcdMember{Process: process.Start(b, spec), spec: spec, conn: dial(b, client)})
 	}
 	waitEtcd(b, members)
@@ -111,8 +110,12 @@ func waitEtcd(b *testing.B, members []*etcdMember) {
 
 func startEtcd(b *testing.B) []mutator {
 	b.Helper()
+	return putters(formEtcd(b))
+}
+
+func putters(members []*etcdMember) []mutator {
 	var mutators []mutator
-	for _, m := range formEtcd(b) {
+	for _, m := range members {
 		mutators = append(mutators, m.put)
 	}
 	return mutators
@@ -131,41 +134,15 @@ func failOverEtcd(b *testing.B, members []*etcdMember, fault fault) time.Duratio
 			})
 			leader, began := members[at], time.Now()
 			fault.strike(b, leader.Process)
-			writes = append(writes, firstPut(b, slices.Delete(slices.Clone(members), at, at+1)).Sub(began))
+			first, ok := firstChange(b.Context(), failoverTime, slices.Delete(putters(members), at, at+1)...)
+			if !ok {
+				b.Fatal("no member of etcd answered a put")
+			}
+			writes = append(writes, first.Sub(began))
 			leader.Kill(b)
 			leader.Process = process.Start(b, leader.spec)
 			waitEtcd(b, members)
 		}
 	}
 	return reportTimes(b, "write", writes)
-}
-
-// firstPut returns when one of the members first answered a put.
-func firstPut(b *testing.B, members []*etcdMember) time.Time {
-	b.Helper()
-	var putting sync.WaitGroup
-	defer putting.Wait()
-	ctx, cancel := context.WithTimeout(b.Context(), failoverTime)
-	defer cancel()
-	answered := make(chan time.Time, 1)
-	for ticks := time.Tick(etcdRetry); ; {
-		for _, m := range members {
-			putting.Go(func() {
-				if m.put(ctx, 0, []byte("x")) != nil {
-					return
-				}
-				select {
-				case answered <- time.Now():
-				default:
-				}
-			})
-		}
-		select {
-		case first := <-answered:
-			return first
-		case <-ticks:
-		case <-ctx.Done():
-			b.Fatal("no member of etcd answered a put")
-		}
-	}
 }

@@ -12,6 +12,7 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
 var (
@@ -51,11 +52,16 @@ func formCluster(b *testing.B, section, yaml string) []*member {
 	return formClusterOf(b, binaries, section, yaml)
 }
 
-func formClusterOf(b *testing.B, binaries process.Binaries, section, yaml string) []*member {
+// formClusterOf is formCluster for any binaries. It takes no disks, or one for each replica.
+func formClusterOf(b *testing.B, binaries process.Binaries, section, yaml string, disks ...*syncs.SlowDisk) []*member {
 	b.Helper()
 	var members []*member
 	for i := range *clusterSize {
-		replica := process.StartMember(b, binaries, process.Member{Name: fmt.Sprintf("cp-%d", i+1), Section: section, YAML: yaml})
+		replica := process.NewMember(b, binaries, process.Member{Name: fmt.Sprintf("cp-%d", i+1), Section: section, YAML: yaml})
+		if disks != nil {
+			replica.Starter = disks[i].Start
+		}
+		replica.Start(b)
 		members = append(members, &member{Replica: replica, conn: dial(b, replica.Northbound)})
 	}
 	members[0].MustOperate(b, "cluster", "init")

@@ -30,7 +30,7 @@ with_tools = PATH=$$(scripts/deploy-tools.sh $(1));
 .PHONY: help build build-import up demo clean
 
 help: ## this list
-	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' Makefile
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  %-16s %s\n", $$1, $$2 }' Makefile
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
@@ -139,7 +139,7 @@ alerts: ## the alert rules over time, and rules and dashboard in a real Promethe
 	go test -count=1 -tags e2e ./deploy/monitoring
 
 ##@ Test with real SLIM nodes
-.PHONY: interop interop-ci interop-followers a2a sdk drills drills-ci long-run nemesis nemesis-ci traffic spire venv venv2
+.PHONY: interop interop-ci interop-followers a2a sdk drills drills-ci long-run slow-disks nemesis nemesis-ci traffic spire venv venv2
 
 interop: interop-ci interop-followers ## real SLIM nodes and applications: both of the following
 
@@ -166,6 +166,9 @@ drills-ci: drills ## five of the worst faults, three with sidecars, and a fleet 
 
 long-run: venv ## the fleet of the guides in real time, with agents that come and go and with maintenance; as root: TIME=130m DRILLS="-drills.slim PATH"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestLongRun$$' ./test/drills -args -longrun.time $(or $(TIME),130m) $(DRILLS)
+
+slow-disks: venv ## all replicas' syncs take 250 ms while changes run: no election, and real sites lose no message; as root: TIME=5m
+	go test -count=1 -timeout 0 -tags drills -v -run '^TestSlowDisks$$' ./test/drills -args -slow.time $(or $(TIME),5m) $(DRILLS)
 
 nemesis: venv ## random faults with real nodes, in a fleet of any shape and in one with two hubs, some five minutes each for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)
@@ -235,7 +238,7 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-upstream bench-long soak
+.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-slow-disks bench-upstream bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
@@ -254,6 +257,9 @@ bench-clients: venv ## how long new real clients wait when the leader goes; as r
 
 bench-first: venv ## a new real client's time to its first answer, with replicas 80 ms away; as root: DRILLS="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench FirstAnswer -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
+
+bench-slow-disks: ## the time until a change succeeds after the leader is killed, with slow syncs, beside etcd: SLOW="-slow.rounds 24" CASE=all-250ms
+	$(call with_tools,etcd) go test -run '^$$' -bench 'SlowDisks/$(CASE)' -benchtime 1x -timeout 0 ./test/load -args -etcd etcd $(SLOW)
 
 bench-upstream: venv ## a restart, a cold start and a new route, beside upstream's control plane, which is built once with Rust: UPSTREAM="-upstream.idle 10s"
 	program=$$(scripts/upstream.sh slim-control-plane); go test -run '^$$' -bench Upstream -benchtime 1x -timeout 60m -tags interop ./test/interop -args -releases 3 -upstream "$$program" $(UPSTREAM)

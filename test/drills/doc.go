@@ -15,8 +15,9 @@
 // TestPatchDay reboots each machine of the guides' fleet in turn, and the sites that are up must lose no message.
 // TestUpgradeGuide follows the page on upgrades, from a fleet of an earlier version that has one hub.
 // TestAging sets the clocks of the guides' fleet ahead, and TestLongRun lets that fleet grow old in real time.
+// TestSlowDisks delays the syncs of all replicas, which must cause no election and cost no message.
 // TestSDK has the unmodified agntcy-app-sdk call and broadcast between sites whose replicas are far away.
 //
-// "make drills", "make nemesis", "make sdk", "make long-run" and "make traffic" run them.
+// "make drills", "make nemesis", "make sdk", "make long-run", "make slow-disks" and "make traffic" run them.
 // They need Linux, root, a C compiler, iproute2 and haproxy.
 package drills

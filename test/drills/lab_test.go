@@ -20,6 +20,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
 const (
@@ -62,6 +63,8 @@ type machine struct {
 	sidecar *machine
 	// crowd is nil unless applications come and go on the node.
 	crowd *crowd
+	// disk is nil unless the machine's syncs can be delayed.
+	disk *syncs.SlowDisk
 }
 
 func (m *machine) group() string { return cmp.Or(m.longGroup, m.name[:1]) }
@@ -118,6 +121,9 @@ func (l *lab) startReplicas() {
 		}
 		r := &machine{host: l.net.add(site), name: fmt.Sprint("cp-", number+1)}
 		r.args = []string{cmp.Or(l.origin, binaries).Path("slim-cp"), "serve", "-c", l.write(r.name+".yaml", l.replicaConfig(r))}
+		if l.slowDisks {
+			r.disk = &syncs.SlowDisk{}
+		}
 		l.replicas = append(l.replicas, r)
 		l.start(r)
 	}
@@ -223,10 +229,17 @@ func (l *lab) startApp(n *machine, args ...string) *process.Process {
 	return l.spawn("app-"+args[0]+"-on-"+n.name, n.command(append([]string{python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort)}, args...)...))
 }
 
-func (l *lab) start(m *machine) { m.Process = l.spawn(m.name, m.command(m.args...)) }
+func (l *lab) start(m *machine) { m.Process = l.spawnOn(m.disk, m.name, m.command(m.args...)) }
 
-func (l *lab) spawn(name string, line []string) *process.Process {
-	p := process.Start(l.t, process.Spec{Name: name, Path: line[0], Args: line[1:], LogLines: 8, Env: []string{"NO_COLOR=1", "RESOLV_MULTI=on"}})
+func (l *lab) spawn(name string, line []string) *process.Process { return l.spawnOn(nil, name, line) }
+
+// spawnOn runs a program whose syncs a disk delays, unless the disk is nil.
+func (l *lab) spawnOn(disk *syncs.SlowDisk, name string, line []string) *process.Process {
+	spec := process.Spec{Name: name, Path: line[0], Args: line[1:], LogLines: 8, Env: []string{"NO_COLOR=1", "RESOLV_MULTI=on"}}
+	if disk != nil {
+		spec.Starter = disk.Start
+	}
+	p := process.Start(l.t, spec)
 	l.t.Cleanup(func() { l.keep(fmt.Sprintf("%s.%d.log", name, p.Pid()), p.Text(process.Stdout)+p.Text(process.Stderr)) })
 	l.t.Cleanup(func() {
 		if line := stallLine.FindString(p.Text(process.Stderr)); line != "" {

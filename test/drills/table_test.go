@@ -50,6 +50,8 @@ type layout struct {
 	profiled  bool          // the admin listeners are sockets, and so may serve profiles
 	// farReplicas puts all replicas at farSite.
 	farReplicas bool
+	// slowDisks gives each replica a disk whose syncs a drill can delay.
+	slowDisks bool
 }
 
 type transport string

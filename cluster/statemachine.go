@@ -119,6 +119,8 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 		if errors.Is(err, fsm.ErrSchema) {
 			// Stop the replica, since the library would otherwise fall back to an older snapshot.
 			m.stop(fmt.Errorf("%w: %w", ErrUnknownSchema, err))
+		} else {
+			datadir.RejectSnapshot(snapshot, err)
 		}
 		return err
 	}

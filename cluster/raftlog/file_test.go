@@ -7,6 +7,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -64,5 +65,31 @@ func TestAnInterruptedCreationIsRepeated(t *testing.T) {
 	}
 	if err := openAt(t, path).Logs.StoreLog(&raft.Log{Index: 1}); err != nil {
 		t.Error(err)
+	}
+}
+
+// The last pages may be free, so that no read would notice.
+func TestAFileThatHasShrunkIsDamaged(t *testing.T) {
+	path := filepath.Join(t.TempDir(), FileName)
+	store := openAt(t, path)
+	if err := errors.Join(store.CheckFile(), os.Truncate(path, store.file.fileBytes-1)); err != nil {
+		t.Fatal(err)
+	}
+	if err := store.CheckFile(); !errors.Is(err, ErrFailed) {
+		t.Errorf("the check ends with %v", err)
+	}
+}
+
+func TestAFailedWriteStopsTheReplicaOnlyIfTheEndOfTheLogWasCut(t *testing.T) {
+	for deleted, stops := range map[uint64]bool{1: false, 2: true, 3: false} {
+		path := filepath.Join(t.TempDir(), FileName)
+		var failure error
+		logs := Watchdog{Limit: time.Hour, Fail: func(err error) { failure = err }}.Logs(openAt(t, path).Logs, func(error) {}, hclog.NewNullLogger())
+		if err := errors.Join(logs.StoreLogs([]*raft.Log{{Index: 1}, {Index: 2}}), logs.DeleteRange(deleted, deleted), os.Remove(path)); err != nil {
+			t.Fatal(err)
+		}
+		if err := logs.StoreLog(&raft.Log{Index: 3}); err == nil || (failure != nil) != stops {
+			t.Errorf("without entry %d the write ends with %v, and the replica stops with %v", deleted, err, failure)
+		}
 	}
 }

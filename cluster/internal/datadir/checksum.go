@@ -1,6 +1,7 @@
 package datadir
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,6 +69,18 @@ func (f dirPath) writeChecked(name string, record any) error {
 		return err
 	}
 	return f.write(name, content)
+}
+
+// rewriteChecked writes a JSON file again, unless it is as writeChecked would leave it.
+func (f dirPath) rewriteChecked(name string, record any) (rewritten bool, err error) {
+	content, err := marshalChecked(record)
+	if err != nil {
+		return false, err
+	}
+	if stored, err := readSmallFile(f.path(name)); err == nil && bytes.Equal(stored, content) {
+		return false, nil
+	}
+	return true, f.write(name, content)
 }
 
 // errDamaged is wrapped by the error for a file whose content is wrong.

@@ -39,8 +39,9 @@ type commitTracker struct {
 	logger hclog.Logger
 	latest atomic.Pointer[Position]
 
-	fileMu sync.Mutex
-	file   *os.File // nil: in memory only
+	fileMu  sync.Mutex
+	file    *os.File // nil: in memory only
+	written uint64   // the index in the file
 
 	changed    chan struct{} // signalled when latest is newer than the index in the file
 	closing    chan struct{}
@@ -68,6 +69,7 @@ func openCommitTracker(dir string, logger hclog.Logger) (*commitTracker, error) 
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	c.latest.Store(&Position{Index: index})
+	c.written = index
 	if c.file, err = os.OpenFile(path, flags, 0o600); err != nil {
 		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
@@ -177,15 +179,19 @@ func (c *commitTracker) withFile(use func(*os.File) error) error {
 }
 
 func (c *commitTracker) writeTo(file *os.File) error {
-	_, err := file.WriteAt(encodeCommitted(c.position().Index), 0)
+	index := c.position().Index
+	_, err := file.WriteAt(encodeCommitted(index), 0)
+	if err == nil {
+		c.written = index
+	}
 	return err
 }
 
-// repair writes a new file if the open one was deleted or replaced.
+// repair writes a new file if the open one was deleted, replaced or overwritten.
 func (c *commitTracker) repair() (bool, error) {
 	c.fileMu.Lock()
 	defer c.fileMu.Unlock()
-	if isInPlace(c.file) {
+	if index, err := readCommitted(c.file.Name()); err == nil && index == c.written && isInPlace(c.file) {
 		return false, nil
 	}
 	file, err := os.OpenFile(c.file.Name(), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)

@@ -123,11 +123,7 @@ func (i *Identity) allowTerm(term uint64) error {
 func (i *Identity) repairIdentity() (bool, error) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	var stored identityRecord
-	if i.dir.readChecked(identityFile, &stored) == nil && stored == i.record {
-		return false, nil
-	}
-	return true, i.dir.writeChecked(identityFile, i.record)
+	return i.dir.rewriteChecked(identityFile, i.record)
 }
 
 // AdoptClusterID stores the state's cluster id if the directory has none yet, and returns an error if

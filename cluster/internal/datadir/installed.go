@@ -12,7 +12,7 @@ import (
 // start or from a leader. The log need not have that entry. It is zero if there was no such snapshot.
 func (d *Dir) InstalledSnapshot() Position { return *d.installed.Load() }
 
-// RecordInstalled records that the state was restored from the newest snapshot, which therefore counts
+// RecordInstalled records that the state was restored from a snapshot, which therefore counts
 // as committed. It does nothing for a restore that this replica leads, since that may still be dropped.
 //
 // Unless the log leads up to the snapshot, its entries before it may never have been committed. Raft
@@ -22,7 +22,7 @@ func (d *Dir) InstalledSnapshot() Position { return *d.installed.Load() }
 // For example, a former leader has applied entry 10, has entries 11 and 12 that nobody else got, and
 // receives a snapshot at index 20. Entries 11 and 12 go.
 func (d *Dir) RecordInstalled(logs raft.LogStore) error {
-	snapshot := d.snapshots.newest()
+	snapshot := d.snapshots.restored()
 	if d.restorePending.Load() || snapshot.Index == 0 {
 		return nil
 	}

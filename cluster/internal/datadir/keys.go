@@ -45,6 +45,7 @@ func (d *Dir) LoadKeys(isMember func(replicaID string) bool) (*Keys, error) {
 		return nil, fmt.Errorf("%w: %w; replace it with the file of another member", raftlog.ErrOpen, err)
 	}
 	k.current.Store(record)
+	_, _ = k.rewrite() // The file of an older version gets its checksum. Repair tries again, and reports the error.
 	return k, nil
 }
 
@@ -69,20 +70,23 @@ func (d *Dir) RebuildKeys(committedState func() (*fsm.View, error)) error {
 	return nil
 }
 
-// Repair writes the file again if it is missing, damaged or older than the keys in memory. The rules of
-// Dir.Repair apply.
+// Repair writes the file again if it differs from the keys in memory. The rules of Dir.Repair apply.
 func (k *Keys) Repair() error {
+	rewritten, err := k.rewrite()
+	if rewritten && err == nil {
+		k.onRepair(keysFile)
+	}
+	return err
+}
+
+func (k *Keys) rewrite() (bool, error) {
 	k.writeMu.Lock()
 	defer k.writeMu.Unlock()
-	current, stored := k.current.Load(), &keysRecord{}
-	if current.Newest == 0 || k.root.readChecked(keysFile, stored) == nil && stored.Index >= current.Index {
-		return nil
+	current := k.current.Load()
+	if current.Newest == 0 || k.root == "" {
+		return false, nil
 	}
-	if err := k.root.writeChecked(keysFile, current); err != nil {
-		return err
-	}
-	k.onRepair(keysFile)
-	return nil
+	return k.root.rewriteChecked(keysFile, current)
 }
 
 // Newest implements peer.Keys.

@@ -77,18 +77,16 @@ func (d *Dir) resolvePendingRecovery() error {
 	names, namesErr := d.snapshots.folders.names()
 	end, endErr := d.Log.Logs.LastIndex()
 	err = errors.Join(namesErr, endErr)
-	i := slices.IndexFunc(names, func(name snapshotName) bool {
-		return name.Index == begun.Index && !slices.Contains(begun.Snapshots, name.id)
-	})
-	// A log with another end shows that an older version, which ignores the file, has run since.
-	if err == nil && i >= 0 && (end == begun.LogEnd || end == 0) {
+	i := slices.IndexFunc(names, func(name snapshotName) bool { return !slices.Contains(begun.Snapshots, name.id) })
+	// A later snapshot or a log with another end shows that an older version, which ignores the file, has run since.
+	if err == nil && i >= 0 && names[i].Index == begun.Index && (end == begun.LogEnd || end == 0) {
 		err = d.finishRecovery(names[i], end)
 	}
 	if err == nil {
 		err = d.root.remove(recoveryFile)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: finish the recovery: %w", raftlog.ErrFailed, err)
+		return fmt.Errorf("%w: finish the recovery: %w; %s", raftlog.ErrFailed, err, restartAdvice)
 	}
 	return nil
 }

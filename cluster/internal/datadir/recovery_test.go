@@ -94,3 +94,24 @@ func TestEachRecoveryHasItsOwnCopy(t *testing.T) {
 		}
 	}
 }
+
+// An older version has ignored the record of an interrupted recovery, has taken changes, and has recovered again.
+func TestALaterRecoveryOfAnOlderVersionStays(t *testing.T) {
+	dir := withSnapshots(t, 5, 9)
+	must(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5), dir.Close()))
+	if again, _ := filled(t, string(dir.root), 0); again.NewestSnapshot().Index != 9 {
+		t.Errorf("the newest snapshot is at %v", again.NewestSnapshot())
+	}
+}
+
+// The stored term is damaged: it is below that of the snapshot.
+func TestARecoveryIsFinishedAfterItHasDeletedTheLog(t *testing.T) {
+	dir := withSnapshots(t)
+	must(t, writeSnapshot(dir.Snapshots, Position{Index: 5, Term: 2}, "recovered"))
+	dir.Fence("a reason")
+	must(t, errors.Join(dir.root.writeChecked(recoveryFile, pendingRecovery{Index: 5, LogEnd: 5}), dir.Log.Logs.DeleteRange(1, 5)))
+	must(t, dir.Close())
+	if again, _ := filled(t, string(dir.root), 0); again.FenceReason() != "" {
+		t.Error("it is still fenced")
+	}
+}

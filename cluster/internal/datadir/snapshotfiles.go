@@ -134,6 +134,13 @@ func (f snapshotFolders) fileStamps(id string) (stamps string) {
 	return stamps
 }
 
+// discard deletes a snapshot that was not finished. After a failed write the library leaves its folder,
+// and leaves its state open. That would keep a full disk full, so the state is emptied first.
+func (f snapshotFolders) discard(id string) error {
+	_ = os.Truncate(f.path(id+unfinishedSuffix, stateFile), 0) // It is gone unless a write has failed.
+	return os.RemoveAll(f.path(id + unfinishedSuffix))
+}
+
 // remove deletes a snapshot, if it is there. It renames the folder first, since a snapshot that a crash
 // has left half deleted would count as damaged.
 func (f snapshotFolders) remove(id string) error {

@@ -1,0 +1,135 @@
+package cluster_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster"
+)
+
+func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
+	for name, writes := range map[string]bool{"idle": false, "with a change": true} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				options := cluster.Options{DataDir: t.TempDir()}
+				replica, path := start(t, options), filepath.Join(options.DataDir, "raft.db")
+				must(t, os.Rename(path, path+".moved"))
+				if writes {
+					if _, err := replica.Propose(t.Context(), register(1)); err == nil {
+						t.Error("it has acknowledged a change")
+					}
+				}
+				if pass(3 * time.Minute); replica.Err() != nil {
+					t.Fatalf("it stops with %v", replica.Err())
+				}
+				must(t, os.Rename(path+".moved", path))
+				pass(3 * repairTime)
+				propose(t, replica, register(2))
+			})
+		})
+	}
+}
+
+// b's disk is full, so each refusal takes the leader one entry back, until it sends its snapshot. That
+// is older than b's own.
+func TestAFollowerThatIsSentAnOlderSnapshotThanItsOwnCatchesUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, disk := newEnsemble(t), fullDisk{writesFail: &atomic.Bool{}, deletionsFail: &atomic.Bool{}}
+		e.start("a")
+		e.start("b", patient, func(o *cluster.Options) {
+			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { return fullDisk{logs, disk.writesFail, disk.deletionsFail} })
+		})
+		e.start("c", patient)
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		a, b := e.replicas["a"], e.replicas["b"]
+		restoreOwnState(t, a)
+		e.waitApplied(propose(t, a, register(2)).Index)
+		snapshot(t, b)
+		disk.writesFail.Store(true)
+		propose(t, a, register(1))
+		eventually(t, "b gets the snapshot", func() bool { return !hasNode(b.View(), 2) })
+		disk.writesFail.Store(false)
+		eventually(t, "b catches up", func() bool { return hasNode(b.View(), 1) })
+	})
+}
+
+// garblingTransport changes a byte of the first snapshot that it sends, and loses all later ones.
+type garblingTransport struct {
+	cluster.PeerTransport
+	sent *atomic.Bool
+}
+
+func (g garblingTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
+	switch {
+	case !strings.HasPrefix(string(id), "c-"):
+		return g.PeerTransport.InstallSnapshot(id, target, request, response, data)
+	case g.sent.Swap(true):
+		return errLost
+	}
+	content, err := io.ReadAll(data)
+	if err != nil {
+		return err
+	}
+	content[len(content)/2] ^= 1
+	return g.PeerTransport.InstallSnapshot(id, target, request, response, bytes.NewReader(content))
+}
+
+// The leader's file is damaged after its CRC was checked. The follower computes a CRC of its own.
+func TestAFollowerKeepsNoSnapshotThatArrivedDamaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, sent := newEnsemble(t), &atomic.Bool{}
+		e.start("a", func(o *cluster.Options) {
+			*o = o.WithTransport(func(t cluster.PeerTransport) cluster.PeerTransport { return garblingTransport{t, sent} })
+		})
+		e.start("b")
+		e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		restoreOwnState(t, e.replicas["a"])
+		propose(t, e.replicas["a"], register(1))
+		eventually(t, "c gets the snapshot", sent.Load)
+		pass(time.Second)
+		e.kill("c")
+		e.kill("a")
+		if view := read(t, e.start("c")); !hasNode(view, 1) {
+			t.Errorf("c has %v", nodeIDs(view))
+		}
+	})
+}
+
+// No write notices it, since the replica is idle.
+func TestAnIdleReplicaNoticesThatItsLogIsDamaged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		replica := e.start("a") // It waits for init or join.
+		must(t, os.Truncate(filepath.Join(e.dirs["a"], "raft.db"), 0))
+		if pass(repairTime); !errors.Is(replica.Err(), cluster.ErrStoreFailed) {
+			t.Errorf("it ends with %v", replica.Err())
+		}
+	})
+}
+
+// The directory may be on its way to be deleted, or be another replica's by now.
+func TestAReplicaWhoseLogIsGoneWritesNoFileAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		options := cluster.Options{DataDir: t.TempDir()}
+		start(t, options)
+		without("raft.db")(t, options.DataDir)
+		without("identity.json")(t, options.DataDir)
+		pass(repairTime)
+		if _, err := os.Stat(filepath.Join(options.DataDir, "identity.json")); err == nil {
+			t.Error("it has written its identity again")
+		}
+	})
+}

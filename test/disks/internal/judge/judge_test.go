@@ -98,6 +98,8 @@ func TestCheckStop(t *testing.T) {
 		"Error: identity.json is damaged; set the data directory aside":            true,
 		"Error: the disk has failed.\nCheck it, and start the replica again":       true,
 		`Error: a restore was interrupted: run "slim-cp snapshot restore" again`:   true,
+		"Error: sync /data: input/output error":                                    false,
+		"Error: sync /data: input/output error; restart it":                        true,
 		"Error: log entry 7 is damaged":                                            false,
 		"Error: raft.db was deleted or replaced":                                   false,
 		"Error: snapshot: restore: remove /data/x: input/output error":             false,

@@ -12,8 +12,8 @@ var (
 	crash = regexp.MustCompile(`^(panic: |fatal error: |unexpected fault address|SIG[A-Z]+: )`)
 	// logLine matches the time at the start of a line of the log.
 	logLine = regexp.MustCompile(`^\d{4}-\d\d-\d\dT`)
-	// cause matches the things that a fault of a disk can concern.
-	cause = regexp.MustCompile(`(?i)raft\.db|\.json|\b(data directory|disk|log|snapshots?|restore|term|vote|keys?|removed|cluster)\b`)
+	// cause matches the things that a fault of a disk can concern, and the error of a failed sync.
+	cause = regexp.MustCompile(`(?i)raft\.db|\.json|input/output error|\b(data directory|disk|log|snapshots?|restore|term|vote|keys?|removed|cluster)\b`)
 	// advice matches an imperative at the start of a clause, or a reference to the manual. The next word
 	// must follow, since "restore: " and "remove /path" are how Go wraps an error.
 	advice = regexp.MustCompile(`(?i)([;:.,]|\b(and|then|or))\s+` +

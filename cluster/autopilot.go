@@ -41,7 +41,8 @@ type Autopilot struct {
 // operator does.
 type autopilotDelegate struct {
 	*membership
-	ctx context.Context
+	ctx       context.Context
+	startedAt time.Time // of the leadership
 
 	mu         sync.Mutex
 	statuses   map[raft.ServerID]MemberStatus
@@ -58,7 +59,7 @@ const demotedNode autopilot.NodeType = "demoted"
 
 // runAutopilot promotes and removes members automatically while this replica leads.
 func (m *membership) runAutopilot(ctx context.Context, _ uint64) {
-	p := &autopilotDelegate{membership: m, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, lastSeenAt: map[raft.ServerID]time.Time{}}
+	p := &autopilotDelegate{membership: m, ctx: ctx, startedAt: time.Now(), statuses: map[raft.ServerID]MemberStatus{}, lastSeenAt: map[raft.ServerID]time.Time{}}
 	period := max(minAutopilotInterval, min(autopilotInterval, m.options.Peers.Autopilot.StabilizationTime/pollsPerStabilisation))
 	runner := autopilot.New(guardedRaft{Raft: m.raft.Raft, delegate: p}, p,
 		autopilot.WithLogger(libraryLogger(m.logger)), // The library adds its own name to the logger.
@@ -115,6 +116,7 @@ func (p *autopilotDelegate) FetchServerStats(_ context.Context, servers map[raft
 func (p *autopilotDelegate) pollMembers(ctx context.Context) {
 	statuses := p.poller.pollAll(ctx)
 	p.transferIfLeaderUnreachable(statuses)
+	p.transferIfDiskSlow(statuses)
 	p.advanceReplacements(statuses)
 	now := time.Now()
 	p.mu.Lock()

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/hashicorp/raft"
 
@@ -15,6 +16,21 @@ import (
 type consensus struct {
 	*raft.Raft
 	ownID string
+}
+
+// raftSettings changes the settings of the running Raft library, one change at a time.
+type raftSettings struct {
+	library *raft.Raft // set before any message of another replica passes the gate
+	mu      sync.Mutex
+}
+
+// reload changes some of the settings, and keeps the others.
+func (s *raftSettings) reload(change func(*raft.ReloadableConfig)) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	config := s.library.ReloadableConfig()
+	change(&config)
+	return s.library.ReloadConfig(config)
 }
 
 // Member is a replica in Raft's configuration.

@@ -74,6 +74,7 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		BootstrapExpect: uint32(r.peers.BootstrapExpect), Draining: r.statusSources.draining.Load(),
 		Hashes: r.stateHashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.servesNodes()),
 		MissesLeader: r.health.cannotCallLeader(r.raft.leaderID()), DialFailures: r.dials.unreachableVoters(), TimeUnixNanos: r.options.Now().UnixNano(),
+		WriteMicros: new(r.statusSources.writeTimes.latest().Microseconds()), DialledMsAgo: r.dials.successfulDials(),
 	}
 	if d.Corruption != "" && r.Fenced() != "" { // Add the word "fenced", under which the manual lists the remedy.
 		d.Corruption = "it is fenced: " + d.Corruption

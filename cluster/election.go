@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 
@@ -17,18 +18,18 @@ import (
 
 // newEarlyElections creates the component that begins an election as soon as the leader's process has
 // died, before Raft's timeouts expire. It connects that component to Raft and the cluster port.
-func (r *Replica) newEarlyElections(p *clusterPort, candidacy raftnet.Candidacy) *election.Early {
+func (r *Replica) newEarlyElections(p *clusterPort, candidacy raftnet.Candidacy, extendElection func(voterWrite time.Duration)) *election.Early {
 	early := election.New(election.Options{
 		ID: r.ReplicaID(), Timeout: r.options.Timings.Heartbeat, Logger: r.logger,
-		Raft:  electionRaft{Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir, draining: &r.statusSources.draining},
-		Peers: electionPeers{port: p},
+		Raft:  electionRaft{Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir, draining: &r.statusSources.draining, writeTimes: &r.statusSources.writeTimes},
+		Peers: electionPeers{port: p, extendElection: extendElection},
 	})
 	if r.options.disabledWorkarounds.earlyElections {
 		early.Timeout = 0 // Act like an older version, which begins no early elections.
 		return early
 	}
 	p.Register(func(server grpc.ServiceRegistrar) {
-		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early})
+		slimcppb.RegisterElectionServiceServer(server, electionService{earlyElections: early, writeTimes: &r.statusSources.writeTimes})
 	})
 	return early
 }
@@ -36,17 +37,18 @@ func (r *Replica) newEarlyElections(p *clusterPort, candidacy raftnet.Candidacy)
 // electionRaft implements election.Raft for this replica.
 type electionRaft struct {
 	raftnet.Candidacy
-	raft     consensus
-	gate     *raftnet.Gate
-	dir      *datadir.Dir
-	draining *atomic.Bool
+	raft       consensus
+	gate       *raftnet.Gate
+	dir        *datadir.Dir
+	draining   *atomic.Bool
+	writeTimes *logWriteTimes
 }
 
 func (v electionRaft) State() election.State {
 	if v.gate.CheckTakesPart() != nil {
 		return election.State{} // A replica that takes no part in Raft counts as down.
 	}
-	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID()}
+	state := election.State{Term: v.raft.CurrentTerm(), Leader: v.raft.leaderID(), SlowDisk: v.writeTimes.latest() >= slowWrite}
 	state.LastIndex, state.LastTerm = v.gate.LastEntry()
 	state.FitToLead = v.raft.ReloadableConfig().HeartbeatTimeout != neverTimeout && v.dir.CorruptionReason() == "" && !v.draining.Load()
 	for _, voter := range v.raft.voters() {
@@ -56,7 +58,10 @@ func (v electionRaft) State() election.State {
 }
 
 // electionPeers implements election.Peers.
-type electionPeers struct{ port *clusterPort }
+type electionPeers struct {
+	port           *clusterPort
+	extendElection func(voterWrite time.Duration)
+}
 
 func (o electionPeers) RefusesConnections(ctx context.Context, id string) bool {
 	return o.port.trust.RefusesConnections(ctx, id)
@@ -68,7 +73,11 @@ func (o electionPeers) VoterAgrees(ctx context.Context, voter string, request *s
 		return false
 	}
 	response, err := slimcppb.NewElectionServiceClient(conn).MayStand(ctx, request)
-	return err == nil && response.GetAgreed()
+	if err != nil || !response.GetAgreed() {
+		return false
+	}
+	o.extendElection(time.Duration(response.GetWriteMicros()) * time.Microsecond)
+	return true
 }
 
 // keepVotersConnected keeps a gRPC connection open to each other voter. Followers rarely call each
@@ -92,8 +101,10 @@ func keepVotersConnected(ctx context.Context, library consensus, network *rpcnet
 type electionService struct {
 	slimcppb.UnimplementedElectionServiceServer
 	earlyElections *election.Early
+	writeTimes     *logWriteTimes
 }
 
 func (s electionService) MayStand(ctx context.Context, request *slimcppb.MayStandRequest) (*slimcppb.MayStandResponse, error) {
-	return &slimcppb.MayStandResponse{Agreed: s.earlyElections.AgreesToCandidate(ctx, CallerReplica(ctx), request)}, nil
+	agreed := s.earlyElections.AgreesToCandidate(ctx, CallerReplica(ctx), request)
+	return &slimcppb.MayStandResponse{Agreed: agreed, WriteMicros: s.writeTimes.latest().Microseconds()}, nil
 }

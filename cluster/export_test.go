@@ -115,6 +115,8 @@ func (o Options) Without(change func(*Failpoints)) Options {
 func WithoutMainLoopHeartbeats(r *Failpoints) { r.mainLoopHeartbeats = true }
 func WithoutSingleFlight(r *Failpoints)       { r.oneAppendInFlight = true }
 func WithoutReadConfirmation(r *Failpoints)   { r.termCheckForReads = true }
+func WithoutAnswersWhileBusy(r *Failpoints)   { r.answersWhileBusy = true }
+func WithoutLongerElections(r *Failpoints)    { r.longerElections = true }
 func WithoutEarlyElections(r *Failpoints)     { r.earlyElections = true }
 
 // RestoreMark returns what a restore that begins now notes on the disk.

@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	// leaderStartTimeout is the timeout of one attempt to start a leadership.
-	leaderStartTimeout = 5 * time.Second
+	// leaderStartTimeout is the timeout of one attempt to start a leadership. It is long, since an attempt
+	// that is given up only adds to the writes that the next one waits for.
+	leaderStartTimeout = 2 * diskWriteTimeout
 	// stuckTransferTimeout is how long Raft may refuse a new leader's writes with "transfer in
 	// progress" before the replica stops.
 	stuckTransferTimeout = 2 * time.Second
@@ -157,12 +158,12 @@ func (l *leader) runLeaderships(ctx context.Context) {
 // served.
 func (l *leader) startLeadership(ctx context.Context) (term uint64, ok bool) {
 	began := time.Now()
-	for {
+	for first := true; ; first = false {
 		if l.dir.CorruptionReason() != "" {
 			l.abdicate(ctx)
 			return 0, false
 		}
-		term, err := l.tryStartLeadership(ctx)
+		term, err := l.tryStartLeadership(ctx, first)
 		if err == nil {
 			l.logger.Info("leading", "term", term)
 			return term, true
@@ -187,11 +188,16 @@ func (l *leader) startLeadership(ctx context.Context) (term uint64, ok bool) {
 	}
 }
 
-func (l *leader) tryStartLeadership(ctx context.Context) (uint64, error) {
+// tryStartLeadership proposes LeaderStarted once. A barrier before it completes the state, but takes a
+// write on a majority of the disks. So the first attempt does without if the state has a cluster id,
+// and with that the generation, which only a snapshot changes.
+func (l *leader) tryStartLeadership(ctx context.Context, first bool) (uint64, error) {
 	ctx, cancel := context.WithTimeout(ctx, leaderStartTimeout)
 	defer cancel()
-	if err := l.barrier(ctx); err != nil {
-		return 0, err
+	if !first || l.store.View().ClusterID() == "" {
+		if err := l.barrier(ctx); err != nil {
+			return 0, err
+		}
 	}
 	// If the leadership is lost and won again after this line, the command's term differs from its
 	// entry's term, and Apply ignores the command.
@@ -208,7 +214,7 @@ func (l *leader) tryStartLeadership(ctx context.Context) (uint64, error) {
 }
 
 // ensureClusterID gives a new cluster its id and the newest schema, since no older replica can be a member
-// yet. It is called after a barrier, so that the state is complete.
+// yet. A state without an id must be complete.
 func (l *leader) ensureClusterID(ctx context.Context) error {
 	if id := l.store.View().ClusterID(); id != "" || l.dir.ClusterID() != "" {
 		return l.dir.AdoptClusterID(id)

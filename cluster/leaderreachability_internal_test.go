@@ -60,7 +60,7 @@ func TestMissedLeader(t *testing.T) {
 
 // A replica misses one leader, and no other.
 func TestMissesIsOfOneLeader(t *testing.T) {
-	replica, leader := &healthMonitor{}, "a"
+	replica, leader := &healthMonitor{}, unreachableLeader{id: "a"}
 	if replica.cannotCallLeader("a") {
 		t.Error("missed before anything is known")
 	}

@@ -46,6 +46,7 @@ type membership struct {
 	network               *rpcnet.Network
 	dials                 *dialMonitor
 	reloadRaft            func(change func(*raft.ReloadableConfig)) error
+	writeTimes            *logWriteTimes
 	options               Options
 	bootID                string
 	logger, limitedLogger hclog.Logger
@@ -59,6 +60,8 @@ type membership struct {
 	// last failed. A second attempt in the same term can leave the library refusing every later write
 	// (hashicorp/raft#696).
 	failedTransferTerms map[string]uint64
+	// slowTransferAt is when this replica last handed over because of its slow disk; nil if it never did.
+	slowTransferAt atomic.Pointer[time.Time]
 }
 
 // changeRaftConfig makes one change of Raft's configuration, and adds the deadline that the library

@@ -96,7 +96,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 			return metrics.Flag(leading)
 		}),
 		metrics.Gauge(subsystem, "has_leader", "1 if this replica knows a leader.", nil, func() int {
-			known, _ := r.LeaderKnown()
+			known, _ := r.leaderWatch.leaderHeard()
 			return metrics.Flag(known)
 		}),
 		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaderWatch.leaderChanges.Load),

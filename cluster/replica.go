@@ -31,6 +31,7 @@ type Replica struct {
 	leaderWatch   *leaderWatch
 	changeLock    *changeLock
 	certificates  trust.Certificates
+	raftSettings  raftSettings
 	dials         dialMonitor
 	stateHashes   stateHashes
 	statusSources statusSources

@@ -9,52 +9,93 @@ import (
 )
 
 const (
-	// slowWriteThreshold is the duration from which a write counts as slow: hundreds of times what a
-	// sync takes on a healthy disk.
-	slowWriteThreshold = time.Second
-	// A disk counts as slow if minSlowWrites of the last keptWrites writes were slow, so that a single
-	// slow write causes no warning.
-	minSlowWrites, keptWrites = 2, 4
+	// slowWrite is the duration from which a write, which is two syncs, counts as slow. A failover waits
+	// for four or more writes in a row, so from here on it takes a second longer.
+	slowWrite = 200 * time.Millisecond
+	// verySlowWrite is the duration from which fewer writes make a disk count as slow.
+	verySlowWrite = time.Second
+	// A disk counts as slow if minSlowWrites of the last keptWrites writes were slow, or minVerySlowWrites
+	// very slow. So a single slow write causes no warning.
+	minSlowWrites, minVerySlowWrites, keptWrites = 3, 2, 4
 	// slowNoteExpiry is how long after the last write the slow-disk warning ends, so that it does not
 	// stay on an idle cluster.
 	slowNoteExpiry = 15 * time.Minute
 )
 
 // logWriteTimes keeps the durations of the latest log writes, to detect a disk that is slow, but not so
-// slow that a write times out and fails the replica. A leader with such a disk keeps its leadership,
-// and every change waits for the disk.
+// slow that a write times out and fails the replica. Only Raft's main loop writes, one write at a time.
 type logWriteTimes struct {
-	mu          sync.Mutex
-	durations   [keptWrites]time.Duration
-	nextIndex   int
-	lastWriteAt time.Time
+	mu           sync.Mutex
+	durations    [keptWrites]time.Duration // the latest first
+	lastWriteAt  time.Time
+	writingSince time.Time // zero between two writes
+	slowSince    time.Time // when the first of the latest slow writes in a row began; zero after a quick one
 }
 
-func (w *logWriteTimes) add(began time.Time) {
+// measure times a write. It ignores one that takes less than atLeast.
+func (w *logWriteTimes) measure(atLeast time.Duration, write func() error) error {
+	began := time.Now()
+	w.mu.Lock()
+	w.writingSince = began
+	w.mu.Unlock()
+	err := write()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.lastWriteAt = time.Now()
-	w.durations[w.nextIndex], w.nextIndex = w.lastWriteAt.Sub(began), (w.nextIndex+1)%keptWrites
+	w.writingSince = time.Time{}
+	if took := time.Since(began); took >= atLeast {
+		copy(w.durations[1:], w.durations[:])
+		w.durations[0], w.lastWriteAt = took, time.Now()
+		if took < slowWrite {
+			w.slowSince = time.Time{}
+		} else if w.slowSince.IsZero() {
+			w.slowSince = began
+		}
+	}
+	return err
 }
 
-// DiskNote returns a warning if this replica's disk takes seconds to sync, and "" otherwise.
+// latest returns how long the next write can be expected to take: as long as the last one, or as the
+// one under way has taken so far.
+func (w *logWriteTimes) latest() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.writingSince.IsZero() {
+		return w.durations[0]
+	}
+	return max(w.durations[0], time.Since(w.writingSince))
+}
+
+// slowFor returns for how long all writes have been slow, or 0 unless the last two were.
+func (w *logWriteTimes) slowFor() time.Duration {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.durations[0] < slowWrite || w.durations[1] < slowWrite {
+		return 0
+	}
+	return w.lastWriteAt.Sub(w.slowSince)
+}
+
+// DiskNote returns a warning if this replica's disk is so slow that elections suffer, and "" otherwise.
 func (r *Replica) DiskNote() string { return r.statusSources.writeTimes.slowDiskNote() }
 
 // slowDiskNote returns a warning for a slow disk, and "" otherwise.
 func (w *logWriteTimes) slowDiskNote() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	slow, longest := 0, time.Duration(0)
+	slow, verySlow, longest := 0, 0, time.Duration(0)
 	for _, took := range w.durations {
-		if took >= slowWriteThreshold {
+		if took >= slowWrite {
 			slow, longest = slow+1, max(longest, took)
 		}
+		if took >= verySlowWrite {
+			verySlow++
+		}
 	}
-	if slow < minSlowWrites || time.Since(w.lastWriteAt) > slowNoteExpiry {
+	if slow < minSlowWrites && verySlow < minVerySlowWrites || time.Since(w.lastWriteAt) > slowNoteExpiry {
 		return ""
 	}
-	return fmt.Sprintf("its disk is slow: a write to the log takes up to %.0f s. While it leads, each change and each failover of a hub "+
-		`waits for that: mend the disk, or run "slim-cp cluster transfer-leader"`, longest.Seconds())
+	return fmt.Sprintf("its disk is slow: a write to the log takes up to %.1f s. Changes and elections wait for that "+
+		"whenever the majority needs this replica: give it a faster disk", longest.Seconds())
 }
 
 // timedLogs is a log store whose writes are timed.
@@ -64,6 +105,16 @@ type timedLogs struct {
 }
 
 func (s timedLogs) StoreLogs(logs []*raft.Log) error {
-	defer s.times.add(time.Now())
-	return s.LogStore.StoreLogs(logs)
+	return s.times.measure(0, func() error { return s.LogStore.StoreLogs(logs) })
+}
+
+// timedStable is a stable store whose slow writes are timed, since a cluster without a leader writes
+// nothing but terms. A quick call says nothing: it need not have reached the disk.
+type timedStable struct {
+	raft.StableStore
+	times *logWriteTimes
+}
+
+func (s timedStable) SetUint64(key []byte, value uint64) error {
+	return s.times.measure(slowWrite, func() error { return s.StableStore.SetUint64(key, value) })
 }

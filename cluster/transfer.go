@@ -19,8 +19,11 @@ const (
 	maxTransferContact = 2 * time.Second
 	// transferRoundTrips is the time for a transfer, in round trips to its target: one for the entries
 	// that are on their way, one for the last entries, up to three for a new connection, and one to tell
-	// the target. The rest is for the target's disk.
+	// the target. Two are spare.
 	transferRoundTrips = 8
+	// transferWrites is the time for the target's disk, in writes: the entries that are on their way, the
+	// last entries, and one spare.
+	transferWrites = 3
 	// maxTransferTime limits that time, since the leader accepts no change during a transfer. The library
 	// waits that long again for the target's election, and a stopping replica has 5 s for both waits.
 	maxTransferTime = 2 * time.Second
@@ -77,7 +80,7 @@ func (m *membership) awaitLeaderAfter(ctx context.Context, term uint64) (id stri
 // Most failures have an unknown outcome: a member that was told still stands after the library has
 // stopped waiting for it.
 func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error {
-	restore := m.extendElectionTimeout(target.roundTrip)
+	restore := m.extendElectionTimeout(target.roundTrip, target.writeTime)
 	defer restore()
 	err := m.life.blockingCalls.await(ctx, func() error {
 		return m.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
@@ -96,13 +99,13 @@ func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error 
 }
 
 // extendElectionTimeout raises the library's election timeout to the time that a transfer needs at the
-// given round trip, until restore is called. The library abandons a transfer after that timeout, and a
+// given round trip and with the target's disk, until restore is called. The library abandons a transfer after that timeout, and a
 // leader has no other use for it.
 //
 // A replica that cannot write its log has a much longer timeout (see setStandsForElection). Neither
 // step changes that one.
-func (m *membership) extendElectionTimeout(roundTrip time.Duration) (restore func()) {
-	usual, needed := m.options.Timings.Election, min(transferRoundTrips*roundTrip, maxTransferTime)
+func (m *membership) extendElectionTimeout(roundTrip, targetWrite time.Duration) (restore func()) {
+	usual, needed := m.options.Timings.Election, min(transferRoundTrips*roundTrip+transferWrites*max(0, targetWrite), maxTransferTime)
 	if needed <= usual {
 		return func() {}
 	}

@@ -31,7 +31,7 @@ var readinessChecks = []readinessCheck{
 	}},
 	{"leader", true, func(s *Server) string {
 		known, since := s.replica.LeaderKnown()
-		return problemIf(!known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout), "no leader is known")
+		return problemIf(!known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout), "no leader is known that this replica can call")
 	}},
 	{"fence", true, func(s *Server) string { return s.replica.Fenced() }},
 	{"corrupt", true, func(s *Server) string {

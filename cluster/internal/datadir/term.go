@@ -13,13 +13,14 @@ import (
 
 // The term and the vote have no checksums, and cannot get any: version 0.8.0 refuses a longer value, and
 // a second value would take a second commit in every election. So the term is checked against bounds,
-// and the vote is not relied on.
+// and the stored vote is not relied on.
 //
-//   - The term is at least that of the vote and of the last entry. A term that has dropped to that bound
-//     is harmless, since the replica has promised nothing in a later one.
+//   - The term is at least that of the stored vote and of the last entry. A term that has dropped to
+//     that bound is harmless once the election of the later term is over.
 //   - The term is at most the identity's MaxTerm, which has a checksum. A term that has risen to that
 //     bound costs one election.
-//   - A replica gives no new vote in the term in which it has started.
+//   - A replica gives no vote in the term in which it has started, since it may have given one before.
+//     So it need not store its vote, and an election takes one commit instead of three.
 
 // The keys of Raft's stable store.
 var (
@@ -80,28 +81,33 @@ func (d *Dir) TermAt(index uint64) (term uint64, ok bool) {
 }
 
 // termStore is the stable store of a running replica. It keeps the identity's MaxTerm above the term,
-// and reads the vote from memory. Only Raft's main loop uses the vote.
+// and the vote in memory. Only Raft's main loop changes it, and a bootstrap while that loop is idle.
 type termStore struct {
 	raft.StableStore
 	identity *Identity
+	term     uint64
 	voteTerm uint64
 	vote     []byte
+	hasVoted bool // since the start
 }
 
-// unknownCandidate stands for a vote that the replica may have given. No replica has that id.
+// unknownCandidate stands for a vote that the replica may have given before its start. No replica has
+// that id.
 var unknownCandidate = []byte("?")
 
-// newTermStore wraps the stable store of a replica that starts in a term. If the store has no vote of
-// that term, the vote may have been lost. So the replica acts as if it had voted for somebody else. That
-// delays an election only if the replica restarts in the middle of it.
+// newTermStore wraps the stable store of a replica that starts in a term. The replica acts as if it had
+// voted in that term, which delays an election only if it restarts in the middle of one.
 func (d *Dir) newTermStore(term uint64) *termStore {
-	s := &termStore{StableStore: d.Log.Stable, identity: d.Identity, voteTerm: term, vote: unknownCandidate}
-	if voteTerm, err := d.storedNumber(keyVoteTerm); err == nil && voteTerm == term {
-		if vote, err := d.Log.Stable.Get(keyVote); err == nil && len(vote) > 0 {
-			s.vote = vote
-		}
+	return &termStore{StableStore: d.Log.Stable, identity: d.Identity, term: term, voteTerm: term, vote: unknownCandidate}
+}
+
+// saveVote stores the vote when the replica stops, for version 0.8.0, which relies on it. A failure is
+// ignored, like a crash: the vote is needed only if that version starts before its election is over.
+func (s *termStore) saveVote() error {
+	if s.hasVoted && s.StableStore.Set(keyVote, s.vote) == nil {
+		_ = s.StableStore.SetUint64(keyVoteTerm, s.voteTerm)
 	}
-	return s
+	return nil
 }
 
 // GetUint64 implements raft.StableStore.
@@ -120,25 +126,32 @@ func (s *termStore) Get(key []byte) ([]byte, error) {
 	return s.StableStore.Get(key)
 }
 
-// SetUint64 implements raft.StableStore.
+// SetUint64 implements raft.StableStore. The library also sets a term that has not changed.
 func (s *termStore) SetUint64(key []byte, value uint64) error {
-	if bytes.Equal(key, keyCurrentTerm) {
-		if err := s.identity.allowTerm(value); err != nil {
-			return err
-		}
-	}
-	err := s.StableStore.SetUint64(key, value)
-	if err == nil && bytes.Equal(key, keyVoteTerm) {
+	switch {
+	case bytes.Equal(key, keyVoteTerm):
 		s.voteTerm = value
+		return nil
+	case !bytes.Equal(key, keyCurrentTerm):
+		return s.StableStore.SetUint64(key, value)
+	case value == s.term:
+		return nil
 	}
-	return err
+	if err := s.identity.allowTerm(value); err != nil {
+		return err
+	}
+	if err := s.StableStore.SetUint64(key, value); err != nil {
+		return err
+	}
+	s.term = value
+	return nil
 }
 
 // Set implements raft.StableStore.
 func (s *termStore) Set(key, value []byte) error {
-	err := s.StableStore.Set(key, value)
-	if err == nil && bytes.Equal(key, keyVote) {
-		s.vote = value
+	if !bytes.Equal(key, keyVote) {
+		return s.StableStore.Set(key, value)
 	}
-	return err
+	s.vote, s.hasVoted = value, true
+	return nil
 }

@@ -11,7 +11,7 @@
 //	voter  last entry  is refused by  because
 //	b      7           c, d           their logs are longer
 //	c      8           nobody
-//	d      8           c              among equal logs the smallest id stands
+//	d      8           c              among equal logs and disks, the smallest id stands
 //	e      7           b, c, d
 //
 // So c stands, and wins with the first vote. Had a firewall refused only c, the others would still have

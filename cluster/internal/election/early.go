@@ -31,6 +31,8 @@ type State struct {
 	// FitToLead is true if the replica would make a good leader: it can write its log, is in service,
 	// and is not shutting down.
 	FitToLead bool
+	// SlowDisk is true if the replica's latest write was slow. Every change waits for a leader's disk.
+	SlowDisk bool
 }
 
 // Raft is what early elections need from this replica's Raft node and transport.
@@ -38,8 +40,8 @@ type Raft interface {
 	State() State
 	// Connected reports whether a replica has a Raft connection to this one.
 	Connected(id string) bool
-	// Disconnected returns a channel that is signalled whenever some replica's last Raft connection to
-	// this one has ended.
+	// Disconnected returns a channel that is signalled whenever Connected may have become false for
+	// some replica.
 	Disconnected() <-chan struct{}
 	// Stand begins an election, and reports whether it did. It does not if the given leader of that
 	// term has reconnected or been replaced.
@@ -141,7 +143,7 @@ func (e *Early) canStand(state State) bool {
 // allVotersAgree reports whether all other voters but the leader agree that this replica stands. It calls
 // them concurrently.
 func (e *Early) allVotersAgree(ctx context.Context, state State) bool {
-	request := &slimcppb.MayStandRequest{LeaderId: state.Leader, Term: state.Term, LastIndex: state.LastIndex, LastTerm: state.LastTerm}
+	request := &slimcppb.MayStandRequest{LeaderId: state.Leader, Term: state.Term, LastIndex: state.LastIndex, LastTerm: state.LastTerm, SlowDisk: state.SlowDisk}
 	ctx, refuse := context.WithCancel(ctx)
 	defer refuse()
 	var asking sync.WaitGroup
@@ -172,7 +174,7 @@ func (e *Early) AgreesToCandidate(ctx context.Context, candidate string, request
 func (e *Early) passesLocalChecks(candidate string, request *slimcppb.MayStandRequest) bool {
 	leader := request.GetLeaderId()
 	// Check the leader's connections before reading this replica's last log entry: once they have
-	// ended, the log cannot grow.
+	// ended, the log can grow only by a write that a slow disk has not finished.
 	if leader == e.ID || e.Raft.Connected(leader) {
 		return false
 	}
@@ -186,7 +188,13 @@ func (e *Early) passesLocalChecks(candidate string, request *slimcppb.MayStandRe
 	if order := cmp.Or(cmp.Compare(request.GetLastTerm(), state.LastTerm), cmp.Compare(request.GetLastIndex(), state.LastIndex)); order != 0 {
 		return order > 0
 	}
-	return candidate < e.ID || !e.canStand(state)
+	switch {
+	case !e.canStand(state):
+		return true
+	case request.GetSlowDisk() != state.SlowDisk:
+		return state.SlowDisk
+	}
+	return candidate < e.ID
 }
 
 // tryRecordDecision records the decision to stand, or to let another voter stand. It returns false if the

@@ -67,6 +67,7 @@ func TestWhomAVoterAgreesTo(t *testing.T) {
 	}{
 		{"an equal log with a smaller id", "b", func(*voter) {}, true},
 		{"an equal log with a larger id", "d", func(*voter) {}, false},
+		{"a larger id, if the voter's disk is slow", "d", func(v *voter) { v.state.SlowDisk = true }, true},
 		{"a larger id, if the voter is unfit", "d", func(v *voter) { v.state.FitToLead = false }, true},
 		{"a larger id, if the voter has timed out", "d", func(v *voter) { v.state.Leader = "" }, true},
 		{"a longer log", "d", func(v *voter) { v.state.LastIndex = 7 }, true},

@@ -3,6 +3,8 @@ package raftnet
 import (
 	"context"
 	"errors"
+	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,10 +21,13 @@ type inbox struct {
 	requests   chan raft.RPC
 	sendPermit chan struct{} // a semaphore: only its holder sends on requests
 	closed     <-chan struct{}
+	// takenAt is when the main loop last received a request, as the time since createdAt.
+	takenAt   *atomic.Int64
+	createdAt time.Time
 }
 
 func newInbox(closed <-chan struct{}) inbox {
-	return inbox{requests: make(chan raft.RPC), sendPermit: make(chan struct{}, 1), closed: closed}
+	return inbox{requests: make(chan raft.RPC), sendPermit: make(chan struct{}, 1), closed: closed, takenAt: &atomic.Int64{}, createdAt: time.Now()}
 }
 
 // put sends a request to the library's main loop, and returns when the loop has received it.
@@ -31,7 +36,40 @@ func (in inbox) put(ctx context.Context, request raft.RPC) error {
 		return err
 	}
 	defer func() { <-in.sendPermit }()
-	return send(ctx, in.closed, in.requests, request)
+	return in.handOver(ctx, request)
+}
+
+// tryPut is like put, but only if the main loop is waiting and no other request is.
+func (in inbox) tryPut(request raft.RPC) bool {
+	select {
+	case in.sendPermit <- struct{}{}:
+		defer func() { <-in.sendPermit }()
+	default:
+		return false
+	}
+	select {
+	case in.requests <- request:
+		in.recordTaken()
+		return true
+	default:
+		return false
+	}
+}
+
+// handOver sends a request to the main loop. The caller holds the permit.
+func (in inbox) handOver(ctx context.Context, request raft.RPC) error {
+	err := send(ctx, in.closed, in.requests, request)
+	if err == nil {
+		in.recordTaken()
+	}
+	return err
+}
+
+func (in inbox) recordTaken() { in.takenAt.Store(int64(time.Since(in.createdAt))) }
+
+// sinceLastTaken returns how long ago the main loop last received a request.
+func (in inbox) sinceLastTaken() time.Duration {
+	return time.Since(in.createdAt) - time.Duration(in.takenAt.Load())
 }
 
 // putIf is like put, for a request that may have become stale. It calls stillValid when the main loop
@@ -46,13 +84,13 @@ func (in inbox) putIf(ctx context.Context, request raft.RPC, stillValid func() b
 	// Send a no-op first, to wait for the main loop: the library ignores an AppendEntries of term 0,
 	// and receives it only after it has finished the earlier requests.
 	ignored := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
-	if err := send(ctx, in.closed, in.requests, fireAndForgetRPC(ignored)); err != nil {
+	if err := in.handOver(ctx, fireAndForgetRPC(ignored)); err != nil {
 		return err
 	}
 	if !stillValid() {
 		return errStaleTimeoutNow
 	}
-	return send(ctx, in.closed, in.requests, request)
+	return in.handOver(ctx, request)
 }
 
 // fireAndForgetRPC wraps a command in a request whose response nobody waits for.

@@ -12,19 +12,21 @@ import (
 type Candidacy interface {
 	// Connected reports whether a replica has a Raft connection to this one.
 	Connected(id string) bool
-	// Disconnected returns a channel that is signalled whenever some replica's last Raft connection to
-	// this one has ended.
+	// Disconnected returns a channel that is signalled whenever Connected may have become false for
+	// some replica.
 	Disconnected() <-chan struct{}
 	// Stand begins an election, and reports whether it did. It does not if the given leader of that
 	// term has reconnected or been replaced.
 	Stand(ctx context.Context, leader string, term uint64) bool
 }
 
-// Connected implements Candidacy.
+// Connected implements Candidacy. A connection whose request waits for a busy main loop does not count,
+// since nobody reads from it, and so would see its end. A living leader has another for its heartbeats.
 func (t *memberTransport) Connected(id string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.connsByCaller[id] != nil
+	conns := t.connsByCaller[id]
+	return conns != nil && (conns.openCount > 1 || conns.unansweredBytes.Load() == 0 || t.inbox.sinceLastTaken() < busyAfter)
 }
 
 // Disconnected implements Candidacy.
@@ -46,6 +48,7 @@ func (t *memberTransport) deliverTimeoutNow(leader string, term uint64, request 
 	// Give up after Timeout: by then the leader has stopped waiting for the response, and continues to lead.
 	ctx, cancel := context.WithTimeout(context.Background(), Timeout)
 	defer cancel()
+	t.extendElection(t.writeTime()) // No voter has answered yet, so assume disks like this one.
 	err := t.inbox.putIf(ctx, request, func() bool { return t.gate.followsInTerm(leader, term) })
 	if errors.Is(err, errStaleTimeoutNow) || errors.Is(err, context.DeadlineExceeded) {
 		request.Respond(nil, errStaleTimeoutNow)

@@ -726,8 +726,12 @@ type ReplicaDescription struct {
 	Roles            []string           `protobuf:"bytes,40,rep,name=roles,proto3" json:"roles,omitempty"`
 	Snapshots        *SnapshotSchedule  `protobuf:"bytes,41,opt,name=snapshots,proto3" json:"snapshots,omitempty"`                                       // absent without a schedule, or for an older version
 	FirstCertificate *CertificateExpiry `protobuf:"bytes,42,opt,name=first_certificate,json=firstCertificate,proto3" json:"first_certificate,omitempty"` // absent without TLS, or for an older version
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// How long its latest write to the log took, or has taken so far. Absent for an older version.
+	WriteMicros *int64 `protobuf:"varint,43,opt,name=write_micros,json=writeMicros,proto3,oneof" json:"write_micros,omitempty"`
+	// How long ago it opened a new connection to each voter, by id, unless a later dial has failed.
+	DialledMsAgo  map[string]int64 `protobuf:"bytes,44,rep,name=dialled_ms_ago,json=dialledMsAgo,proto3" json:"dialled_ms_ago,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaDescription) Reset() {
@@ -973,6 +977,20 @@ func (x *ReplicaDescription) GetSnapshots() *SnapshotSchedule {
 func (x *ReplicaDescription) GetFirstCertificate() *CertificateExpiry {
 	if x != nil {
 		return x.FirstCertificate
+	}
+	return nil
+}
+
+func (x *ReplicaDescription) GetWriteMicros() int64 {
+	if x != nil && x.WriteMicros != nil {
+		return *x.WriteMicros
+	}
+	return 0
+}
+
+func (x *ReplicaDescription) GetDialledMsAgo() map[string]int64 {
+	if x != nil {
+		return x.DialledMsAgo
 	}
 	return nil
 }
@@ -1958,6 +1976,7 @@ type MayStandRequest struct {
 	// The last entry of the caller's log.
 	LastIndex     uint64 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
 	LastTerm      uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	SlowDisk      bool   `protobuf:"varint,5,opt,name=slow_disk,json=slowDisk,proto3" json:"slow_disk,omitempty"` // true if the caller's latest write to its log was slow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2020,11 +2039,20 @@ func (x *MayStandRequest) GetLastTerm() uint64 {
 	return 0
 }
 
+func (x *MayStandRequest) GetSlowDisk() bool {
+	if x != nil {
+		return x.SlowDisk
+	}
+	return false
+}
+
 type MayStandResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// True if the leader's port refuses this voter too, and the voter leaves the election to the
 	// caller.
-	Agreed        bool `protobuf:"varint,1,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	Agreed bool `protobuf:"varint,1,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	// How long the voter's latest write to its log took; 0 for an older version.
+	WriteMicros   int64 `protobuf:"varint,2,opt,name=write_micros,json=writeMicros,proto3" json:"write_micros,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2064,6 +2092,13 @@ func (x *MayStandResponse) GetAgreed() bool {
 		return x.Agreed
 	}
 	return false
+}
+
+func (x *MayStandResponse) GetWriteMicros() int64 {
+	if x != nil {
+		return x.WriteMicros
+	}
+	return 0
 }
 
 var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
@@ -2114,7 +2149,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\x95\t\n" +
+	"\x0fDescribeRequest\"\xe6\n" +
+	"\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -2154,10 +2190,16 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x12memory_limit_bytes\x18' \x01(\x03R\x10memoryLimitBytes\x12\x14\n" +
 	"\x05roles\x18( \x03(\tR\x05roles\x129\n" +
 	"\tsnapshots\x18) \x01(\v2\x1b.slimcp.v1.SnapshotScheduleR\tsnapshots\x12I\n" +
-	"\x11first_certificate\x18* \x01(\v2\x1c.slimcp.v1.CertificateExpiryR\x10firstCertificateB\x12\n" +
+	"\x11first_certificate\x18* \x01(\v2\x1c.slimcp.v1.CertificateExpiryR\x10firstCertificate\x12&\n" +
+	"\fwrite_micros\x18+ \x01(\x03H\x03R\vwriteMicros\x88\x01\x01\x12U\n" +
+	"\x0edialled_ms_ago\x18, \x03(\v2/.slimcp.v1.ReplicaDescription.DialledMsAgoEntryR\fdialledMsAgo\x1a?\n" +
+	"\x11DialledMsAgoEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01B\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
-	"\x06_ready\"D\n" +
+	"\x06_readyB\x0f\n" +
+	"\r_write_micros\"D\n" +
 	"\vDialFailure\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x16\n" +
@@ -2220,15 +2262,17 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x17CorruptionNoticeRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12'\n" +
 	"\x0fconfirmed_index\x18\x02 \x01(\x04R\x0econfirmedIndex\"\x1a\n" +
-	"\x18CorruptionNoticeResponse\"~\n" +
+	"\x18CorruptionNoticeResponse\"\x9b\x01\n" +
 	"\x0fMayStandRequest\x12\x1b\n" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12\x1b\n" +
-	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\"*\n" +
+	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\x12\x1b\n" +
+	"\tslow_disk\x18\x05 \x01(\bR\bslowDisk\"M\n" +
 	"\x10MayStandResponse\x12\x16\n" +
-	"\x06agreed\x18\x01 \x01(\bR\x06agreed*d\n" +
+	"\x06agreed\x18\x01 \x01(\bR\x06agreed\x12!\n" +
+	"\fwrite_micros\x18\x02 \x01(\x03R\vwriteMicros*d\n" +
 	"\x0eConnectionKind\x12\x1f\n" +
 	"\x1bCONNECTION_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14CONNECTION_KIND_RAFT\x10\x01\x12\x17\n" +
@@ -2280,7 +2324,7 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
+var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(ConnectionKind)(0),              // 0: slimcp.v1.ConnectionKind
 	(Refusal)(0),                     // 1: slimcp.v1.Refusal
@@ -2313,10 +2357,11 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*CorruptionNoticeResponse)(nil), // 28: slimcp.v1.CorruptionNoticeResponse
 	(*MayStandRequest)(nil),          // 29: slimcp.v1.MayStandRequest
 	(*MayStandResponse)(nil),         // 30: slimcp.v1.MayStandResponse
-	(*PortCounters)(nil),             // 31: slimcp.v1.PortCounters
-	(*SnapshotSchedule)(nil),         // 32: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),        // 33: slimcp.v1.CertificateExpiry
-	(*Part)(nil),                     // 34: slimcp.v1.Part
+	nil,                              // 31: slimcp.v1.ReplicaDescription.DialledMsAgoEntry
+	(*PortCounters)(nil),             // 32: slimcp.v1.PortCounters
+	(*SnapshotSchedule)(nil),         // 33: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),        // 34: slimcp.v1.CertificateExpiry
+	(*Part)(nil),                     // 35: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2324,39 +2369,40 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	1,  // 2: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
 	4,  // 3: slimcp.v1.HelloAnswer.challenge:type_name -> slimcp.v1.Challenge
 	11, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
-	31, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
+	32, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
 	10, // 6: slimcp.v1.ReplicaDescription.dial_failures:type_name -> slimcp.v1.DialFailure
-	32, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	33, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	18, // 9: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 10: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 11: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	12, // 12: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	14, // 13: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	16, // 14: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	19, // 15: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	21, // 16: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	23, // 17: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	25, // 18: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	27, // 19: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	7,  // 20: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	29, // 21: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
-	9,  // 22: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 23: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	15, // 24: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	17, // 25: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	20, // 26: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	22, // 27: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	24, // 28: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	26, // 29: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	28, // 30: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	34, // 31: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	30, // 32: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
-	22, // [22:33] is the sub-list for method output_type
-	11, // [11:22] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	33, // 7: slimcp.v1.ReplicaDescription.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	34, // 8: slimcp.v1.ReplicaDescription.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	31, // 9: slimcp.v1.ReplicaDescription.dialled_ms_ago:type_name -> slimcp.v1.ReplicaDescription.DialledMsAgoEntry
+	18, // 10: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 11: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 12: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 13: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	14, // 14: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	16, // 15: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	19, // 16: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	21, // 17: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	23, // 18: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	25, // 19: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	27, // 20: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	7,  // 21: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	29, // 22: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 23: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 24: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	15, // 25: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	17, // 26: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	20, // 27: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	22, // 28: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	24, // 29: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	26, // 30: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	28, // 31: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	35, // 32: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	30, // 33: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	23, // [23:34] is the sub-list for method output_type
+	12, // [12:23] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }
@@ -2373,7 +2419,7 @@ func file_proto_slimcp_v1_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_replica_proto_rawDesc), len(file_proto_slimcp_v1_replica_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   28,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   3,
 		},

@@ -100,6 +100,7 @@ func TestChaos(t *testing.T) {
 	for _, name := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%4d × %s", counts[name], name)
 	}
+	t.Logf("the present replicas had %d slow syncs", c.delayedSyncs())
 }
 
 // step is one moment of a run: a fault begins, ends, or everything has to be well.
@@ -116,7 +117,7 @@ type happening struct {
 	order []int // of the seats: those that have no other fault come first to this one
 	lasts time.Duration
 
-	seats []int // to which it happens
+	seats []int // that it keeps from other faults
 	heal  func()
 }
 
@@ -154,8 +155,18 @@ func (c *chaos) wreak(d time.Duration) map[string]int {
 	menu := slices.DeleteFunc(faults(), func(f fault) bool { return !strings.Contains(f.name, *only) })
 	counts := map[string]int{}
 	busy := map[int]bool{} // seats that have a fault
+	var steps []step
+	if len(menu) > 0 {
+		steps = plan(c.random, d, menu)
+	}
+	if *withSlowSyncs {
+		steps = addSlowSyncs(steps, rand.New(rand.NewPCG(*seed, 1)), d)
+	}
+	if len(steps) == 0 {
+		c.t.Fatalf("no fault within %v has %q in its name", d, *only)
+	}
 	began := time.Now()
-	for _, s := range plan(c.random, d, menu) {
+	for _, s := range steps {
 		<-time.After(s.at - time.Since(began))
 		c.alive()
 		switch {
@@ -175,7 +186,7 @@ func (c *chaos) wreak(d time.Duration) map[string]int {
 	return counts
 }
 
-// begin has one fault happen, to seats that have no other one.
+// begin has one fault happen, to seats that have no other one unless it overlaps.
 func (c *chaos) begin(h *happening, busy map[int]bool) {
 	order := h.order
 	if h.fault.leader {
@@ -183,7 +194,12 @@ func (c *chaos) begin(h *happening, busy map[int]bool) {
 	}
 	var victims []*member
 	for _, seat := range order {
-		if len(victims) < h.fault.victims && !busy[seat] {
+		if len(victims) == h.fault.victims || slices.Contains(victims, c.members[seat]) {
+			continue
+		}
+		if h.fault.overlaps {
+			victims = append(victims, c.members[seat])
+		} else if !busy[seat] {
 			busy[seat] = true
 			h.seats = append(h.seats, seat)
 			victims = append(victims, c.members[seat])

@@ -23,6 +23,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
 const (
@@ -37,6 +38,7 @@ type member struct {
 	name    string
 	disk    string // where its data is; a file system of its own, if there can be one
 	mounted bool
+	syncs   syncs.SlowDisk
 	conn    *grpc.ClientConn
 	cluster slimcppb.ClusterServiceClient
 	down    bool // ended or stopped by a fault
@@ -90,7 +92,7 @@ func (c *chaos) newMember(at process.Member) *member {
 		SouthboundTLS: fmt.Sprintf("{source: %s}", c.ca.Issue(c.t, m.name)),
 		Section:       "insecure: true, autopilot: {stabilization_time: 300ms}",
 	})
-	m.LogLines = *lines
+	m.LogLines, m.Starter = *lines, m.startOnDisk
 	c.start(m)
 	m.conn = connect(c.t, m.Northbound)
 	m.cluster = slimcppb.NewClusterServiceClient(m.conn)

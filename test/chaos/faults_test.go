@@ -23,7 +23,9 @@ type fault struct {
 	victims int
 	// leader: it happens to the leader, if that has no other fault.
 	leader bool
-	begin  func(c *chaos, victims []*member) (heal func())
+	// overlaps is true if it also happens to replicas that have another fault, and keeps none from them.
+	overlaps bool
+	begin    func(c *chaos, victims []*member) (heal func())
 }
 
 // quorumLost replicas are a majority: without them nothing is acknowledged.

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 )
 
 // lifetime lets any component of a replica stop the whole replica, and notifies all components when it stops.
@@ -30,7 +32,7 @@ func newLifetime(logger hclog.Logger, markRemoved func(reason string) error) *li
 
 // fail stops the replica permanently. It does not block, and may be called from a callback of the Raft library.
 func (l *lifetime) fail(err error) {
-	first := false
+	first, err := false, datadir.WithAdvice(err)
 	l.failOnce.Do(func() { first = true; l.setFailed(err) })
 	switch {
 	case !first:

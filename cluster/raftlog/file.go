@@ -97,8 +97,8 @@ func (f *logFile) call(call func() error) (err error) {
 // A commit syncs its data pages, and then its meta page. If it fails before the meta page, as on a full
 // disk, nothing has changed, and the next write may succeed. But if the second sync fails, the new meta
 // page is in memory and not on the disk. The commit is then visible although Raft was told that it
-// failed, and bbolt would reuse pages that the disk's meta page needs. So the file fails, and the next
-// start writes the page again (see rewriteMetaPages).
+// failed, and bbolt would reuse pages that the disk's meta page needs. So the file fails. The next start
+// mends it, since raft-boltdb opens a file with an empty commit, which writes only a meta page.
 func (f *logFile) write(commit func() error) error {
 	f.writeMu.Lock()
 	defer f.writeMu.Unlock()

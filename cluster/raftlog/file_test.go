@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -91,5 +92,28 @@ func TestAFailedWriteStopsTheReplicaOnlyIfTheEndOfTheLogWasCut(t *testing.T) {
 		if err := logs.StoreLog(&raft.Log{Index: 3}); err == nil || (failure != nil) != stops {
 			t.Errorf("without entry %d the write ends with %v, and the replica stops with %v", deleted, err, failure)
 		}
+	}
+}
+
+// The last process may have ended on a failed sync of a meta page. The next one must put a meta page on
+// the disk before it reuses any other page.
+func TestOpeningWritesAMetaPageAndNothingElse(t *testing.T) {
+	path := filepath.Join(t.TempDir(), FileName)
+	store := openAt(t, path)
+	for index := range uint64(50) {
+		if err := store.Logs.StoreLog(&raft.Log{Index: index + 1, Data: make([]byte, 500)}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before, readErr := os.ReadFile(path)
+	closeErr := store.Close()
+	openAt(t, path)
+	after, err := os.ReadFile(path)
+	if err := errors.Join(readErr, closeErr, err); err != nil {
+		t.Fatal(err)
+	}
+	metaEnd := 2 * os.Getpagesize()
+	if bytes.Equal(before[:metaEnd], after[:metaEnd]) || !bytes.Equal(before[metaEnd:], after[metaEnd:]) {
+		t.Error("opening the file has written no meta page, or other pages too")
 	}
 }

@@ -1,0 +1,33 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"syscall"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/cluster/raftlog"
+)
+
+func TestAnErrorOfTheDiskGetsOneRemedy(t *testing.T) {
+	failed := func(kind error, errno syscall.Errno) error {
+		return fmt.Errorf("%w: %w", kind, &fs.PathError{Op: "sync", Path: "f", Err: errno})
+	}
+	for _, c := range []struct {
+		err  error
+		adds string
+	}{
+		{failed(raftlog.ErrOpen, syscall.EIO), "; " + restartAdvice},
+		{failed(raftlog.ErrOpen, syscall.EACCES), "; " + permissionAdvice},
+		{fmt.Errorf("%w: a text", raftlog.ErrFailed), "; " + restartAdvice},
+		{fmt.Errorf("%w; %s", failed(raftlog.ErrFailed, syscall.EIO), SetAsideAdvice), ""},
+		{fmt.Errorf("%w; %s", failed(raftlog.ErrFailed, syscall.EIO), restartAdvice), ""},
+		{fmt.Errorf("%w: it is in use", raftlog.ErrOpen), ""},
+		{fmt.Errorf("listen: %w", syscall.EADDRINUSE), ""},
+	} {
+		if got := WithAdvice(c.err); !errors.Is(got, c.err) || got.Error() != c.err.Error()+c.adds {
+			t.Errorf("%v becomes %v", c.err, got)
+		}
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -354,4 +355,29 @@ func TestALogThatIsDamagedUnderARunningReplicaStopsIt(t *testing.T) {
 func writeAt(file *os.File, content []byte, offset int) error {
 	_, err := file.WriteAt(content, int64(offset))
 	return err
+}
+
+// c is down, so a can commit nothing until b has its snapshot.
+func TestALeaderReplacesADamagedSnapshotForTheFollowerThatItNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var cutOff atomic.Bool
+		e.start("a", losing(func(to string, request any) bool {
+			return cutOff.Load() && strings.HasPrefix(to, "b-") && !isHeartbeat(request)
+		}, losesNothing))
+		e.start("b", patient)
+		e.start("c", patient)
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		a := e.replicas["a"]
+		cutOff.Store(true)
+		restoreOwnState(t, a)
+		propose(t, a, register(1))
+		e.kill("c")
+		rot(t, newestSnapshot(t, e.dirs["a"]))
+		cutOff.Store(false)
+		if pass(20 * time.Second); !hasNode(e.replicas["b"].View(), 1) {
+			t.Errorf("b is not fed, and a is %v: %v", a.Raft().State(), a.Err())
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -358,4 +359,72 @@ func TestAFormerLeaderKeepsNoUncommittedEntriesBeforeASnapshot(t *testing.T) {
 func withTrailingLogs(config raft.ReloadableConfig, entries uint64) raft.ReloadableConfig {
 	config.TrailingLogs = entries
 	return config
+}
+
+// c runs while a and b, from images, elect a in a term that c has seen. The first entry of that term is
+// the same in both histories, so c acknowledges it. The commands after it are delayed.
+func TestAFollowerWithAnotherHistoryServesNoReadAfterItAcknowledgedAnEmptyEntry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.fencing = true
+		e.form("a", "b", "c")
+		pass(recordingTime)
+		images := map[string]string{"a": e.liveImage("a"), "b": e.liveImage("b")}
+		e.killAll()
+		e.start("a")
+		waitReady(t, e.start("b", patient))
+		waitReady(t, e.start("c", patient))
+		for i := 100; i < 130; i++ {
+			e.waitApplied(propose(t, e.replicas["a"], register(i)).Index)
+		}
+		e.kill("b")
+		e.kill("a")
+		for name, image := range images {
+			setBoots(t, image, 100)
+			e.dirs[name] = image
+		}
+		e.start("b", patient)
+		waitReady(t, e.start("a", losing(func(to string, request any) bool {
+			appending, ok := request.(*raft.AppendEntriesRequest)
+			return ok && strings.HasPrefix(to, "c-") && slices.ContainsFunc(appending.Entries, func(entry *raft.Log) bool { return entry.Type == raft.LogCommand })
+		}, losesNothing)))
+		propose(t, e.replicas["a"], register(1))
+		pass(time.Second)
+		if view, err := e.replicas["c"].Read(t.Context()); err == nil {
+			t.Errorf("c serves a read with %v", nodeIDs(view))
+		}
+	})
+}
+
+// b's disk is full, and each refusal would take the leader one entry back, until it sends its snapshot.
+// That is older than b's own.
+func TestAFollowerWithAFullDiskIsSentNoOlderSnapshot(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, disk := newEnsemble(t), fullDisk{writesFail: &atomic.Bool{}, deletionsFail: &atomic.Bool{}}
+		e.start("a")
+		e.start("b", patient, func(o *cluster.Options) {
+			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { return fullDisk{logs, disk.writesFail, disk.deletionsFail} })
+		})
+		e.start("c", patient)
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		a, b := e.replicas["a"], e.replicas["b"]
+		for _, replica := range []*cluster.Replica{a, b} {
+			for i := range 4 {
+				e.waitApplied(propose(t, a, register(int(a.View().Index())+100+i)).Index)
+			}
+			must(t, replica.Raft().ReloadConfig(withTrailingLogs(replica.Raft().ReloadableConfig(), 1)))
+			snapshot(t, replica)
+		}
+		applied := b.View().Index()
+		disk.writesFail.Store(true)
+		propose(t, a, register(1))
+		if pass(20 * time.Second); b.View().Index() < applied {
+			t.Errorf("b's state went back from index %d to %d", applied, b.View().Index())
+		}
+		disk.writesFail.Store(false)
+		if pass(20 * time.Second); !hasNode(b.View(), 1) {
+			t.Errorf("b stays at index %d, and a is at %d", b.View().Index(), a.View().Index())
+		}
+	})
 }

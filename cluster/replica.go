@@ -32,6 +32,7 @@ type Replica struct {
 	changeLock    *changeLock
 	certificates  trust.Certificates
 	raftSettings  raftSettings
+	writeFailures logWriteFailures
 	dials         dialMonitor
 	stateHashes   stateHashes
 	statusSources statusSources

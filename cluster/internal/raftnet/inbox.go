@@ -39,6 +39,20 @@ func (in inbox) put(ctx context.Context, request raft.RPC) error {
 	return in.handOver(ctx, request)
 }
 
+// call sends a command to the main loop, and returns its answer. ok is false if the inbox is closed first.
+func (in inbox) call(command any) (answer raft.RPCResponse, ok bool) {
+	answers := make(chan raft.RPCResponse, 1)
+	if in.put(context.Background(), raft.RPC{Command: command, RespChan: answers}) != nil {
+		return answer, false
+	}
+	select {
+	case answer = <-answers:
+		return answer, true
+	case <-in.closed:
+		return answer, false
+	}
+}
+
 // tryPut is like put, but only if the main loop is waiting and no other request is.
 func (in inbox) tryPut(request raft.RPC) bool {
 	select {

@@ -186,3 +186,10 @@ func TestTheLibraryListsASnapshotThatItCannotOpen(t *testing.T) {
 	after, _ := store.List()
 	wantFault(t, err != nil && len(after) == 1)
 }
+
+// See memberTransport.deliverEntries.
+func TestTheLibraryRefusesEntriesThatItCannotWrite(t *testing.T) {
+	f := followerWith(t, 1)
+	f.log.err = errors.New("no space left on device")
+	wantFault(t, !f.accepts(1, 1, 0, 1)) // An error would end the test.
+}

@@ -1,7 +1,6 @@
 package raftnet
 
 import (
-	"context"
 	"encoding/binary"
 	"time"
 
@@ -47,14 +46,8 @@ func decodeVoterNote(answer raft.RPCHeader) voterNote {
 // answer. It returns false if the transport is closed.
 func (t *memberTransport) deliverVoteRequest(request raft.RPC) bool {
 	termAtArrival := t.gate.raft.CurrentTerm()
-	answers := make(chan raft.RPCResponse, 1)
-	if t.inbox.put(context.Background(), raft.RPC{Command: request.Command, RespChan: answers}) != nil {
-		return false
-	}
-	var answer raft.RPCResponse
-	select {
-	case answer = <-answers:
-	case <-t.closed:
+	answer, ok := t.inbox.call(request.Command)
+	if !ok {
 		return false
 	}
 	committed, _ := t.gate.fingerprintAt(t.gate.Dir.LastCommitted(), maxFingerprintEntries)

@@ -60,7 +60,7 @@ type membership struct {
 	// last failed. A second attempt in the same term can leave the library refusing every later write
 	// (hashicorp/raft#696).
 	failedTransferTerms map[string]uint64
-	// slowTransferAt is when this replica last handed over because of its slow disk; nil if it never did.
+	// slowTransferAt is when this replica last tried to hand over because of its slow disk; nil if it never did.
 	slowTransferAt atomic.Pointer[time.Time]
 }
 

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -65,14 +66,28 @@ func (w *logWriteTimes) latest() time.Duration {
 	return max(w.durations[0], time.Since(w.writingSince))
 }
 
-// slowFor returns for how long all writes have been slow, or 0 unless the last two were.
+// slowFor returns for how long all writes have been slow, or 0 unless the disk counts as slow.
 func (w *logWriteTimes) slowFor() time.Duration {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.durations[0] < slowWrite || w.durations[1] < slowWrite {
+	if w.slowSince.IsZero() || !w.isSlow() {
 		return 0
 	}
 	return w.lastWriteAt.Sub(w.slowSince)
+}
+
+// isSlow reports whether enough of the latest writes were slow. The caller holds mu.
+func (w *logWriteTimes) isSlow() bool {
+	slow, verySlow := 0, 0
+	for _, took := range w.durations {
+		if took >= slowWrite {
+			slow++
+		}
+		if took >= verySlowWrite {
+			verySlow++
+		}
+	}
+	return slow >= minSlowWrites || verySlow >= minVerySlowWrites
 }
 
 // DiskNote returns a warning if this replica's disk is so slow that elections suffer, and "" otherwise.
@@ -82,20 +97,11 @@ func (r *Replica) DiskNote() string { return r.statusSources.writeTimes.slowDisk
 func (w *logWriteTimes) slowDiskNote() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	slow, verySlow, longest := 0, 0, time.Duration(0)
-	for _, took := range w.durations {
-		if took >= slowWrite {
-			slow, longest = slow+1, max(longest, took)
-		}
-		if took >= verySlowWrite {
-			verySlow++
-		}
-	}
-	if slow < minSlowWrites && verySlow < minVerySlowWrites || time.Since(w.lastWriteAt) > slowNoteExpiry {
+	if !w.isSlow() || time.Since(w.lastWriteAt) > slowNoteExpiry {
 		return ""
 	}
 	return fmt.Sprintf("its disk is slow: a write to the log takes up to %.1f s. Changes and elections wait for that "+
-		"whenever the majority needs this replica: give it a faster disk", longest.Seconds())
+		"whenever the majority needs this replica: give it a faster disk", slices.Max(w.durations[:]).Seconds())
 }
 
 // timedLogs is a log store whose writes are timed.

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -378,4 +379,113 @@ func TestTheLeadershipGoesRoundOnceAtMost(t *testing.T) {
 			t.Errorf("%d elections", elections)
 		}
 	})
+}
+
+// An idle leader writes one probe in five seconds.
+func TestAnIdleLeaderStaysAfterTwoSlowWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		pass(recordingTime)
+		term, disk := c.term("a"), c.disks["a"]
+		before := disk.appends.Load()
+		c.slow("a", 150*time.Millisecond)
+		eventually(t, "two writes have begun", func() bool { return disk.appends.Load() >= before+2 })
+		synctest.Wait()
+		c.slow("a", 0)
+		if pass(20 * time.Second); c.term("a") != term {
+			t.Errorf("%d elections", c.term("a")-term)
+		}
+	})
+}
+
+// failingTransfer is a transport that cannot tell c to stand.
+type failingTransfer struct{ cluster.PeerTransport }
+
+func (f failingTransfer) TimeoutNow(id raft.ServerID, target raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse) error {
+	if strings.HasPrefix(string(id), "c-") {
+		return io.ErrUnexpectedEOF
+	}
+	return f.PeerTransport.TimeoutNow(id, target, request, response)
+}
+
+func TestASlowLeaderTriesAnotherSuccessor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t, func(o *cluster.Options) {
+			*o = o.WithTransport(func(inner cluster.PeerTransport) cluster.PeerTransport { return failingTransfer{inner} })
+		})
+		c.slow("b", 20*time.Millisecond)
+		c.slow("a", 400*time.Millisecond)
+		defer c.keepWriting("c")()
+		if pass(30 * time.Second); !leads(c.replicas["b"]) {
+			t.Errorf("%s leads", c.leader())
+		}
+	})
+}
+
+// slowInstallation makes the installation of a snapshot take as long as its syncs do on a slow disk. The
+// library asks for the log's first index near the end of it.
+type slowInstallation struct {
+	raft.LogStore
+	takes atomic.Int64 // a time.Duration
+}
+
+func (s *slowInstallation) FirstIndex() (uint64, error) {
+	<-time.After(time.Duration(s.takes.Load()))
+	return s.LogStore.FirstIndex()
+}
+
+// countedSnapshots is a transport that counts the snapshots that it sends.
+type countedSnapshots struct {
+	cluster.PeerTransport
+	sent *atomic.Int64
+}
+
+func (c countedSnapshots) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
+	c.sent.Add(1)
+	return c.PeerTransport.InstallSnapshot(id, target, request, response, data)
+}
+
+// No write fails the follower, but all together take longer than it may keep a leader in office.
+func TestASlowFollowerInstallsASnapshot(t *testing.T) {
+	for _, needed := range []bool{false, true} {
+		t.Run(fmt.Sprintf("the majority needs it: %t", needed), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e, disk, sent := newEnsemble(t), &slowInstallation{}, &atomic.Int64{}
+				a := e.start("a", defaultTimings, func(o *cluster.Options) {
+					*o = o.WithTrailingLogs(1).WithTransport(func(inner cluster.PeerTransport) cluster.PeerTransport { return countedSnapshots{inner, sent} })
+				})
+				e.start("b", defaultTimings)
+				e.start("c", defaultTimings)
+				e.unite("a", "b", "c")
+				e.waitVoters("a", "b", "c")
+				e.kill("c")
+				for i := range 4 {
+					propose(t, a, register(i))
+				}
+				snapshot(t, a)
+				e.network.isolate("c", true)
+				c := e.start("c", defaultTimings, func(o *cluster.Options) {
+					*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { disk.LogStore = logs; return disk })
+				})
+				disk.takes.Store(int64(30 * time.Second))
+				defer disk.takes.Store(0)
+				e.network.isolate("c", false)
+				eventually(t, "c has the snapshot", func() bool { return hasNode(c.View(), 3) })
+				before := sent.Load()
+				if needed {
+					e.kill("b")
+					if pass(12 * time.Second); leads(a) {
+						t.Error("c keeps a leader in office that can commit nothing")
+					}
+					disk.takes.Store(0)
+					pass(20 * time.Second)
+					return
+				}
+				index := propose(t, a, register(9)).Index
+				if pass(35 * time.Second); c.View().Index() < index || sent.Load() > before {
+					t.Errorf("c has applied entry %d of %d, and was sent %d more snapshots", c.View().Index(), index, sent.Load()-before)
+				}
+			})
+		})
+	}
 }

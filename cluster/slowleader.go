@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"errors"
+	"slices"
 	"time"
 )
 
@@ -19,42 +21,52 @@ const (
 // ones. Every change waits for the leader's disk, but not for that of one follower. A follower
 // writes the same entries as its leader, so both times are current.
 func (p *autopilotDelegate) transferIfDiskSlow(members []MemberStatus) {
-	last := p.slowTransferAt.Load()
-	if min(p.writeTimes.slowFor(), time.Since(p.startedAt)) < slowLeaderAfter || last != nil && time.Since(*last) < slowLeaderPause {
+	if min(p.writeTimes.slowFor(), time.Since(p.startedAt)) < slowLeaderAfter || !p.mayTryHandOver() {
 		return
 	}
 	own := p.writeTimes.latest()
-	target := fastestSuccessor(members, own, p.raft.LastIndex())
-	if target == "" {
+	targets := fastSuccessors(members, own, p.raft.LastIndex())
+	if len(targets) == 0 {
 		return
 	}
 	p.runInBackground(&p.transferRunning, func() {
-		p.logger.Warn("this leader's disk stays slow: transferring the leadership", "write", own.Round(time.Millisecond), "to", target)
-		_, err := p.transferLeadership(p.ctx, target)
-		if !errors.Is(err, ErrMembership) { // A transfer that was refused has changed nothing, and is tried again.
-			p.slowTransferAt.Store(new(time.Now()))
-		}
-		if err != nil && p.ctx.Err() == nil {
-			p.limitedLogger.Warn("could not transfer the leadership", "error", err)
+		for _, target := range targets {
+			p.limitedLogger.Warn("this leader's disk stays slow: transferring the leadership", "write", own.Round(time.Millisecond), "to", target.ReplicaID)
+			_, err := p.transferLeadership(p.ctx, target.ReplicaID)
+			if err != nil && p.ctx.Err() == nil {
+				p.limitedLogger.Warn("could not transfer the leadership", "error", err)
+			}
+			if !errors.Is(err, ErrMembership) { // A transfer that was refused has changed nothing.
+				p.slowTransferAt.Store(new(time.Now()))
+				return
+			}
 		}
 	})
 }
 
-// fastestSuccessor returns the voter with the fastest disk, if that is not slow, and a majority could
-// commit much faster without the leader. Otherwise it returns "". A voter of version 0.8.0 reports no
-// time, and does not count.
-func fastestSuccessor(members []MemberStatus, leaderWrite time.Duration, lastIndex uint64) (id string) {
+// mayTryHandOver reports whether the last attempt to hand over is long enough ago. If it was made
+// in this leadership, it has failed, and the next one only waits in case its target still stands.
+func (p *autopilotDelegate) mayTryHandOver() bool {
+	last := p.slowTransferAt.Load()
+	switch {
+	case last == nil:
+		return true
+	case last.After(p.startedAt):
+		return time.Since(*last) >= slowLeaderAfter
+	}
+	return time.Since(*last) >= slowLeaderPause
+}
+
+// fastSuccessors returns the voters whose disks are not slow, the fastest first, if a majority could
+// commit much faster without the leader. A voter of version 0.8.0 reports no time, and does not count.
+func fastSuccessors(members []MemberStatus, leaderWrite time.Duration, lastIndex uint64) []MemberStatus {
 	isFaster := func(m MemberStatus) bool {
 		return !m.Leader && m.writeTime >= 0 && m.writeTime < leaderWrite/minWriteSpeedup && m.whyCannotLead(lastIndex) == ""
 	}
 	if voters, faster := countVoters(members, isFaster); faster <= voters/2 {
-		return ""
+		return nil
 	}
-	fastest := slowWrite
-	for _, member := range members {
-		if isFaster(member) && member.writeTime < fastest {
-			id, fastest = member.ReplicaID, member.writeTime
-		}
-	}
-	return id
+	fast := slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool { return !isFaster(m) || m.writeTime >= slowWrite })
+	slices.SortStableFunc(fast, func(a, b MemberStatus) int { return cmp.Compare(a.writeTime, b.writeTime) })
+	return fast
 }

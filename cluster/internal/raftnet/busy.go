@@ -36,10 +36,17 @@ const (
 	// busyAfter is how long a heartbeat waits for the main loop. It is well below any useful lease, and
 	// above the write of a healthy disk.
 	busyAfter = 50 * time.Millisecond
-	// maxBusy is how long the main loop may work on one request before heartbeats are left unanswered.
+	// maxBusy is how long the main loop may work on one request before heartbeats get errLongBusy.
 	// A follower whose disk hangs then stops counting for the leader's lease.
 	maxBusy = 10 * time.Second
+	// maxPatience is how long a call waits for a busy follower. Installing a snapshot takes about ten
+	// syncs, and a leader that gave up would send it again and again.
+	maxPatience = 10 * maxBusy
 )
+
+// errLongBusy refuses a heartbeat, so that it extends no lease, but tells the leader to go on waiting for
+// its other call. The leader recognises it by its text.
+var errLongBusy = errors.New("the replica has been waiting for its disk for a long time")
 
 // deliverHeartbeat passes a heartbeat to the main loop, or answers it if the loop is busy. It returns
 // false if the transport is closed.
@@ -52,14 +59,26 @@ func (t *memberTransport) deliverHeartbeat(caller string, request raft.RPC, term
 	if err := t.inbox.put(ctx, request); !errors.Is(err, context.DeadlineExceeded) {
 		return err == nil
 	}
-	if !t.gate.followsInTerm(caller, term) || t.gate.CheckTakesPart() != nil || t.inbox.sinceLastTaken() > maxBusy {
+	if !t.gate.followsInTerm(caller, term) || t.gate.CheckTakesPart() != nil {
 		return t.inbox.put(context.Background(), request) == nil
+	}
+	if t.inbox.sinceLastTaken() > maxBusy {
+		request.Respond(nil, errLongBusy)
+		return true
 	}
 	request.Respond(&raft.AppendEntriesResponse{
 		RPCHeader: t.gate.ownHeader(), Term: term, LastLog: t.gate.raft.LastIndex(), Success: true,
 		NoRetryBackoff: true, // means "busy"; the library neither sets nor reads it for a heartbeat
 	}, nil)
 	return true
+}
+
+// saysBusy reports whether the outcome of a heartbeat is one of the answers of deliverHeartbeat.
+func saysBusy(response *raft.AppendEntriesResponse, err error) bool {
+	if err != nil {
+		return err.Error() == errLongBusy.Error()
+	}
+	return response.Success && response.NoRetryBackoff
 }
 
 // recentReplicas remembers when something was last seen of each replica.
@@ -85,7 +104,7 @@ func (r *recentReplicas) within(id string, limit time.Duration) bool {
 }
 
 // patientConn is a dialled connection that waits beyond its deadline for the answer of a busy follower,
-// for twice maxBusy at most: the request may have to wait for an earlier one.
+// for maxPatience at most.
 type patientConn struct {
 	net.Conn
 	isBusy func() bool
@@ -95,7 +114,7 @@ type patientConn struct {
 func (c patientConn) Read(p []byte) (int, error) {
 	for extra := time.Duration(0); ; extra += Timeout {
 		n, err := c.Conn.Read(p)
-		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || extra >= 2*maxBusy || !c.isBusy() {
+		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) || extra >= maxPatience || !c.isBusy() {
 			return n, err
 		}
 		if err := c.SetReadDeadline(time.Now().Add(Timeout)); err != nil {

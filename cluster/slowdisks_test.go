@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -488,4 +489,72 @@ func TestASlowFollowerInstallsASnapshot(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Neither begins with a pre-vote, in which the voters would report their disks.
+func TestAnEarlyElectionAndATransferExtendTheirTimeout(t *testing.T) {
+	for name, c := range map[string]struct {
+		slow  string
+		elect func(slowCluster)
+	}{
+		"an early election": {"c", func(c slowCluster) { c.kill("a") }},
+		"a transfer":        {"abc", func(c slowCluster) { _, _ = c.replicas["a"].TransferLeadership(c.tb.Context(), "b") }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				slow := newSlowCluster(t)
+				pass(recordingTime)
+				slow.slow(c.slow, 600*time.Millisecond)
+				slow.waitApplied(propose(t, slow.replicas["a"], register(1)).Index)
+				term := slow.term("b")
+				c.elect(slow)
+				eventually(t, "b leads", func() bool { return leads(slow.replicas["b"]) })
+				if slow.term("b") != term+1 {
+					t.Errorf("%d elections", slow.term("b")-term)
+				}
+			})
+		})
+	}
+}
+
+func TestElectionsThatSucceedExtendNoTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		usual := c.replicas["a"].Raft().ReloadableConfig().ElectionTimeout
+		for _, name := range []string{"b", "a", "c"} {
+			c.transfer(name)
+			if got := c.replicas[name].Raft().ReloadableConfig().ElectionTimeout; got != usual {
+				t.Errorf("the election timeout of %s is %s", name, got)
+			}
+		}
+	})
+}
+
+func TestARestoreReachesSlowFollowers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var disks []*slowInstallation
+		e := newEnsemble(t)
+		a := e.start("a", defaultTimings)
+		for _, name := range []string{"b", "c"} {
+			disk := &slowInstallation{}
+			disks = append(disks, disk)
+			e.start(name, defaultTimings, func(o *cluster.Options) {
+				*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { disk.LogStore = logs; return disk })
+			})
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		var saved bytes.Buffer
+		if _, err := a.SaveSnapshot(t.Context(), &saved); err != nil {
+			t.Fatal(err)
+		}
+		for _, disk := range disks {
+			disk.takes.Store(int64(8 * time.Second))
+			defer disk.takes.Store(0)
+		}
+		term := a.Raft().CurrentTerm()
+		if _, err := a.RestoreSnapshot(t.Context(), &saved, false); err != nil || a.Raft().CurrentTerm() != term {
+			t.Errorf("the restore ends with %v, after %d elections", err, a.Raft().CurrentTerm()-term)
+		}
+	})
 }

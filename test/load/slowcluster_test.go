@@ -19,16 +19,13 @@ type slowCluster struct {
 	system   string
 	disks    []*syncs.SlowDisk
 	changers []mutator
-	killed   int // -1 while all members run
 
 	process func(member int) *process.Process
 	leads   func(ctx context.Context, member int) bool
-	// restart starts a member that has ended, and waits until all are well.
-	restart func(member int)
 }
 
 func newSlowCluster(system string) *slowCluster {
-	return &slowCluster{system: system, disks: []*syncs.SlowDisk{{}, {}, {}}, killed: -1}
+	return &slowCluster{system: system, disks: []*syncs.SlowDisk{{}, {}, {}}}
 }
 
 func formSlowReplicas(b *testing.B, binaries process.Binaries) *slowCluster {
@@ -41,10 +38,6 @@ func formSlowReplicas(b *testing.B, binaries process.Binaries) *slowCluster {
 		status, err := members[i].status(ctx)
 		return err == nil && isLeader(status, members[i])
 	}
-	c.restart = func(i int) {
-		members[i].Start(b)
-		waitTolerant(b, members)
-	}
 	return c
 }
 
@@ -55,21 +48,12 @@ func formSlowEtcd(b *testing.B) *slowCluster {
 	c.changers = putters(members)
 	c.process = func(i int) *process.Process { return members[i].Process }
 	c.leads = func(ctx context.Context, i int) bool { return members[i].leads(ctx) }
-	c.restart = func(i int) {
-		members[i].Process = process.Start(b, members[i].spec)
-		waitEtcd(b, members)
-	}
 	return c
 }
 
-// restore brings back the member that was killed, if any, and returns the leader.
-func (c *slowCluster) restore(b *testing.B) (leader int) {
+// leader waits until a member leads, and returns that member.
+func (c *slowCluster) leader(b *testing.B) (leader int) {
 	b.Helper()
-	if c.killed >= 0 {
-		c.process(c.killed).Kill(b) // It waits for the end.
-		c.restart(c.killed)
-		c.killed = -1
-	}
 	poll(b, "a leader of "+c.system, func(ctx context.Context) bool {
 		leader = (leader + 1) % len(c.disks)
 		return c.leads(ctx, leader)

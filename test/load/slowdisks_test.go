@@ -19,7 +19,7 @@ import (
 )
 
 var (
-	slowRounds   = flag.Int("slow.rounds", 12, "how many leaders of each system BenchmarkSlowDisks kills in each case")
+	slowRounds   = flag.Int("slow.rounds", 8, "how many leaders of each system BenchmarkSlowDisks kills in each case")
 	slowClusters = flag.Int("slow.clusters", 4, "how many clusters of each system run side by side there")
 )
 
@@ -62,13 +62,7 @@ func BenchmarkSlowDisks(b *testing.B) {
 	fmt.Fprintln(table, "SLOW SYNCS\tSYSTEM\tROUNDS\tBEST\tMEDIAN\tWORST\tRATIO TO ETCD")
 	for _, c := range slowCases {
 		b.Run(c.name, func(b *testing.B) {
-			var clusters []*slowCluster
-			for range min(*slowClusters, *slowRounds) {
-				if clusters = append(clusters, formSlowReplicas(b, binaries)); *etcdBinary != "" {
-					clusters = append(clusters, formSlowEtcd(b))
-				}
-			}
-			times := c.measure(b, clusters)
+			times := c.measure(b, binaries)
 			for _, system := range []string{slimCP, etcd} {
 				own := times[system]
 				if len(own) == 0 {
@@ -85,21 +79,25 @@ func BenchmarkSlowDisks(b *testing.B) {
 	}
 }
 
-// measure returns the sorted times of all rounds, by system.
-func (c slowCase) measure(b *testing.B, clusters []*slowCluster) map[string][]time.Duration {
+// measure returns the sorted times of all rounds, by system. Each round has a new cluster, which knows
+// nothing of earlier slow syncs.
+func (c slowCase) measure(b *testing.B, binaries process.Binaries) map[string][]time.Duration {
 	b.Helper()
 	times := map[string][]time.Duration{}
 	var mu sync.Mutex
-	for left, begun := *slowRounds, map[string]int{}; left > 0; left -= *slowClusters {
-		var leaders []int
-		for _, cluster := range clusters {
-			leaders = append(leaders, cluster.restore(b))
+	for left := *slowRounds; left > 0; left -= *slowClusters {
+		var clusters []*slowCluster
+		for range min(*slowClusters, left) {
+			if clusters = append(clusters, formSlowReplicas(b, binaries)); *etcdBinary != "" {
+				clusters = append(clusters, formSlowEtcd(b))
+			}
 		}
 		var rounds sync.WaitGroup
+		leaders := make([]int, len(clusters))
 		for i, cluster := range clusters {
-			if begun[cluster.system]++; begun[cluster.system] > *slowRounds {
-				continue
-			}
+			leaders[i] = cluster.leader(b)
+		}
+		for i, cluster := range clusters {
 			rounds.Go(func() {
 				took, err := c.killLeader(b, cluster, leaders[i])
 				if err != nil {
@@ -113,6 +111,11 @@ func (c slowCase) measure(b *testing.B, clusters []*slowCluster) map[string][]ti
 			})
 		}
 		rounds.Wait()
+		for _, cluster := range clusters {
+			for member := range cluster.disks {
+				cluster.process(member).Kill(b)
+			}
+		}
 	}
 	for _, own := range times {
 		slices.Sort(own)
@@ -130,7 +133,6 @@ func (c slowCase) killLeader(b *testing.B, cluster *slowCluster, leader int) (ti
 	for i, disk := range cluster.disks {
 		if c.all || i == slow {
 			disk.SetDelay(c.delay)
-			defer disk.SetDelay(0)
 		}
 	}
 	delayed := cluster.disks[slow].DelayedSyncs()
@@ -150,7 +152,6 @@ func (c slowCase) killLeader(b *testing.B, cluster *slowCluster, leader int) (ti
 	}
 	killed := time.Now()
 	cluster.process(leader).Signal(b, syscall.SIGKILL)
-	cluster.killed = leader
 	first, ok := firstChange(b.Context(), slowFailoverTime, cluster.changers[asked])
 	if !ok {
 		return slowFailoverTime, fmt.Errorf("no change has succeeded within %v of the kill", slowFailoverTime)

@@ -26,7 +26,7 @@ func fits(reason slimcppb.Reason, text string) bool {
 		slimcppb.Reason_REASON_GROUP_CASE_MISMATCH: "only by case",
 		slimcppb.Reason_REASON_ENDPOINT_MISSING:    "neither group",
 		slimcppb.Reason_REASON_ENDPOINT_MALFORMED:  "nobody can dial",
-		slimcppb.Reason_REASON_NOT_IN_TOPOLOGY:     "no segment",
+		slimcppb.Reason_REASON_NOT_IN_TOPOLOGY:     "no segment|no topology",
 		slimcppb.Reason_REASON_LINK_PENDING:        "has been dialling|has waited to be dialled|no link yet",
 		slimcppb.Reason_REASON_LINK_UNCLAIMED:      "has claimed the connection",
 		slimcppb.Reason_REASON_LINK_FAILED:         "and failed|that failed before",

@@ -57,7 +57,8 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	} else {
 		response.Causes = causesToProto(report.WithoutSpareHubEffects(), request)
 	}
-	response.SinglePointsOfFailure = singlePointsOfFailureCause(report, request)
+	response.SinglePointsOfFailure = noteCause(report.SinglePointsOfFailure, request)
+	response.FailedReplicas = noteCause(report.FailedReplicas, request)
 	response.Lines = truncateLines(report.Findings.Where(func(f *diagnose.Finding) bool { return f.Blocking }).Texts(), maxConvergenceLines)
 	response.Warnings = warningLines(report.Findings)
 	if impact := report.Findings.Impact(); impact > diagnose.None {
@@ -126,9 +127,9 @@ func causesToProto(findings diagnose.Findings, request *slimcppb.ConvergenceRequ
 	return all
 }
 
-// singlePointsOfFailureCause returns the cause that names the single points of failure, or nil if there is none.
-func singlePointsOfFailureCause(report *diagnose.Report, request *slimcppb.ConvergenceRequest) *slimcppb.Cause {
-	own := report.SinglePointsOfFailure.Where(func(f *diagnose.Finding) bool { return f.Concerns(request.GetGroup()) })
+// noteCause returns the cause for notes of one reason, or nil if there is none.
+func noteCause(notes diagnose.Findings, request *slimcppb.ConvergenceRequest) *slimcppb.Cause {
+	own := notes.Where(func(f *diagnose.Finding) bool { return f.Concerns(request.GetGroup()) })
 	if len(own) == 0 {
 		return nil
 	}

@@ -97,10 +97,13 @@ func TestConvergence(t *testing.T) {
 	f.wantConvergence(t, counts)
 
 	f.setTopology(&slimcppb.Segment{Name: "other"})
-	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2},
+	counts = &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2, Warnings: []string{
+		`2 groups are connected, and there is no topology, so no group reaches another: say which groups to link, with "slim-cp topology apply"`,
+	}}
+	f.wantConvergence(t, counts,
 		"node b/1 still holds the deleted link LINK: "+f.onlyLink().StatusMessage)
 	f.dropped(link)
-	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2})
+	f.wantConvergence(t, counts)
 }
 
 // Two processes that give themselves one id are named, and nothing waits for them.

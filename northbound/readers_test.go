@@ -128,7 +128,7 @@ func (r readers) checkStatus() {
 	if strings.HasPrefix(text, "Messages are lost: ") != (r.Impact == diagnose.Loss) || strings.HasPrefix(text, "Messages at risk: ") != (r.Impact == diagnose.Unknown) {
 		r.t.Error("the first words of status must give the worst impact")
 	}
-	f := r.own(append(findings.Of(status), status.GetSinglePointsOfFailure().GetFindings()...))
+	f := r.own(slices.Concat(findings.Of(status), status.GetSinglePointsOfFailure().GetFindings(), status.GetFailedReplicas().GetFindings()))
 	if (f == nil) != r.OnlyExplained || f.GetImpact() != r.Impact {
 		r.t.Errorf("status has %v", findings.Of(status))
 	}

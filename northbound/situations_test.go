@@ -230,7 +230,24 @@ var groupSituations = []Situation{{
 	},
 }, {
 	Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Subject: "a~b", Explain: theLink, Verdict: fails, Quiet: true, OnlyExplained: true,
+	build: func(t *testing.T) *fleet { return serviceFleet(t, "ab", "", pairsSegment("others", "ax", "by")) },
+}, {
+	Name: "no topology", Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Quiet: true,
 	build: func(t *testing.T) *fleet { return serviceFleet(t, "ab", "", &slimcppb.Segment{Name: "empty"}) },
+}, {
+	Reason: slimcppb.Reason_REASON_SHARED_IDENTITY, Subject: "org/ns/svc", Quiet: true,
+	change: func(f *fleet) {
+		f.announceInstance("a/1", "svc", "the same 16 byte")
+		f.announceInstance("b/1", "svc", "the same 16 byte")
+		f.confirmAll()
+		f.pass(time.Minute)
+	},
+}, {
+	Reason: slimcppb.Reason_REASON_REPLICA_FAILED, Quiet: true,
+	change: func(f *fleet) {
+		f.do(&slimcppb.RecordReplica{ReplicaId: "cp-3-00000003", BootId: "boot", Schema: f.view().ActiveSchema()})
+		f.do(&slimcppb.MarkReplica{ReplicaId: "cp-3-00000003", Failure: "cannot be reached"})
+	},
 }}
 
 var hubSituations = []Situation{{

@@ -52,7 +52,7 @@ func (s findingStyle) headline(finding *slimcppb.Finding) string {
 		return "loss: " + line
 	case finding.GetImpact() == slimcppb.Impact_IMPACT_UNKNOWN:
 		return "at risk: " + line
-	case finding.GetReason() == slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE:
+	case finding.GetReason() == slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, finding.GetReason() == slimcppb.Reason_REASON_REPLICA_FAILED:
 		return "note: " + line
 	case s.asWarnings:
 		return "warning: " + line

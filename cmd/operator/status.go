@@ -199,8 +199,10 @@ func (t *commandTree) printStatus(command *cobra.Command, answer *slimcppb.Conve
 	if summary != nil && !t.isVerbose() {
 		causes = summary.GetCauses()
 	}
-	if notes := answer.GetSinglePointsOfFailure(); notes != nil {
-		causes = append(slices.Clip(causes), notes)
+	for _, notes := range []*slimcppb.Cause{answer.GetSinglePointsOfFailure(), answer.GetFailedReplicas()} {
+		if notes != nil {
+			causes = append(slices.Clip(causes), notes)
+		}
 	}
 	lines := mapSlice(causeLines(causes, t.isVerbose()), t.replicaIDsToNames(cluster).Replace)
 	if answer.GetBusy() && summary == nil {

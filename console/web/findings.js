@@ -62,13 +62,13 @@ const section = (same, count, mentions) => html("div", { class: "findings" },
 /**
  * causes lists what is wrong, the worst first, and then what one more failure would cost. Routine work
  * would only flicker.
- * @param {{causes: Cause[], summary?: {causes: Cause[]}, singlePointsOfFailure?: Cause}} status
+ * @param {{causes: Cause[], summary?: {causes: Cause[]}, singlePointsOfFailure?: Cause, failedReplicas?: Cause}} status
  * @param {Mentions} mentions
  */
 export const causes = (status, mentions) => (status.summary ?? status).causes
   .filter((cause) => cause.findings.some((finding) => !finding.routine))
   .toSorted((a, b) => worstFirst(a, b) || Number(a.warning) - Number(b.warning))
-  .concat(status.singlePointsOfFailure ?? [])
+  .concat(status.singlePointsOfFailure ?? [], status.failedReplicas ?? [])
   .map((cause) => section(cause.findings, Number(cause.count), mentions));
 
 /**

@@ -7,6 +7,7 @@ import os
 import sys
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
+from datetime import timedelta
 from typing import TypeVar
 
 import slim_bindings as slim
@@ -27,6 +28,15 @@ def name_of(text: str) -> slim.Name:
     return slim.Name(*text.split("/"))
 
 
+def client_config(node: str) -> slim.ClientConfig:
+    """Returns settings with which a client notices that its node's machine is lost, and soon dials again."""
+    config = slim.new_insecure_client_config(node)
+    seconds = timedelta(seconds=1)
+    config.keepalive = slim.KeepaliveConfig(tcp_keepalive=10 * seconds, http2_keepalive=10 * seconds, timeout=10 * seconds, keep_alive_while_idle=True)
+    config.connect_timeout = 3 * seconds
+    return config
+
+
 async def connect(name: str, node: str) -> tuple[slim.App, int]:
     """Returns an application and its connection. Call it once, and keep both."""
     loop = asyncio.get_running_loop()
@@ -37,7 +47,7 @@ async def connect(name: str, node: str) -> tuple[slim.App, int]:
     service = slim.get_global_service()
     try:
         # Without a limit, the library would wait for a node for ever.
-        connection = await asyncio.wait_for(service.connect_async(slim.new_insecure_client_config(node)), 20)
+        connection = await asyncio.wait_for(service.connect_async(client_config(node)), 20)
     except asyncio.TimeoutError:  # noqa: UP041 (in Python 3.10 this is no TimeoutError)
         sys.exit(f"No node answers at {node}. Start two_sites.py first.")
     app = service.create_app_with_secret(name_of(name), SECRET)

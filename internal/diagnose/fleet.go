@@ -88,6 +88,9 @@ type Report struct {
 	// SinglePointsOfFailure has a finding for each node whose loss would separate other groups. Nothing
 	// is wrong yet, so these are not in Findings.
 	SinglePointsOfFailure Findings
+	// FailedReplicas has a finding for each replica that is down or out of service. The fleet works
+	// without it, so these are not in Findings either.
+	FailedReplicas Findings
 	// WaitIndex is the log index at which a wait for convergence began. A caller that polls passes it
 	// in its next Input, so that the routes of later names do not prolong the wait.
 	WaitIndex uint64
@@ -110,11 +113,22 @@ func Fleet(in Input) *Report {
 	report := c.checkFaults(in.WaitIndex)
 	report.Findings.add(c.checkWarnings(in.ReplicaWarnings)...)
 	report.SinglePointsOfFailure = c.checkSinglePointsOfFailure()
+	report.FailedReplicas = c.checkFailedReplicas()
 	return report
 }
 
-// Faults runs the checks of Fleet, except checkWarnings and the search for single points of failure,
-// whose findings put no message at risk and do not block convergence. It is cheaper, for callers that
+// checkFailedReplicas finds the replicas that the leader has marked as failed.
+func (c *checker) checkFailedReplicas() (all Findings) {
+	for replica := range c.view.Replicas() {
+		if replica.Failure != "" && !replica.Removed {
+			all.add(newFinding(slimcppb.Reason_REASON_REPLICA_FAILED, Subject{}, "replica %s is out of service: %s", fsm.ReplicaName(replica.ID), replica.Failure))
+		}
+	}
+	return all
+}
+
+// Faults runs the checks of Fleet, except checkWarnings and those for single points of failure and failed
+// replicas, whose findings put no message at risk and do not block convergence. It is cheaper, for callers that
 // poll often.
 func Faults(in Input) *Report { return newChecker(in).checkFaults(in.WaitIndex) }
 
@@ -203,6 +217,8 @@ func (c *checker) checkWarnings(notes []string) (advice Findings) {
 	}
 	advice.add(CaseMismatches(c.view, c.view.Fleet())...)
 	advice.add(c.checkGroupsInNoSegment()...)
+	advice.add(c.checkNoTopology())
+	advice.add(c.checkSharedIdentities()...)
 	return advice
 }
 

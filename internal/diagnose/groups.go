@@ -98,8 +98,8 @@ func groupsInSegments(segments []*slimcppb.Segment) (names []string) {
 }
 
 // checkGroupsInNoSegment warns of each connected group that the topology leaves out. There is no warning
-// for a group that the topology names and whose neighbours have yet to join, nor in a cluster that has
-// no topology yet. A name that differs only by case has a finding of its own.
+// for a group that the topology names and whose neighbours have yet to join, and a cluster without a
+// topology has a finding of its own. So has a name that differs only by case.
 func (c *checker) checkGroupsInNoSegment() (all Findings) {
 	named := sync.OnceValue(c.namedInTopology)
 	for group := range c.view.Groups() {
@@ -115,6 +115,21 @@ func (c *checker) checkGroupsInNoSegment() (all Findings) {
 		}
 	}
 	return all
+}
+
+// checkNoTopology warns if several groups are connected, and the topology names none.
+func (c *checker) checkNoTopology() *Finding {
+	connected := 0
+	for group := range c.view.Groups() {
+		if group.Name != "" && group.Connected > 0 {
+			connected++
+		}
+	}
+	if connected < 2 || len(c.namedInTopology()) > 0 {
+		return nil
+	}
+	return newFinding(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Subject{}, "%d groups are connected, and there is no topology, so no group reaches another", connected).
+		withRemedy(`say which groups to link, with "slim-cp topology apply"`)
 }
 
 func (c *checker) namedInTopology() (names []string) {

@@ -158,6 +158,9 @@ func (c *checker) checkSiblingRoutes(node *fsm.Node) *Finding {
 		f.Remedy += ", and drain each for its restart"
 	}
 	f.Remedy += connectionAgeAdvice
+	if faults.Missing.Count > 0 { // A pod whose machine has lost the API server is no peer of its successor, and cannot be deleted.
+		f.Remedy += `; if Kubernetes has replaced a pod that still runs, run "slim-cp node drain" for the old one`
+	}
 	// Collect the disconnected siblings that stale routes lead to. Those routes may be valid after all:
 	// a sibling that has only lost its stream may still serve any name, and the node's list shows it
 	// just like a dead sibling.

@@ -28,6 +28,7 @@ const (
 	helpRefused   = "a-node-is-refused"
 	helpWrite     = "a-sidecar-cannot-write"
 	helpDuplicate = "two-processes-have-one-id"
+	helpIdentity  = "two-instances-have-one-identity"
 	helpLimit     = "a-limit-is-reached"
 	helpReplica   = "a-replica-is-down"
 	helpNotReady  = "a-replica-is-not-ready"
@@ -106,6 +107,10 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	slimcppb.Reason_REASON_DUPLICATE_NODE_ID: {
 		impact: Loss, helpSection: helpDuplicate,
 		remedy: "stop one of the two processes, or give it another node_id",
+	},
+	slimcppb.Reason_REASON_SHARED_IDENTITY: {
+		helpSection: helpIdentity,
+		remedy:      "give each instance an identity of its own, or run only one",
 	},
 	slimcppb.Reason_REASON_SIBLING_ROUTES: {
 		impact: Loss, blocksConvergence: true, helpSection: helpPeers,
@@ -231,6 +236,10 @@ var reasons = map[slimcppb.Reason]reasonInfo{
 	slimcppb.Reason_REASON_LIMIT_REACHED: {
 		impact: Loss, helpSection: helpLimit,
 		remedy: "raise the limit, unless an application leaks names",
+	},
+	slimcppb.Reason_REASON_REPLICA_FAILED: {
+		helpSection: helpReplica,
+		remedy:      `bring it back before another replica stops; "slim-cp cluster status" says more`,
 	},
 	slimcppb.Reason_REASON_REPLICA_NOTE: {
 		helpSection: helpOthers,

@@ -84,6 +84,8 @@ const (
 	Reason_REASON_LINK_UNGUARDED          Reason = 81 // no sidecar checks what a tenant sends to a trusted group
 	Reason_REASON_HUB_HELD_DOWN           Reason = 82 // routes lead around a hub for a time, since it has failed repeatedly
 	Reason_REASON_REPLICAS_UNREACHED      Reason = 83 // a sidecar reaches only one of several replicas
+	Reason_REASON_SHARED_IDENTITY         Reason = 84 // two instances of an application have one identity, and so one id
+	Reason_REASON_REPLICA_FAILED          Reason = 85 // a replica is down or out of service
 )
 
 // Enum value maps for Reason.
@@ -146,6 +148,8 @@ var (
 		81: "REASON_LINK_UNGUARDED",
 		82: "REASON_HUB_HELD_DOWN",
 		83: "REASON_REPLICAS_UNREACHED",
+		84: "REASON_SHARED_IDENTITY",
+		85: "REASON_REPLICA_FAILED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":             0,
@@ -205,6 +209,8 @@ var (
 		"REASON_LINK_UNGUARDED":          81,
 		"REASON_HUB_HELD_DOWN":           82,
 		"REASON_REPLICAS_UNREACHED":      83,
+		"REASON_SHARED_IDENTITY":         84,
+		"REASON_REPLICA_FAILED":          85,
 	}
 )
 
@@ -1257,8 +1263,11 @@ type ConvergenceResponse struct {
 	// The nodes whose loss would separate other groups. They are no fault, so they are neither among
 	// the causes nor among the warnings. Absent: there is none, or an older version answers.
 	SinglePointsOfFailure *Cause `protobuf:"bytes,34,opt,name=single_points_of_failure,json=singlePointsOfFailure,proto3,oneof" json:"single_points_of_failure,omitempty"`
-	unknownFields         protoimpl.UnknownFields
-	sizeCache             protoimpl.SizeCache
+	// The replicas that are down or out of service. They are no fault of the fleet, so they are neither
+	// among the causes nor among the warnings. Absent: there is none, or an older version answers.
+	FailedReplicas *Cause `protobuf:"bytes,35,opt,name=failed_replicas,json=failedReplicas,proto3,oneof" json:"failed_replicas,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ConvergenceResponse) Reset() {
@@ -1413,6 +1422,13 @@ func (x *ConvergenceResponse) GetWaitIndex() uint64 {
 func (x *ConvergenceResponse) GetSinglePointsOfFailure() *Cause {
 	if x != nil {
 		return x.SinglePointsOfFailure
+	}
+	return nil
+}
+
+func (x *ConvergenceResponse) GetFailedReplicas() *Cause {
+	if x != nil {
+		return x.FailedReplicas
 	}
 	return nil
 }
@@ -3705,7 +3721,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1d\n" +
 	"\n" +
-	"wait_index\x18\x03 \x01(\x04R\twaitIndex\"\xf5\x05\n" +
+	"wait_index\x18\x03 \x01(\x04R\twaitIndex\"\xc9\x06\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3727,14 +3743,16 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04busy\x18  \x01(\bH\x03R\x04busy\x88\x01\x01\x12\"\n" +
 	"\n" +
 	"wait_index\x18! \x01(\x04H\x04R\twaitIndex\x88\x01\x01\x12N\n" +
-	"\x18single_points_of_failure\x18\" \x01(\v2\x10.slimcp.v1.CauseH\x05R\x15singlePointsOfFailure\x88\x01\x01B\x10\n" +
+	"\x18single_points_of_failure\x18\" \x01(\v2\x10.slimcp.v1.CauseH\x05R\x15singlePointsOfFailure\x88\x01\x01\x12>\n" +
+	"\x0ffailed_replicas\x18# \x01(\v2\x10.slimcp.v1.CauseH\x06R\x0efailedReplicas\x88\x01\x01B\x10\n" +
 	"\x0e_waiting_pairsB\n" +
 	"\n" +
 	"\b_summaryB\r\n" +
 	"\v_held_nodesB\a\n" +
 	"\x05_busyB\r\n" +
 	"\v_wait_indexB\x1b\n" +
-	"\x19_single_points_of_failure\"z\n" +
+	"\x19_single_points_of_failureB\x12\n" +
+	"\x10_failed_replicas\"z\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
@@ -3898,7 +3916,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x9c\f\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd3\f\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3957,7 +3975,9 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x15REASON_TENANT_REFUSED\x10P\x12\x19\n" +
 	"\x15REASON_LINK_UNGUARDED\x10Q\x12\x18\n" +
 	"\x14REASON_HUB_HELD_DOWN\x10R\x12\x1d\n" +
-	"\x19REASON_REPLICAS_UNREACHED\x10S*\x9c\x01\n" +
+	"\x19REASON_REPLICAS_UNREACHED\x10S\x12\x1a\n" +
+	"\x16REASON_SHARED_IDENTITY\x10T\x12\x19\n" +
+	"\x15REASON_REPLICA_FAILED\x10U*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
@@ -4095,68 +4115,69 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	10, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
 	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
 	10, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
-	55, // 20: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 21: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	55, // 22: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	56, // 23: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	55, // 24: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 25: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	25, // 26: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	3,  // 27: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	57, // 28: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 29: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	26, // 30: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	58, // 31: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	59, // 32: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
-	3,  // 33: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	46, // 34: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	45, // 35: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	50, // 36: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	45, // 37: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	60, // 38: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 39: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 40: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 41: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 42: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 43: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 44: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 45: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	27, // 46: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	29, // 47: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	31, // 48: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	33, // 49: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	35, // 50: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	37, // 51: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	39, // 52: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	41, // 53: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	43, // 54: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	52, // 55: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	47, // 56: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	49, // 57: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 58: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 59: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 60: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 61: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 62: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 63: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 64: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	28, // 65: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	30, // 66: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	32, // 67: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	34, // 68: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	36, // 69: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	38, // 70: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	40, // 71: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	42, // 72: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	44, // 73: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	53, // 74: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	48, // 75: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	51, // 76: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	58, // [58:77] is the sub-list for method output_type
-	39, // [39:58] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	10, // 20: slimcp.v1.ConvergenceResponse.failed_replicas:type_name -> slimcp.v1.Cause
+	55, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 22: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	55, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	56, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	55, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	25, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	3,  // 28: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	57, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 30: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	26, // 31: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	58, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	59, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	3,  // 34: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	46, // 35: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	45, // 36: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	50, // 37: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	45, // 38: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	60, // 39: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 40: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 41: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 42: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 43: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 44: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 45: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 46: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	27, // 47: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	29, // 48: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	31, // 49: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	33, // 50: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	35, // 51: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	37, // 52: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	39, // 53: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	41, // 54: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	43, // 55: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	52, // 56: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	47, // 57: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	49, // 58: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 59: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 60: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 61: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 62: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 63: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 64: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 65: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	28, // 66: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	30, // 67: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	32, // 68: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	34, // 69: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	36, // 70: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	38, // 71: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	40, // 72: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	42, // 73: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	44, // 74: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	53, // 75: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	48, // 76: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	51, // 77: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	59, // [59:78] is the sub-list for method output_type
+	40, // [40:59] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }

@@ -1,0 +1,66 @@
+package northbound
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// States in which the fleet is converged, and status must still say something.
+
+func TestTwoGroupsWithoutATopologyGetAWarning(t *testing.T) {
+	const words = "there is no topology"
+	f := newFleet(t)
+	f.register("a/1", gateway("a-ext:1"))
+	if found := f.findingsWith(words); len(found) > 0 {
+		t.Errorf("with one group: %v", found.Texts())
+	}
+	f.register("b/1", gateway("b-ext:1"))
+	if found := f.findingsWith(words); len(found) != 1 || found[0].Blocking || !f.convergence().GetConverged() {
+		t.Errorf("with two groups: %v", found.Texts())
+	}
+	f.lose("b/1")
+	if found := f.findingsWith(words); len(found) > 0 {
+		t.Errorf("with one connected group: %v", found.Texts())
+	}
+}
+
+func TestAnIDThatStaysAtTwoNodesGetsAWarning(t *testing.T) {
+	const words = "instances of org/ns/svc at nodes a/1 and b/1 have the same id"
+	id, secondID := strings.Repeat("x", 16), strings.Repeat("y", 16)
+	for name, c := range map[string]struct {
+		change func(*fleet)
+		want   int
+	}{
+		"for a minute": {func(f *fleet) { f.pass(time.Minute) }, 1},
+		"for a moment": {func(f *fleet) { f.pass(50 * time.Second) }, 0},
+		"one is down":  {func(f *fleet) { f.pass(time.Minute); f.lose("b/1") }, 0},
+		"a channel": {func(f *fleet) {
+			f.announceInstance("a/1", "svc", secondID)
+			f.announceInstance("b/1", "svc", secondID)
+			f.pass(time.Minute)
+		}, 0},
+	} {
+		f := serviceFleet(t, "ab", "", pairsSegment("all", "ab"))
+		f.announceInstance("a/1", "svc", id)
+		f.announceInstance("b/1", "svc", id)
+		if c.change(f); len(f.findingsWith(words)) != c.want {
+			t.Errorf("%s: %v", name, f.diagnosis().Findings.Texts())
+		}
+	}
+}
+
+func TestAFailedReplicaGetsANote(t *testing.T) {
+	f := working(t)
+	f.do(&slimcppb.RecordReplica{ReplicaId: "cp-3-00000003", BootId: "boot", Schema: f.view().ActiveSchema()})
+	for _, failure := range []string{"cannot be reached: no connection", ""} {
+		f.do(&slimcppb.MarkReplica{ReplicaId: "cp-3-00000003", Failure: failure})
+		status := f.convergence()
+		noted := strings.Contains(strings.Join(status.GetFailedReplicas().GetMessages(), ""), "replica cp-3 is out of service: "+failure)
+		if noted != (failure != "") || !status.GetConverged() || len(status.GetWarnings()) > 0 {
+			t.Errorf("with the failure %q: %v", failure, status)
+		}
+	}
+}

@@ -40,12 +40,26 @@ func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
 	}
 }
 
-// b's disk is full, so each refusal takes the leader one entry back, until it sends its snapshot. That
+// refusingTransport turns a follower's error into a refusal, as if the logs differed.
+type refusingTransport struct{ cluster.PeerTransport }
+
+func (r refusingTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	err := r.PeerTransport.AppendEntries(id, target, request, response)
+	if err != nil && response.Term != 0 {
+		response.Success = false
+		return nil
+	}
+	return err
+}
+
+// b's disk is full, and each refusal takes the leader one entry back, until it sends its snapshot. That
 // is older than b's own.
 func TestAFollowerThatIsSentAnOlderSnapshotThanItsOwnCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e, disk := newEnsemble(t), fullDisk{writesFail: &atomic.Bool{}, deletionsFail: &atomic.Bool{}}
-		e.start("a")
+		e.start("a", func(o *cluster.Options) {
+			*o = o.WithTransport(func(t cluster.PeerTransport) cluster.PeerTransport { return refusingTransport{t} })
+		})
 		e.start("b", patient, func(o *cluster.Options) {
 			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { return fullDisk{logs, disk.writesFail, disk.deletionsFail} })
 		})

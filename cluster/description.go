@@ -76,6 +76,9 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		MissesLeader: r.health.cannotCallLeader(r.raft.leaderID()), DialFailures: r.dials.unreachableVoters(), TimeUnixNanos: r.options.Now().UnixNano(),
 		WriteMicros: new(r.statusSources.writeTimes.latest().Microseconds()), DialledMsAgo: r.dials.successfulDials(),
 	}
+	if r.dir.Log.Gone() != nil { // It hears no leader, and Raft may still name the last one.
+		d.LeaderId, d.Ready = "", new(false)
+	}
 	if d.Corruption != "" && r.Fenced() != "" { // Add the word "fenced", under which the manual lists the remedy.
 		d.Corruption = "it is fenced: " + d.Corruption
 	}

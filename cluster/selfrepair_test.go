@@ -40,6 +40,33 @@ func TestALoneReplicaWhoseLogIsGoneWaitsForIt(t *testing.T) {
 	}
 }
 
+// A replica without its log hears no leader, and so would name its last one for ever.
+func TestTheStatusDoesNotBelieveAReplicaWhoseLogIsGone(t *testing.T) {
+	for name, gone := range map[string][]string{"the leader's": {"a"}, "a follower's": {"b"}, "a majority's": {"a", "b"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				e := newEnsemble(t)
+				e.form("a", "b", "c")
+				e.transfer("a")
+				for _, name := range gone {
+					without("raft.db")(t, e.dirs[name])
+				}
+				pass(repairTime + 10*time.Second)
+				leader := e.replicas["c"].Status(t.Context()).LeaderID
+				if (leader == "") != (len(gone) == 2) {
+					t.Fatalf("c names the leader %q", leader)
+				}
+				for _, name := range gone {
+					status := e.replicas[name].Status(t.Context())
+					if own := memberOf(t, status, status.ReplicaID); status.LeaderID != leader || own.Ready || own.Leader {
+						t.Errorf("%s names the leader %q instead of %q; it is ready: %t, it leads: %t", name, status.LeaderID, leader, own.Ready, own.Leader)
+					}
+				}
+			})
+		})
+	}
+}
+
 // refusingTransport turns a follower's error into a refusal, as if the logs differed.
 type refusingTransport struct{ cluster.PeerTransport }
 

@@ -90,3 +90,10 @@ func findWitness(members []MemberStatus, id string, failingFor time.Duration) st
 func (s *MemberStatus) cannotDial(id string) bool {
 	return slices.ContainsFunc(s.dialFailures, func(failure *slimcppb.DialFailure) bool { return failure.GetReplicaId() == id })
 }
+
+// isCutFromAVoter reports whether dials fail, in either direction, between this member and a voter that answers.
+func (s *MemberStatus) isCutFromAVoter(members []MemberStatus) bool {
+	return slices.ContainsFunc(members, func(other MemberStatus) bool {
+		return other.Voter && other.BootID != "" && (s.cannotDial(other.ReplicaID) || other.cannotDial(s.ReplicaID))
+	})
+}

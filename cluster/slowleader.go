@@ -57,8 +57,9 @@ func (p *autopilotDelegate) mayTryHandOver() bool {
 	return time.Since(*last) >= slowLeaderPause
 }
 
-// fastSuccessors returns the voters whose disks are not slow, the fastest first, if a majority could
-// commit much faster without the leader. A voter of version 0.8.0 reports no time, and does not count.
+// fastSuccessors returns the voters that reach all others and whose disks are not slow, the fastest first,
+// if a majority could commit much faster without the leader. A voter of version 0.8.0 reports no time,
+// and does not count.
 func fastSuccessors(members []MemberStatus, leaderWrite time.Duration, lastIndex uint64) []MemberStatus {
 	isFaster := func(m MemberStatus) bool {
 		return !m.Leader && m.writeTime >= 0 && m.writeTime < leaderWrite/minWriteSpeedup && m.whyCannotLead(lastIndex) == ""
@@ -66,7 +67,9 @@ func fastSuccessors(members []MemberStatus, leaderWrite time.Duration, lastIndex
 	if voters, faster := countVoters(members, isFaster); faster <= voters/2 {
 		return nil
 	}
-	fast := slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool { return !isFaster(m) || m.writeTime >= slowWrite })
+	fast := slices.DeleteFunc(slices.Clone(members), func(m MemberStatus) bool {
+		return !isFaster(m) || m.writeTime >= slowWrite || m.isCutFromAVoter(members)
+	})
 	slices.SortStableFunc(fast, func(a, b MemberStatus) int { return cmp.Compare(a.writeTime, b.writeTime) })
 	return fast
 }

@@ -94,6 +94,8 @@ func (m *membership) tellToLead(ctx context.Context, target MemberStatus) error 
 		return fmt.Errorf("%w: %w", ErrNotLeader, err)
 	case errors.Is(err, raft.ErrLeadershipTransferInProgress), errors.Is(err, raft.ErrEnqueueTimeout):
 		return fmt.Errorf("%w: %w", ErrMembership, err)
+	case m.raft.State() == raft.Follower: // The library has timed out while this replica stores the new term.
+		return nil
 	}
 	return &UnknownOutcomeError{Cause: err}
 }
@@ -128,7 +130,8 @@ func (m *membership) extendElectionTimeout(roundTrip, targetWrite time.Duration)
 func (m *membership) transferTarget(ctx context.Context, nameOrID string) (MemberStatus, error) {
 	var best *MemberStatus
 	failed, term := "", m.raft.CurrentTerm()
-	for _, status := range m.poller.pollAll(ctx) {
+	members := m.poller.pollAll(ctx)
+	for _, status := range members {
 		named := nameOrID == status.ReplicaID || nameOrID == fsm.ReplicaName(status.ReplicaID)
 		if nameOrID != "" && !named {
 			continue
@@ -146,7 +149,7 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 				continue
 			}
 		}
-		if status.ReplicaID != m.raft.ownID && problem == "" && (best == nil || status.LastIndex > best.LastIndex) {
+		if status.ReplicaID != m.raft.ownID && problem == "" && (best == nil || status.leadsBetterThan(best, members)) {
 			best = &status
 		}
 	}
@@ -160,6 +163,18 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 		return MemberStatus{}, err
 	}
 	return MemberStatus{}, fmt.Errorf("%w: no other voter is healthy and up to date%s", ErrMembership, failed)
+}
+
+// leadsBetterThan reports whether a member is a better successor than another. What counts first is that
+// no voter is left without a leader, then a disk that is not slow, and then the longer log.
+func (s *MemberStatus) leadsBetterThan(other *MemberStatus, members []MemberStatus) bool {
+	if cut := other.isCutFromAVoter(members); cut != s.isCutFromAVoter(members) {
+		return cut
+	}
+	if slow := other.writeTime >= slowWrite; slow != (s.writeTime >= slowWrite) {
+		return slow
+	}
+	return s.LastIndex > other.LastIndex
 }
 
 // whyCannotLead returns why a member cannot take over the leadership, or "" if it can.

@@ -31,7 +31,11 @@ var readinessChecks = []readinessCheck{
 	}},
 	{"leader", true, func(s *Server) string {
 		known, since := s.replica.LeaderKnown()
-		return problemIf(!known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout), "no leader is known that this replica can call")
+		problem := "no leader is known"
+		if s.replica.Ready() { // Raft has a leader here.
+			problem += " that this replica can call"
+		}
+		return problemIf(!known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout), problem)
 	}},
 	{"fence", true, func(s *Server) string { return s.replica.Fenced() }},
 	{"corrupt", true, func(s *Server) string {

@@ -59,7 +59,10 @@ const demotedNode autopilot.NodeType = "demoted"
 
 // runAutopilot promotes and removes members automatically while this replica leads.
 func (m *membership) runAutopilot(ctx context.Context, _ uint64) {
-	p := &autopilotDelegate{membership: m, ctx: ctx, startedAt: time.Now(), statuses: map[raft.ServerID]MemberStatus{}, lastSeenAt: map[raft.ServerID]time.Time{}}
+	p := &autopilotDelegate{
+		membership: m, ctx: ctx, startedAt: time.Now(),
+		statuses: map[raft.ServerID]MemberStatus{}, lastSeenAt: map[raft.ServerID]time.Time{},
+	}
 	period := max(minAutopilotInterval, min(autopilotInterval, m.options.Peers.Autopilot.StabilizationTime/pollsPerStabilisation))
 	runner := autopilot.New(guardedRaft{Raft: m.raft.Raft, delegate: p}, p,
 		autopilot.WithLogger(libraryLogger(m.logger)), // The library adds its own name to the logger.

@@ -18,7 +18,7 @@ func flagUndialableVoters(members []MemberStatus) {
 		for from, member := range members {
 			for _, failure := range member.dialFailures {
 				to := slices.IndexFunc(members, func(m MemberStatus) bool { return m.ReplicaID == failure.GetReplicaId() })
-				if to < 0 || !member.Voter || !member.Healthy || !members[to].Voter || !members[to].Healthy {
+				if to < 0 || !member.isHealthyVoter() || !members[to].isHealthyVoter() {
 					continue
 				}
 				counts[from]++
@@ -86,6 +86,8 @@ func findWitness(members []MemberStatus, id string, failingFor time.Duration) st
 	}
 	return ""
 }
+
+func (s *MemberStatus) isHealthyVoter() bool { return s.Voter && s.Healthy }
 
 func (s *MemberStatus) cannotDial(id string) bool {
 	return slices.ContainsFunc(s.dialFailures, func(failure *slimcppb.DialFailure) bool { return failure.GetReplicaId() == id })

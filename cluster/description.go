@@ -89,7 +89,8 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		d.Notes = (*notes)()
 	}
 	if damage := r.dir.SnapshotDamage(); damage != nil {
-		d.Notes = append(slices.Clip(d.Notes), "it has not replaced a damaged snapshot yet, and may be unable to restart or to feed another replica: "+damage.Error())
+		note := "it has not replaced a damaged snapshot yet, and may be unable to restart or to feed another replica: "
+		d.Notes = append(slices.Clip(d.Notes), note+damage.Error())
 	}
 	if digests := r.statusSources.roleDigests.Load(); digests != nil {
 		d.Roles = (*digests)()

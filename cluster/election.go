@@ -18,10 +18,15 @@ import (
 
 // newEarlyElections creates the component that begins an election as soon as the leader's process has
 // died, before Raft's timeouts expire. It connects that component to Raft and the cluster port.
-func (r *Replica) newEarlyElections(p *clusterPort, candidacy raftnet.Candidacy, extendElection func(voterWrite time.Duration)) *election.Early {
+func (r *Replica) newEarlyElections(
+	p *clusterPort, candidacy raftnet.Candidacy, extendElection func(voterWrite time.Duration),
+) *election.Early {
 	early := election.New(election.Options{
 		ID: r.ReplicaID(), Timeout: r.options.Timings.Heartbeat, Logger: r.logger,
-		Raft:  electionRaft{Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir, draining: &r.statusSources.draining, writeTimes: &r.statusSources.writeTimes},
+		Raft: electionRaft{
+			Candidacy: candidacy, raft: r.raft, gate: p.gate, dir: r.dir,
+			draining: &r.statusSources.draining, writeTimes: &r.statusSources.writeTimes,
+		},
 		Peers: electionPeers{port: p, extendElection: extendElection},
 	})
 	if r.options.disabledWorkarounds.earlyElections {

@@ -31,7 +31,9 @@ type pendingRecovery struct {
 // must write a snapshot at that index, from the given stores, whose log ends there and cannot be
 // changed. That snapshot then replaces the log and all other snapshots. A crash leaves the directory
 // as it was, or recovered.
-func (s *Stopped) Rewrite(index uint64, logger hclog.Logger, writeSnapshot func(raft.LogStore, raft.StableStore, raft.SnapshotStore) error) (err error) {
+func (s *Stopped) Rewrite(
+	index uint64, logger hclog.Logger, writeSnapshot func(raft.LogStore, raft.StableStore, raft.SnapshotStore) error,
+) (err error) {
 	d, err := s.open(false, logger)
 	if err != nil {
 		return err
@@ -79,7 +81,9 @@ func (d *Dir) resolvePendingRecovery() error {
 	err = errors.Join(namesErr, endErr)
 	i := slices.IndexFunc(names, func(name snapshotName) bool { return !slices.Contains(begun.Snapshots, name.id) })
 	// A later snapshot or a log with another end shows that an older version, which ignores the file, has run since.
-	if err == nil && i >= 0 && names[i].Index == begun.Index && (end == begun.LogEnd || end == 0) {
+	hasItsSnapshot := i >= 0 && names[i].Index == begun.Index
+	hasNoNewEntries := end == begun.LogEnd || end == 0
+	if err == nil && hasItsSnapshot && hasNoNewEntries {
 		err = d.finishRecovery(names[i], end)
 	}
 	if err == nil {
@@ -102,7 +106,11 @@ func (d *Dir) finishRecovery(snapshot snapshotName, logEnd uint64) error {
 	}
 	if term, err := d.checkTerm(); errors.Is(err, errDamaged) || err == nil && term < snapshot.Term {
 		// The other members are barred, so no promise of a later term matters any more.
-		err = errors.Join(d.allowTerm(snapshot.Term), d.Log.Stable.SetUint64(keyVoteTerm, 0), d.Log.Stable.SetUint64(keyCurrentTerm, snapshot.Term))
+		err = errors.Join(
+			d.allowTerm(snapshot.Term),
+			d.Log.Stable.SetUint64(keyVoteTerm, 0),
+			d.Log.Stable.SetUint64(keyCurrentTerm, snapshot.Term),
+		)
 		if err != nil {
 			return err
 		}

@@ -143,7 +143,9 @@ func (e *Early) canStand(state State) bool {
 // allVotersAgree reports whether all other voters but the leader agree that this replica stands. It calls
 // them concurrently.
 func (e *Early) allVotersAgree(ctx context.Context, state State) bool {
-	request := &slimcppb.MayStandRequest{LeaderId: state.Leader, Term: state.Term, LastIndex: state.LastIndex, LastTerm: state.LastTerm, SlowDisk: state.SlowDisk}
+	request := &slimcppb.MayStandRequest{
+		LeaderId: state.Leader, Term: state.Term, LastIndex: state.LastIndex, LastTerm: state.LastTerm, SlowDisk: state.SlowDisk,
+	}
 	ctx, refuse := context.WithCancel(ctx)
 	defer refuse()
 	var asking sync.WaitGroup

@@ -1,101 +1,162 @@
 package dataplane
 
 import (
+	"math/rand/v2"
 	"slices"
 
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// A name has up to three kinds of subscriptions at a node: applications in the process, connected
-// applications, and routes over links. For each kind, the node advertises to its peers the id of the
-// first subscription to be added, and withdraws the id of the last to be removed. A peer keeps its
-// route to the node until each id that it has stored is withdrawn. So the route stays for good if the
-// first subscription is not also the last.
+// This file is what peers tell each other under NetworkOptions.StalePeerRoutes. Without that option
+// they share one table, which is always right (exchange.go).
+//
+// A name has two kinds of subscriptions at a node: applications, and routes over links. For each kind,
+// the node advertises to its peers the id of the first subscription to be added, and withdraws the id
+// of the last to be removed. A peer keeps its route to the node until each id that it has stored is
+// withdrawn. So the route stays for good if the first subscription is not also the last.
 //
 // When a connection ends, the node withdraws nothing for a name that it still reaches, even through a
-// peer. For any other name it withdraws one id: the last that it advertised under the text by which it
-// lists the name.
+// peer. For any other name it withdraws one id: the last that it advertised under the listed name.
 //
-// A real node advertises one id of each name to a new peer, which may therefore lose its route too
-// early. That is not simulated: a new peer gets one id of each kind.
-
-// advertisedID is the id of a subscription that some peers have stored.
-type advertisedID struct {
-	id uint64
-	// peeringSeq is the number of connections between peers that the network had made when the id was
-	// advertised. Peers that connected later do not have the id.
-	peeringSeq uint64
-}
+// A peer that connects gets each listed name with one of its ids. It drops its route when that id is
+// withdrawn, even if the node still reaches the name.
 
 // firstAppID is the lowest subscription id of an application. It is so high that no route's id reaches it.
 const firstAppID = 1 << 63
 
-// appSubscriptionID returns the id of an application's subscription. The oldest application has position 0, and is
-// the next to leave.
-func (e *tableEntry) appSubscriptionID(position int) uint64 {
-	return firstAppID + e.departedApps + uint64(position)
+// PeerSync says which subscription id of a name a node advertises to a peer that connects.
+type PeerSync int
+
+const (
+	// SyncAnyID draws one of the name's ids, as a real node does. NetworkOptions.Seed decides which.
+	SyncAnyID PeerSync = iota
+	// SyncApplicationID takes the id of the oldest application, if the name has one.
+	SyncApplicationID
+	// SyncRouteID takes the id of a route, if the name has one.
+	SyncRouteID
+)
+
+// SetPeerSync chooses the id that peers get when they connect from now on. It has an effect only with
+// NetworkOptions.StalePeerRoutes.
+func (w *Network) SetPeerSync(choice PeerSync) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.peerSync = choice
 }
 
-// routeCount returns the number of subscriptions over links.
-func (e *tableEntry) routeCount() int { return e.localApps + len(e.subscriptions) - e.appCount() }
+// peerRoute is a name that a node routes over one connection to a peer.
+type peerRoute struct {
+	nameKey nameKey
+	name    *dataplanepb.Name // with the text that this node has for the service
+	ids     []uint64          // the subscription ids that the peer has advertised and not withdrawn
+}
 
-// advertiseFirstOfKind advertises a subscription's id to the node's peers. Call it when a name gets its
-// first application, or its first route over a link. mu is held.
-func (d *memoryDatapath) advertiseFirstOfKind(e *tableEntry, name *dataplanepb.Name, id uint64) {
-	if !d.network.stalePeerRoutes || len(d.peerConns) == 0 {
+// lostID stands for subscriptions that the peer no longer knows. No withdrawal has this id.
+const lostID = 0
+
+func (r *peerRoute) key() nameKey { return r.nameKey }
+
+// addPeerRoute stores a subscription id that the peer at the far end has advertised.
+func (p *connEnd) addPeerRoute(name *dataplanepb.Name, id uint64) {
+	if p.peerRoutes == nil {
+		p.peerRoutes = make(table[*peerRoute])
+	}
+	key := keyOf(name)
+	route := p.peerRoutes.ensure(key, func() *peerRoute { return &peerRoute{nameKey: key, name: p.owner.withServiceText(name)} })
+	if !slices.Contains(route.ids, id) {
+		route.ids = append(route.ids, id)
+	}
+}
+
+// removePeerRoute removes a subscription id that the peer has withdrawn, and the route with its last id.
+func (p *connEnd) removePeerRoute(key nameKey, id uint64) {
+	route := p.peerRoutes.find(key)
+	if route == nil {
 		return
 	}
-	e.withdrawID(id)
-	e.advertisedIDs = append(e.advertisedIDs, advertisedID{id: id, peeringSeq: d.network.peeringCount})
-	if identityOf(name) == identityOf(e.name) {
-		e.lastAdvertisedID = id
+	if route.ids = slices.DeleteFunc(route.ids, func(stored uint64) bool { return stored == id }); len(route.ids) == 0 {
+		p.peerRoutes.remove(key)
 	}
 }
 
-// withdrawLastOfKind withdraws a subscription's id from the node's peers. Call it when a name has lost
-// its last application, or its last route over a link.
-func (e *tableEntry) withdrawLastOfKind(name *dataplanepb.Name, id uint64) {
-	e.withdrawID(id)
-	if identityOf(name) == identityOf(e.name) {
-		e.lastAdvertisedID = 0
-	}
+// tellsPeer reports whether the node sends its subscription ids over this connection to a peer.
+func (p *connEnd) tellsPeer() bool {
+	return p.owner.network.stalePeerRoutes && p.owner.running && !p.farEnd.missesPeerNames
 }
 
-func (e *tableEntry) withdrawID(id uint64) {
-	e.advertisedIDs = slices.DeleteFunc(e.advertisedIDs, func(t advertisedID) bool { return t.id == id })
-}
-
-// withdrawAfterConnLoss withdraws from the peers the last subscription id advertised for a name, after
-// a connection that led to the name has ended. It does nothing if the node still reaches the name. mu
-// is held.
-func (d *memoryDatapath) withdrawAfterConnLoss(e *tableEntry) {
-	if !e.hasSubscriptions() && len(d.peerConnsFor(e.nameKey)) == 0 {
-		e.withdrawID(e.lastAdvertisedID)
-	}
-}
-
-// advertiseAll advertises all names again, for a newly connected peer. mu is held.
-func (d *memoryDatapath) advertiseAll() {
-	for _, instances := range d.table {
-		for _, e := range instances {
-			if e.appCount() > 0 {
-				d.advertiseFirstOfKind(e, e.name, e.appSubscriptionID(0))
-			}
-			if at := slices.IndexFunc(e.subscriptions, func(r connSubscription) bool { return r.conn != d.appConn }); at >= 0 {
-				d.advertiseFirstOfKind(e, e.name, e.subscriptions[at].id)
-			}
-		}
-	}
-}
-
-// leaveStaleRoutes gives the node's peers a stale route to it, for a name that the node has stopped
-// reaching. That concerns the peers that still store a subscription id of the name. They keep the route
-// for as long as their connections last. mu is held.
-func (d *memoryDatapath) leaveStaleRoutes(e *tableEntry) {
+// advertise tells the peers a subscription's id. Call it when a name gets its first application, or its
+// first route over a link. mu is held.
+func (d *memoryDatapath) advertise(name *dataplanepb.Name, id uint64) {
 	for _, p := range d.peerConns {
-		hasID := slices.ContainsFunc(e.advertisedIDs, func(t advertisedID) bool { return p.peeringSeq <= t.peeringSeq })
-		if hasID && !p.farEnd.missesPeerNames && !p.silent {
-			p.farEnd.addStaleRoute(e.name)
+		if !p.tellsPeer() {
+			continue
 		}
+		d.lastAdvertisedID[identityOf(name)] = id
+		if !p.silent {
+			p.farEnd.addPeerRoute(name, id)
+		}
+	}
+}
+
+// withdraw takes a subscription's id back from the peers. Call it when a name has lost its last
+// application, or its last route over a link. mu is held.
+func (d *memoryDatapath) withdraw(name *dataplanepb.Name, id uint64) {
+	for _, p := range d.peerConns {
+		if !p.tellsPeer() {
+			continue
+		}
+		delete(d.lastAdvertisedID, identityOf(name))
+		if !p.silent {
+			p.farEnd.removePeerRoute(keyOf(name), id)
+		}
+	}
+}
+
+// withdrawAfterConnLoss withdraws from the peers the id that was last advertised for a listed name,
+// after a connection that led to the name has ended. It does nothing if a message to the name still has
+// a route. For a name without an instance id, the route of any instance will do. mu is held.
+func (d *memoryDatapath) withdrawAfterConnLoss(listed *dataplanepb.Name) {
+	id, advertised := d.lastAdvertisedID[identityOf(listed)]
+	if !advertised {
+		return
+	}
+	key := keyOf(listed)
+	overPeer := slices.ContainsFunc(d.peerConns, func(p *connEnd) bool { return len(p.peerRoutes.matches(key)) > 0 })
+	if !overPeer && len(d.table.matches(key)) == 0 {
+		d.withdraw(listed, id)
+	}
+}
+
+// syncPeer advertises all names of the node over a new connection to a peer, as the node lists them.
+// mu is held.
+func (p *connEnd) syncPeer() {
+	if !p.tellsPeer() {
+		return
+	}
+	d := p.owner
+	for _, e := range d.table.sorted() {
+		name, id := asListed(e.name), d.network.syncedID(e)
+		p.farEnd.addPeerRoute(name, id)
+		d.lastAdvertisedID[identityOf(name)] = id
+	}
+}
+
+// syncedID returns the one subscription id of an entry that a new peer gets. mu is held.
+func (w *Network) syncedID(e *tableEntry) uint64 {
+	ids := slices.Clone(e.appIDs)
+	for _, r := range e.subscriptions {
+		if r.conn.info.Type != edge {
+			ids = append(ids, r.id)
+		}
+	}
+	switch w.peerSync {
+	case SyncApplicationID:
+		return ids[0]
+	case SyncRouteID:
+		return ids[len(ids)-1]
+	default:
+		// The draw depends on the name and the connection, and not on the draws before it, so that a seed can be replayed.
+		name := e.nameKey.service[2] ^ e.nameKey.idLow
+		return ids[rand.New(rand.NewPCG(w.seed^name, w.peeringCount)).IntN(len(ids))]
 	}
 }

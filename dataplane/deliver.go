@@ -171,7 +171,7 @@ func (c *messageTracer) forwardAtNode(d *memoryDatapath, key nameKey, in *connEn
 		}
 	}
 	for _, p := range d.peerConns {
-		if len(p.staleRoutes) > 0 && len(p.staleRoutes.matches(key)) > 0 && !slices.Contains(c.nextHops, p) {
+		if len(p.peerRoutes) > 0 && len(p.peerRoutes.matches(key)) > 0 && !slices.Contains(c.nextHops, p) {
 			c.nextHops = append(c.nextHops, p)
 		}
 	}

@@ -96,8 +96,12 @@ func (d *memoryDatapath) forgetRoutes() {
 			continue
 		}
 		for e := range p.tableEntries { // map order is fine here: the observer is not notified
+			for _, r := range e.subscriptions {
+				if r.conn == p {
+					d.withdraw(e.name, r.id)
+				}
+			}
 			e.removeSubscriptionsOf(p)
-			e.advertisedIDs = nil
 			d.syncEntry(e)
 		}
 		clear(p.tableEntries)

@@ -165,7 +165,7 @@ func (w *Network) announcements() []*announcedName {
 				}
 				key := keyOf(e.name)
 				if names[key] == nil {
-					names[key] = &announcedName{name: e.name, text: FormatName(e.name)}
+					names[key] = &announcedName{name: e.appName, text: FormatName(e.appName)}
 				}
 				names[key].announcers = append(names[key].announcers, d)
 			}

@@ -27,15 +27,16 @@ func (c *nameCache) intern(name *dataplanepb.Name) *dataplanepb.Name {
 	if c.interned == nil || len(c.interned) == maxCachedNames {
 		c.interned, c.encoded = map[nameIdentity]*dataplanepb.Name{}, map[*dataplanepb.Name][]byte{}
 	}
-	c.interned[id], c.encoded[name] = name, marshalProto(name)
+	c.interned[id], c.encoded[name] = name, marshalProto(asListed(name))
 	return name
 }
 
+// encode returns a name as a route list has it.
 func (c *nameCache) encode(name *dataplanepb.Name) []byte {
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	if encoded, ok := c.encoded[name]; ok {
 		return encoded
 	}
-	return marshalProto(name)
+	return marshalProto(asListed(name))
 }

@@ -22,6 +22,7 @@ type Network struct {
 	teardownDelay       time.Duration
 	dialTime            time.Duration
 	stalePeerRoutes     bool // NetworkOptions.StalePeerRoutes
+	seed                uint64
 	padsListedSettings  bool
 	onRoute             func(node string, name *dataplanepb.Name)
 	names               nameCache
@@ -32,9 +33,10 @@ type Network struct {
 	listenerByAddr    map[string]*memoryDatapath
 	datapaths         map[string]*memoryDatapath // by full node id, running or not
 	nodes             map[string]*Node
-	peerNamesByGroup  map[string]*peerNameTable   // by group
-	connectionCount   uint64                      // number of connections made so far
-	peeringCount      uint64                      // number of connections made between peers so far
+	peerNamesByGroup  map[string]*peerNameTable // by group
+	connectionCount   uint64                    // number of connections made so far
+	peeringCount      uint64                    // number of connections made between peers so far
+	peerSync          PeerSync
 	blockedGroupPairs map[[2]string]bool          // pairs of groups with a firewall between them, stored in both orders
 	cutPeers          map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
 	poweredOffAddrs   map[string]bool             // addresses of machines without power
@@ -51,7 +53,11 @@ type NetworkOptions struct {
 	// in the cases where real peers do: if the link over which the node routes the name ends while the
 	// node still reaches the name otherwise, or if the name got a second link or a second application
 	// before it lost its first. Only the end of the connection between the peers removes such a route.
+	// A peer that connects later can also lack a route, or lose it too early. Each node then stores its
+	// peers' names itself, which takes more memory.
 	StalePeerRoutes bool
+	// Seed decides what a real node leaves to chance.
+	Seed uint64
 	// FullSettings pads the settings that a node lists for a dialled connection to the size of a real
 	// node's. A route over that connection then takes about 1,100 bytes in the node's route list.
 	FullSettings bool
@@ -65,6 +71,7 @@ func NewNetwork(options NetworkOptions) *Network {
 		teardownDelay:       options.Teardown,
 		dialTime:            options.DialTime,
 		stalePeerRoutes:     options.StalePeerRoutes,
+		seed:                options.Seed,
 		blockedGroupPairs:   make(map[[2]string]bool),
 		cutPeers:            make(map[[2]*memoryDatapath]bool),
 		poweredOffAddrs:     make(map[string]bool),
@@ -105,9 +112,11 @@ type memoryDatapath struct {
 	minFreeConnID      uint64                // no connection id below it is free
 	appConn            *connEnd              // the connection to the node's applications; nil if there are none, or they are in the node's process
 	table              table[*tableEntry]
-	peerNames          *peerNameTable      // shared by the nodes of peerGroup
-	selfAsAdvertisers  []*memoryDatapath   // a slice of just this datapath, shared by all names that only this node advertises
-	lastAdvertised     []*dataplanepb.Name // set during Stop: the names that the peers lose
+	peerNames          *peerNameTable          // shared by the nodes of peerGroup
+	selfAsAdvertisers  []*memoryDatapath       // a slice of just this datapath, shared by all names that only this node advertises
+	attachedApps       uint64                  // number of applications so far
+	lastAdvertisedID   map[nameIdentity]uint64 // the subscription id that the node withdraws when it loses a name with a connection
+	lastAdvertised     []*dataplanepb.Name     // set during Stop: the names that the peers lose
 }
 
 // connEnd is one node's end of a connection.
@@ -123,13 +132,11 @@ type connEnd struct {
 	silent       bool
 	keepalive    time.Duration
 	tableEntries map[*tableEntry]struct{} // the forwarding table's entries that have a subscription over this connection
-	// The following fields are for a connection to a peer. The node routes over it the names that the
-	// peer has advertised (unless missesPeerNames is set), and staleRoutes, which no withdrawal
-	// removes.
+	// The following fields are for a connection to a peer. The node routes over it the peer's
+	// names in the group's peerNameTable (unless missesPeerNames is set), and peerRoutes.
 	sibling         *memoryDatapath // the node at the far end; unlike farEnd it never changes
-	peeringSeq      uint64          // the network's peeringCount when the two nodes last connected
 	missesPeerNames bool
-	staleRoutes     table[*advertisedName]
+	peerRoutes      table[*peerRoute]
 }
 
 // newDatapath adds a node's datapath to the network.
@@ -182,6 +189,7 @@ func (d *memoryDatapath) Start(observer Observer) error {
 	d.running, d.observer, d.selfAsAdvertisers, d.dialledBy = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
 	d.connsByID, d.peerConns, d.connsByLinkID, d.minFreeConnID = make(map[uint64]*connEnd), nil, make(map[string][]*connEnd), 1
 	d.appConn, d.table, d.peerNames = nil, make(table[*tableEntry]), w.peerNamesOf(d.peerGroup)
+	d.lastAdvertisedID = make(map[nameIdentity]uint64)
 	for _, id := range slices.Sorted(maps.Keys(d.peerNames.members)) {
 		w.connectPeers(d, d.peerNames.members[id])
 	}
@@ -344,16 +352,20 @@ func (d *memoryDatapath) dropConn(p *connEnd) {
 	}
 	var lost []*dataplanepb.Name
 	if p.info.Type == peer && d.observer != nil {
-		lost = p.routedNames()
+		for _, name := range p.routedNames() {
+			lost = append(lost, asListed(name))
+		}
+	}
+	for _, e := range slices.SortedFunc(maps.Keys(p.tableEntries), compareEntries) {
+		lost = append(lost, asListed(e.name))
+		e.removeSubscriptionsOf(p)
+		d.syncEntry(e)
 	}
 	slow := d.peerAcksToMiss > 0 && p.info.Type == remote
-	for _, e := range slices.SortedFunc(maps.Keys(p.tableEntries), compareEntries) {
-		lost = append(lost, e.name)
-		e.removeSubscriptionsOf(p)
-		if !slow {
-			d.withdrawAfterConnLoss(e)
+	if !slow {
+		for _, name := range lost {
+			d.withdrawAfterConnLoss(name)
 		}
-		d.syncEntry(e)
 	}
 	if d.observer != nil && slow {
 		d.withdrawSlowly(lost, d.peerAcksToMiss, func() { d.observer.ConnectionLost(lost) })

@@ -64,9 +64,8 @@ func (w *Network) connectPeers(low, high *memoryDatapath) {
 	}
 	near.missesPeerNames, high.dialledBy[low] = high.dialledBy[low], true
 	w.peeringCount++
-	near.peeringSeq, near.farEnd.peeringSeq = w.peeringCount, w.peeringCount
-	low.advertiseAll()
-	high.advertiseAll()
+	near.syncPeer()
+	near.farEnd.syncPeer()
 }
 
 // leavePeers updates the siblings' connections when the node's process ends. mu is held.
@@ -87,23 +86,17 @@ func (d *memoryDatapath) leavePeers() {
 }
 
 // suspend makes the dialler's end of a peer connection wait for the sibling to return. The dialler
-// keeps its routes to the sibling as stale routes.
+// keeps its routes to the sibling for as long as the connection lasts: no withdrawal removes them.
 func (p *connEnd) suspend() {
 	if !p.missesPeerNames {
 		for _, name := range p.sibling.advertisedNames() {
-			p.addStaleRoute(name)
+			p.addPeerRoute(name, lostID)
 		}
 	}
-	p.missesPeerNames, p.silent, p.farEnd.silent = true, true, true
-}
-
-// addStaleRoute adds a route of a name over this connection to a peer. No withdrawal removes it: it
-// lasts as long as the connection.
-func (p *connEnd) addStaleRoute(name *dataplanepb.Name) {
-	if p.staleRoutes == nil {
-		p.staleRoutes = make(table[*advertisedName])
+	for _, route := range p.peerRoutes.sorted() {
+		route.ids = []uint64{lostID}
 	}
-	p.staleRoutes.ensure(keyOf(name), func() *advertisedName { return &advertisedName{id: keyOf(name), name: name} })
+	p.missesPeerNames, p.silent, p.farEnd.silent = true, true, true
 }
 
 // routedNames returns the names that the node routes over this connection to a peer.
@@ -111,8 +104,8 @@ func (p *connEnd) routedNames() (names []*dataplanepb.Name) {
 	if !p.missesPeerNames {
 		names = slices.Clip(p.sibling.advertisedNames())
 	}
-	for _, t := range p.staleRoutes.sorted() {
-		if advertised := p.owner.peerNames.find(t.id); advertised == nil || !p.hasLearned(advertised) {
+	for _, t := range p.peerRoutes.sorted() {
+		if advertised := p.owner.peerNames.find(t.nameKey); advertised == nil || !p.hasLearned(advertised) {
 			names = append(names, t.name)
 		}
 	}
@@ -128,16 +121,16 @@ func (p *connEnd) hasLearned(t *advertisedName) bool {
 func (d *memoryDatapath) peerConnsFor(key nameKey) (ports []*connEnd) {
 	t := d.peerNames.find(key)
 	for _, p := range d.peerConns {
-		if t != nil && p.hasLearned(t) || p.staleRoutes.find(key) != nil {
+		if t != nil && p.hasLearned(t) || p.peerRoutes.find(key) != nil {
 			ports = append(ports, p)
 		}
 	}
 	return ports
 }
 
-// tableWithPeerFaults lists the forwarding table of a node that has stale routes to a peer, or has not
-// received a peer's names. mu is held.
-func (d *memoryDatapath) tableWithPeerFaults() []TableEntry {
+// tableWithPeerRoutes lists the forwarding table of a node whose routes to its peers are not just those
+// of the shared table. mu is held.
+func (d *memoryDatapath) tableWithPeerRoutes() []TableEntry {
 	all := make(table[*tableEntry])
 	for _, e := range d.table.sorted() {
 		all.ensure(e.nameKey, func() *tableEntry { return e })

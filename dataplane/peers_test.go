@@ -148,10 +148,7 @@ func TestAStaleRouteEndsWithThePeerThatKeepsIt(t *testing.T) {
 
 // A node tells its peers of the first and the last application of a name, and of its first and last route.
 func TestPeersDeleteARouteByTheIDOfItsSubscription(t *testing.T) {
-	const plain, pinned = 1, 2 // These are the ids of two routes.
-	marked := proto.CloneOf(bob)
-	marked.StrName.StrComponent_2 += " (pinned)"
-	texts := map[uint64]*dataplanepb.Name{plain: bob, pinned: marked}
+	plain, pinned := bob, pinnedText(bob)
 	for steps, stays := range map[string]bool{
 		"join set-plain leave delete-plain":                               false,
 		"set-plain join delete-plain leave":                               false,
@@ -173,16 +170,20 @@ func TestPeersDeleteARouteByTheIDOfItsSubscription(t *testing.T) {
 			s.add("b/1", NodeOptions{})
 			d, link := s.datapath("a/1"), s.link("a/1", "b/1")
 			over, _ := d.Lookup(link)
-			change := func(do func(uint64, *dataplanepb.Name, uint64) error, id uint64) func() {
+			ids, lastID := map[*dataplanepb.Name]uint64{}, uint64(0)
+			set := func(name *dataplanepb.Name) func() {
 				return func() {
-					if err := do(over.ID, texts[id], id); err != nil {
-						t.Fatal(err)
-					}
+					lastID++
+					ids[name] = lastID
+					s.must(d.Subscribe(over.ID, name, lastID))
 				}
 			}
+			remove := func(name *dataplanepb.Name) func() {
+				return func() { s.must(d.Unsubscribe(over.ID, name, ids[name])) }
+			}
 			do := map[string]func(){
-				"set-plain": change(d.Subscribe, plain), "delete-plain": change(d.Unsubscribe, plain),
-				"set-pinned": change(d.Subscribe, pinned), "delete-pinned": change(d.Unsubscribe, pinned),
+				"set-plain": set(plain), "delete-plain": remove(plain),
+				"set-pinned": set(pinned), "delete-pinned": remove(pinned),
 				"join": func() { d.AttachName(bob) }, "leave": func() { d.DetachName(bob) }, "abandon": func() { d.detachApp(bob, true) },
 				"break": func() { s.network.Break(link) }, "meet": func() { s.restart("2") },
 			}
@@ -195,5 +196,73 @@ func TestPeersDeleteARouteByTheIDOfItsSubscription(t *testing.T) {
 				s.wantListed("2", "1@1")
 			}
 		})
+	}
+}
+
+func pinnedText(name *dataplanepb.Name) *dataplanepb.Name {
+	pinned := proto.CloneOf(name)
+	pinned.StrName.StrComponent_2 += " (pinned)"
+	return pinned
+}
+
+func (s siblings) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func TestTheFirstTextOfAServiceDecidesWhatALaterPeerLearns(t *testing.T) {
+	first, second := NewName("org", "ns", "agent", 0, 1), NewName("org", "ns", "agent", 0, 2)
+	for title, c := range map[string]struct {
+		routes []*dataplanepb.Name
+		share  float64
+	}{
+		"plain first":  {[]*dataplanepb.Name{first, pinnedText(second)}, 1},
+		"pinned first": {[]*dataplanepb.Name{pinnedText(first), second}, 0},
+	} {
+		t.Run(title, func(t *testing.T) {
+			s := newSiblings(t, false, "1", "2")
+			s.add("b/1", NodeOptions{})
+			link := s.link("a/1", "b/1")
+			for _, name := range c.routes {
+				s.route("a/1", link, name)
+			}
+			for _, name := range []*dataplanepb.Name{first, second} {
+				s.datapath("b/1").AttachName(name)
+				s.wantArrived("a/2", name, "b/1:1")
+			}
+			s.restart("2")
+			for _, name := range []*dataplanepb.Name{first, second} {
+				if share := s.network.Share("a/2", name); share != c.share {
+					t.Errorf("%s: a share of %v arrives, want %v", FormatName(name), share, c.share)
+				}
+			}
+		})
+	}
+}
+
+func TestANewPeerGetsOneIDOfAName(t *testing.T) {
+	keepsRoute := func(choice PeerSync, seed uint64) bool {
+		s := newSiblings(t, false, "1", "2")
+		s.network.seed = seed
+		s.network.SetPeerSync(choice)
+		s.add("b/1", NodeOptions{})
+		s.datapath("b/1").AttachName(bob)
+		s.datapath("a/1").AttachName(bob)
+		s.route("a/1", s.link("a/1", "b/1"), bob)
+		s.restart("2")
+		s.datapath("a/1").DetachName(bob)
+		return s.network.Share("a/2", bob) == 1
+	}
+	drawn := map[bool]int{}
+	for seed := range uint64(20) {
+		if keepsRoute(SyncApplicationID, seed) || !keepsRoute(SyncRouteID, seed) {
+			t.Errorf("seed %d: the peer must lose its route with the application's id, and only with that", seed)
+		}
+		drawn[keepsRoute(SyncAnyID, seed)]++
+	}
+	if len(drawn) != 2 {
+		t.Errorf("all seeds draw the same id: %v", drawn)
 	}
 }

@@ -31,11 +31,7 @@ func (w *Network) MissAcks(fullID string, names int) {
 func (d *memoryDatapath) withdrawSlowly(names []*dataplanepb.Name, missed int, done func()) {
 	observer := d.observer
 	for i, name := range names {
-		for _, p := range d.peerConns {
-			if key := keyOf(name); !p.farEnd.missesPeerNames && len(d.peerConnsFor(key)) == 0 && d.table.find(key) == nil {
-				p.farEnd.staleRoutes.remove(key)
-			}
-		}
+		d.withdrawAfterConnLoss(name)
 		if missed > 0 {
 			time.AfterFunc(peerAckTimeout, func() {
 				d.network.mu.Lock()

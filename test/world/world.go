@@ -125,7 +125,7 @@ func newWorld(t *testing.T, options Options) *World {
 	w := &World{
 		t: t, options: options, logger: hclog.NewNullLogger(),
 		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
-			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true,
+			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true, Seed: options.Seed,
 		}),
 		Taps: &Taps{}, sidecars: map[string]*sidecarMachine{},
 	}

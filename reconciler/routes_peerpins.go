@@ -100,7 +100,7 @@ func (d *routeDriver) handlePeerPinAnswers(c routeChanges, ofSets ackLookup, ans
 		answers = answers[2:]
 		for _, route := range ofName {
 			allDone := ofDeletes(route).GetSuccess() && ofPins(route).GetSuccess()
-			d.mirror.RecordPin(route, allDone && !d.mirror.Route(route).Preexisting)
+			d.mirror.RecordPin(route, allDone)
 			d.planPinCheck(route, true, allDone, isRefusedSet(ofPins(route)))
 		}
 	}

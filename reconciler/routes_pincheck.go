@@ -37,9 +37,7 @@ func (d *routeDriver) handlePinAnswer(routes []mirror.Key, answer southbound.Ans
 	isWhole := answer.AllRoutesDone || len(acks) == 2*len(routes)
 	allDone := isWhole && !slices.ContainsFunc(acks, hasFailed)
 	for _, route := range routes {
-		// If an earlier driver set the route, the node may have forgotten how to delete it, so success
-		// does not prove that only the pinned route is left.
-		d.mirror.RecordPin(route, allDone && !d.mirror.Route(route).Preexisting)
+		d.mirror.RecordPin(route, allDone)
 	}
 	d.planPinCheck(routes[0], false, allDone, !isWhole || slices.ContainsFunc(acks[:min(len(acks), len(routes))], isRefusedSet))
 }

@@ -217,11 +217,12 @@ func (m *Mirror) AddUnprovenDeletion(route Key, service string) {
 	m.UnprovenDeletions[route] = service
 }
 
-// RecordPin records that a route is pinned, if the node has it. Unless proven is true, the node may
-// still have the unpinned route as well.
-func (m *Mirror) RecordPin(key Key, proven bool) {
+// RecordPin records that a route is pinned, if the node has it. acknowledged is true if the node has
+// set the pinned route and deleted the plain one. It may still have a plain copy that it has forgotten.
+func (m *Mirror) RecordPin(key Key, acknowledged bool) {
 	routes := m.RoutesOver(key.LinkID)
 	if route, ok := routes[key.Name]; ok {
+		proven := acknowledged && !route.Preexisting && !route.MaybeUndeletable
 		route.Pinned, route.MaybeSetTwice = true, !proven
 		routes[key.Name] = route
 	}

@@ -427,13 +427,17 @@ func (d *routeDriver) handleDeleteAck(key mirror.Key, ack *controllerpb.RouteAck
 	}
 	missing := isConnectionMissing(text)
 	if ack.GetSuccess() || missing {
-		if route := installed.Routes[key.Name]; missing || d.mustVerifyDeletion(key.Name, route) {
-			d.readSchedule.Request(resync.DeletionUnproven) // Read the route list: a node that has set a route twice acknowledges its deletion, but keeps it.
-		} else if route.IsInherited() {
-			d.verifyInheritedDeletion(d.l.view(), key)
-		}
-		if missing {
+		switch route := installed.Routes[key.Name]; {
+		case missing:
+			d.readSchedule.Request(resync.DeletionUnproven)
 			d.recordLostRoutes(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))
+		case d.mustVerifyDeletion(key.Name, route):
+			// A node that has set a route twice acknowledges its deletion, but keeps it. The route list
+			// shows that, unless the route is set again before it.
+			d.readSchedule.Request(resync.DeletionUnproven)
+			d.mirror.AddUnprovenDeletion(key, fsm.ServiceOf(key.Name.Name()))
+		case route.IsInherited():
+			d.verifyInheritedDeletion(d.l.view(), key)
 		}
 		installed.RemoveRoute(key.Name)
 		return

@@ -56,7 +56,7 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 // answer the mirror is unreliable for that name: it still has a route that is being deleted, and
 // already counts as pinned a route that is being pinned.
 func (d *routeDriver) hasUnansweredRouteChange(name fsm.NameKey) bool {
-	return d.slot.IsTaken() && slices.ContainsFunc(d.unansweredRoutes, func(route mirror.Key) bool { return route.Name == name })
+	return d.slot.IsTaken() && slices.ContainsFunc(d.mirror.UnansweredRoutes, func(route mirror.Key) bool { return route.Name == name })
 }
 
 // answerQueries sends a sidecar the answers to its route queries. It bypasses the node's driver, since

@@ -16,10 +16,8 @@ type warmStart struct {
 	// view is the last state that earlier leaders can have acted on. It has the log index up to which
 	// the node had confirmed its routes.
 	view *fsm.View
-	// mirror is the mirror of the node's previous driver under this leader. unansweredRoutes are the
-	// routes of that driver's last command, if the node has not answered it.
-	mirror           *mirror.Mirror
-	unansweredRoutes []mirror.Key
+	// mirror is the mirror of the node's previous driver under this leader.
+	mirror *mirror.Mirror
 	// pendingReadReasons are the reasons for which the previous driver still wanted to read the node's
 	// route list.
 	pendingReadReasons []resync.Reason
@@ -82,7 +80,7 @@ func (d *driver) exportWarmStart() *warmStart {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mirror.ListsWereRead || d.mirror.RoutesAreGuessed {
-		return &warmStart{mirror: d.mirror, unansweredRoutes: d.routes.unansweredRoutes, pendingReadReasons: d.readSchedule.ReasonsNeedingRouteList()}
+		return &warmStart{mirror: d.mirror, pendingReadReasons: d.readSchedule.ReasonsNeedingRouteList()}
 	}
 	return d.lists.warmStart
 }
@@ -93,7 +91,7 @@ func (d *listDriver) guessRoutes(from *warmStart) *mirror.Mirror {
 	if from.mirror == nil {
 		return d.guessFromConfirmedRoutes(from.view)
 	}
-	guess, remaining := from.mirror.GuessForNextSession(from.unansweredRoutes), maxUnconfirmedBytes
+	guess, remaining := from.mirror.GuessForNextSession(), maxUnconfirmedBytes
 	for name := range guess.UncertainNames {
 		if remaining -= len(name.Encoded()); remaining < 0 {
 			return nil

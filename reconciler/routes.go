@@ -31,8 +31,6 @@ type routeDriver struct {
 	// withdrawnInFlight has the routes that the request in flight sets, and whose name the node has
 	// withdrawn meanwhile (protocol N6).
 	withdrawnInFlight []mirror.Key
-	// unansweredRoutes are the routes of the last command, until the node has answered it.
-	unansweredRoutes []mirror.Key
 	// lingeringRoutes has the routes of withdrawn names whose deletion is delayed, in case their client
 	// returns (protocol H15).
 	lingeringRoutes map[fsm.NameKey]lingeringRoute
@@ -334,7 +332,7 @@ func (d *routeDriver) sendRoutes(work slot.Work, c routeChanges, handle func(ack
 			ofSets, answers = d.readAcks(push.RoutesToSet, c.sets, answers[0]), answers[1:]
 		}
 		return d.retryDeletesWithOtherSuffix(c, ofDeletes, func(ofDeletes ackLookup) slot.Next {
-			d.unansweredRoutes = nil
+			d.mirror.UnansweredRoutes = nil
 			for _, key := range c.deletes {
 				d.handleDeleteAck(key, ofDeletes(key))
 			}

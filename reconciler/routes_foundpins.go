@@ -127,10 +127,10 @@ func (d *routeDriver) probePinStates(view *fsm.View, routes []mirror.Key, procee
 		pinned[route] = d.isLikelyPinned(view, route)
 		command = appendRoute(command, push.RoutesToDelete, route, nameSuffix(!pinned[route]))
 	}
-	d.unansweredRoutes = routes
+	d.mirror.UnansweredRoutes = routes
 	calls := []southbound.Call{{Encoded: command, Brief: true}}
 	return d.sendRequest(slot.Request{Calls: calls, Handle: func(answers []southbound.Answer) slot.Next {
-		d.unansweredRoutes = nil
+		d.mirror.UnansweredRoutes = nil
 		var again routeStep
 		of := acksOf(answers[0])
 		for _, route := range routes {

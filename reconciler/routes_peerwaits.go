@@ -158,7 +158,7 @@ func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, hand
 		d.recordPinsOfFullState(c)
 		state = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
 	}
-	d.withdrawnInFlight, d.unansweredRoutes = nil, slices.Concat(c.deletes, c.sets, c.pins, c.routesToRepin)
+	d.withdrawnInFlight, d.mirror.UnansweredRoutes = nil, slices.Concat(c.deletes, c.sets, c.pins, c.routesToRepin)
 	if state.encoded == nil || state.omittedRouteCount > 0 {
 		return d.sendAsDeltas(c, handle)
 	}

@@ -23,15 +23,15 @@ func NewGuess() *Mirror {
 }
 
 // GuessForNextSession returns a copy of the mirror, as a guess of the node's routes in its next
-// session. unanswered are the routes of the last command, which the node may or may not have carried
-// out, so their names count as uncertain. The mirror is not changed.
-func (m *Mirror) GuessForNextSession(unanswered []Key) *Mirror {
+// session. The node may or may not have carried out an unanswered command, so the names of its routes
+// count as uncertain. The mirror is not changed.
+func (m *Mirror) GuessForNextSession() *Mirror {
 	guess := NewGuess()
 	guess.UnprovenDeletions = maps.Clone(m.UnprovenDeletions)
 	for name := range m.UncertainNames {
 		guess.UncertainNames[name] = struct{}{}
 	}
-	for _, route := range unanswered {
+	for _, route := range m.UnansweredRoutes {
 		guess.UncertainNames[route.Name] = struct{}{}
 		if m.Route(route).IsInherited() {
 			guess.AddUnprovenDeletion(route, fsm.ServiceOf(route.Name.Name())) // The command may have deleted the route.

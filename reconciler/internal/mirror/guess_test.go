@@ -25,7 +25,7 @@ func TestARecallMatchesOnlyTheGuessedRoutesOverTheSameConnection(t *testing.T) {
 		"another connection": {2, held, false},
 	} {
 		listed := []*controllerpb.ConnectionEntry{dialled(c.connection, "x", "n1")}
-		if _, got := m.GuessForNextSession(nil).MatchLedger(listed, &slimcppb.RecalledRoutes{Seed: seed, Sum: c.sum}, knows("n1")); got != c.want {
+		if _, got := m.GuessForNextSession().MatchLedger(listed, &slimcppb.RecalledRoutes{Seed: seed, Sum: c.sum}, knows("n1")); got != c.want {
 			t.Errorf("%s matches: %t", name, got)
 		}
 	}
@@ -37,7 +37,8 @@ func TestUnansweredDeletionOfAnInheritedRouteIsUnprovenInTheNextSession(t *testi
 	for route, want := range map[Route]bool{{Preexisting: true}: true, {SetBeforeListWasRead: true}: true, {}: false} {
 		m := New()
 		m.GetOrAddLink(key.LinkID).Routes[key.Name] = route
-		if _, got := m.GuessForNextSession([]Key{key}).UnprovenDeletions[key]; got != want {
+		m.UnansweredRoutes = []Key{key}
+		if _, got := m.GuessForNextSession().UnprovenDeletions[key]; got != want {
 			t.Errorf("the deletion of the route %+v is unproven: %t", route, got)
 		}
 	}

@@ -27,6 +27,9 @@ type Mirror struct {
 	// list. It may still have them because they were set twice. The value is the service of the route's
 	// name.
 	UnprovenDeletions map[Key]string
+	// UnansweredRoutes are the routes of the last command, until the node has answered it or a route
+	// list has shown its effect.
+	UnansweredRoutes []Key
 	// routesBeingSetPinned are the new routes that the last request has set as pinned from the start.
 	routesBeingSetPinned map[Key]bool
 }

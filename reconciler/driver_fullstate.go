@@ -117,7 +117,7 @@ func (d *routeDriver) encodeFullState(kept func(id string, installed *mirror.Lin
 	encoded, _ := proto.Marshal(command) // Marshal fails only on a string that is not UTF-8, and all strings here have been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullStateBytes))
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, nameSuffix(d.mirror.Route(route).Pinned || d.mirror.IsSettingPinned(route)))
+		longer := appendRoute(encoded, push.RoutesToSet, route, nameSuffix(d.mirror.Route(route).IsPinned() || d.mirror.IsSettingPinned(route)))
 		if len(longer) > maxFullStateBytes {
 			return fullState{encoded: encoded, routeCount: i, omittedRouteCount: len(routes) - i}
 		}

@@ -131,11 +131,11 @@ func (d *listDriver) guessFromConfirmedRoutes(view *fsm.View) *mirror.Mirror {
 			continue
 		}
 		for _, link := range forwarding.Links(record) {
-			route := mirror.Route{Preexisting: true}
+			age := mirror.SetInStream
 			if link.SourceNode != d.id && !d.streamPredatesSession() {
-				route = route.WithAge(d.routeAgeByState(node, link, record))
+				age = d.routeAgeByState(node, link, record)
 			}
-			guess.GetOrAddLink(link.ID).Routes[record.Key] = route
+			guess.AddGuessedRoute(mirror.Key{LinkID: link.ID, Name: record.Key}, age)
 		}
 	}
 	return guess

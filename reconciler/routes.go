@@ -256,7 +256,7 @@ func (d *routeDriver) namesWithUnwantedRoutes(view *fsm.View, forwarding fsm.For
 	for _, likely := range []bool{true, false} {
 		for id, installed := range d.mirror.Links() {
 			for key, route := range installed.Routes {
-				if (route.Undeletable || isWithdrawn[key]) != likely {
+				if (route.IsUndeletable() || isWithdrawn[key]) != likely {
 					continue
 				}
 				if name := desired.LookUp(view, key); !desired.ShouldRouteOver(forwarding, id, name) {
@@ -365,7 +365,7 @@ func (d *routeDriver) usesPinnedText(section push.Section, route mirror.Key) boo
 	if section == push.RoutesToSet {
 		return d.mirror.IsSettingPinned(route)
 	}
-	return d.mirror.Route(route).Pinned
+	return d.mirror.Route(route).IsPinned()
 }
 
 // readAcks counts the answer to a command with routes in the metrics, and returns its acknowledgements.
@@ -406,10 +406,10 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*contro
 // announced, or is a channel's, since channels leave routes behind. Otherwise each application that
 // started in that time would block all gateways when it ends.
 func (d *routeDriver) mustVerifyDeletion(name fsm.NameKey, route mirror.Route) bool {
-	if route.MaybeSetTwice || route.MaybeUndeletable && !route.Pinned {
+	if route.MayOutlastDeletion() {
 		return true
 	}
-	return route.SetBeforeListWasRead && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.IsChannel(name.Name()))
+	return route.IsUnverified() && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.IsChannel(name.Name()))
 }
 
 // handleDeleteAck updates the mirror from the answer to a route's deletion. ack is nil if the node did
@@ -445,7 +445,7 @@ func (d *routeDriver) handleDeleteAck(key mirror.Key, ack *controllerpb.RouteAck
 	d.readSchedule.Request(resync.DeletionUnproven)
 	d.batch.BlockConfirmation()
 	d.l.counters.undeletableRoutes.Add(1)
-	installed.Routes[key.Name] = mirror.Route{Undeletable: true}
+	d.mirror.RecordRefusedDeletion(key)
 	d.releaseState().OnDeletionRefused(key.LinkID)
 	d.onMirrorChanged(true)
 	// Log at debug level: channels leave thousands of such routes, and each new leader tries them all.
@@ -479,13 +479,7 @@ func (d *routeDriver) handleSetAck(view *fsm.View, node *fsm.Node, key mirror.Ke
 			installed.Revision = d.stateLookups(view).LinkRevision(key.LinkID)
 			installed.Routes = make(map[fsm.NameKey]mirror.Route, d.estimateRouteCount(key.LinkID, sets))
 		}
-		withdrawn := slices.Contains(d.withdrawnInFlight, key)
-		_, mayHaveStayed := d.mirror.UnprovenDeletions[key]
-		delete(d.mirror.UnprovenDeletions, key) // The route is set again, so no route list could show any more whether the earlier deletion worked.
-		installed.Routes[key.Name] = mirror.Route{
-			SetBeforeListWasRead: d.mirror.RoutesAreGuessed || mayHaveStayed,
-			MaybeUndeletable:     withdrawn, WithdrawalIsOnlyCause: withdrawn, Pinned: d.mirror.IsSettingPinned(key),
-		}
+		d.mirror.RecordSet(key, slices.Contains(d.withdrawnInFlight, key))
 		delete(d.refusedRoutes, key)
 		d.linkStates.GetOrAdd(key.LinkID).ConnectionNotFoundCount = 0
 	case ack == nil:

@@ -29,8 +29,7 @@ import (
 // isPinStateUnknown reports whether an earlier driver may have pinned a route, so that this driver does
 // not know whether the node has it with the pin's suffix.
 func isPinStateUnknown(view *fsm.View, name fsm.NameKey, route mirror.Route) bool {
-	isTextKnown := !route.Preexisting || route.Pinned || route.KnownUnpinned
-	if isTextKnown || route.IsPresumedUndeletable() {
+	if !route.IsTextUnknown() || route.IsPresumedUndeletable() {
 		return false
 	}
 	return mayHaveHadSeveralAnnouncers(desired.LookUp(view, name).Record)

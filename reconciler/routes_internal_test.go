@@ -15,9 +15,8 @@ func TestAnUndeletableRouteHidesNoOtherSurplus(t *testing.T) {
 		node, _ := view.Node(d.id)
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		routes := d.mirror.RoutesOver(link.ID)
-		routes[fsm.Name{C0: "undeletable"}.Key()] = mirror.Route{Undeletable: true}
-		routes[fsm.Name{C0: "stray"}.Key()] = mirror.Route{}
+		d.mirror.RecordRefusedDeletion(mirror.Key{LinkID: link.ID, Name: fsm.Name{C0: "undeletable"}.Key()})
+		d.mirror.RecordSet(mirror.Key{LinkID: link.ID, Name: fsm.Name{C0: "stray"}.Key()}, false)
 		if names := d.routes.scanAllNames(view, node, view.ForwardingLinks(d.id), false).Names; len(names) != 2 {
 			t.Errorf("%d names differ, want 2", len(names))
 		}

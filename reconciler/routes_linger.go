@@ -88,7 +88,7 @@ func (d *routeDriver) workingRoute(with *compareContext, name fsm.NameKey) (key 
 		over, known := with.link(id)
 		isSecondRoute := link != nil
 		linkWorks := known && over.End(d.group) == d.id && carriesMessages(over, installed)
-		if isSecondRoute || route.Undeletable || !linkWorks {
+		if isSecondRoute || route.IsUndeletable() || !linkWorks {
 			return mirror.Key{}, nil
 		}
 		key, link = mirror.Key{LinkID: id, Name: name}, over
@@ -205,7 +205,7 @@ func (d *routeDriver) mayHaveRouteOverAcceptedLink(name fsm.NameKey) bool {
 		return true
 	}
 	for _, installed := range d.mirror.Links() {
-		if route, hasRoute := installed.Routes[name]; hasRoute && !installed.Outgoing && !route.Undeletable {
+		if route, hasRoute := installed.Routes[name]; hasRoute && !installed.Outgoing && !route.IsUndeletable() {
 			return true
 		}
 	}

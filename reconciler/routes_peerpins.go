@@ -73,7 +73,7 @@ func (d *routeDriver) repinCalls(routes []mirror.Key) (calls []southbound.Call) 
 	for ofName := range groupByName(routes) {
 		var deletes, sets []byte
 		for _, route := range ofName {
-			if d.mirror.Route(route).Preexisting { // A route that an earlier driver has set may be pinned already, so delete that form too.
+			if d.mirror.Route(route).IsPreexisting() { // A route that an earlier driver has set may be pinned already, so delete that form too.
 				deletes = appendRoute(deletes, push.RoutesToDelete, route, pinnedText)
 			}
 			deletes = appendRoute(deletes, push.RoutesToDelete, route, plainText)

@@ -93,7 +93,7 @@ func (d *routeDriver) shouldSendAsFullState(view *fsm.View, c routeChanges) bool
 	for id, installed := range d.mirror.Links() {
 		size += len(id) + keptLinkBytes
 		for name, route := range installed.Routes {
-			if size += push.RouteSize(name, id); route.Pinned {
+			if size += push.RouteSize(name, id); route.IsPinned() {
 				size += pinnedBytes
 			}
 		}

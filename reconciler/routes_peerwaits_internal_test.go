@@ -93,7 +93,7 @@ func TestAStepThatIsTooSmallForAFullSyncStillAsksOthersAboutACircle(t *testing.T
 		node, _ := view.Node(d.id)
 		other, _ := view.Node(link.DestNode)
 		d.l.channels.EvaluateUndeletableRoute(view, data, other, link)
-		d.mirror.GetOrAddLink(link.ID).Routes[data.Key()] = mirror.Route{Undeletable: true}
+		d.mirror.RecordRefusedDeletion(mirror.Key{LinkID: link.ID, Name: data.Key()})
 		for _, route := range numberedRoutes(link.ID, "ended", minFullSyncChanges/2) {
 			d.mirror.GetOrAddLink(link.ID).Routes[route.Name] = mirror.Route{}
 		}

@@ -83,10 +83,10 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 	}
 	before, _ := d.mirror.Link(check.lastPinned.LinkID)
 	if after := fresh[check.lastPinned.LinkID]; !check.pinningStopped && before != nil && after != nil {
-		check.nodeKeepsPins = after.Routes[check.lastPinned.Name].Pinned && !hasSuffix[check.lastPinned.Name]
+		check.nodeKeepsPins = after.Routes[check.lastPinned.Name].IsPinned() && !hasSuffix[check.lastPinned.Name]
 		// The mirror has no number (0) for a connection that was dialled but not listed yet.
 		isSameConnection := (before.Number == 0 || after.Number == before.Number) && after.Revision == before.Revision
-		if route := before.Routes[check.lastPinned.Name]; !check.nodeKeepsPins && route.Pinned && !route.MaybeUndeletable && isSameConnection {
+		if route := before.Routes[check.lastPinned.Name]; !check.nodeKeepsPins && route.IsPinned() && !route.MayBeForgotten() && isSameConnection {
 			d.stopPinning(check.lastPinned)
 		}
 	}
@@ -95,7 +95,7 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 	}
 	for id, link := range fresh { // Drop the routes that are listed only because of their pin, so that the plain routes are set again.
 		maps.DeleteFunc(link.Routes, func(name fsm.NameKey, route mirror.Route) bool {
-			return hasSuffix[name] && (route.Pinned || !d.mirror.HasRoute(id, name))
+			return hasSuffix[name] && (route.IsPinned() || !d.mirror.HasRoute(id, name))
 		})
 	}
 }

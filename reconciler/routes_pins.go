@@ -74,14 +74,14 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 		return false
 	}
 	route, installed := d.mirror.RoutesOver(link.ID)[record.Key]
-	canBePinned := installed && !route.Pinned && !route.Undeletable
+	canBePinned := installed && !route.IsPinned() && !route.IsUndeletable()
 	if !canBePinned || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
 		return false
 	}
 	// A route that an earlier driver has set needs a pin only if its name has changed since the node
 	// last confirmed its routes. The confirmed routes are pinned already, so an election costs no
 	// command.
-	return !route.Preexisting || record.Revision > d.ackedIndexAtStart
+	return !route.IsPreexisting() || record.Revision > d.ackedIndexAtStart
 }
 
 // addPins adds to a step the pinning of a name's routes, if they need it: the installed routes, and the
@@ -115,7 +115,7 @@ func (d *routeDriver) pinCalls(routes []mirror.Key) (calls []southbound.Call) {
 	var ahead, sets, deletes []byte
 	for _, route := range routes {
 		former := plainText
-		if d.mirror.Route(route).Preexisting {
+		if d.mirror.Route(route).IsPreexisting() {
 			former = interimText
 			ahead = appendRoute(ahead, push.RoutesToSet, route, interimText)
 			ahead = appendRoute(ahead, push.RoutesToDelete, route, plainText)
@@ -156,8 +156,8 @@ func (d *routeDriver) retryDeletesWithOtherSuffix(c routeChanges, first ackLooku
 		if ack := first(key); ack == nil || ack.GetSuccess() || isConnectionMissing(ack.GetErrorMsg()) {
 			continue
 		}
-		if route := d.mirror.Route(key); route.Preexisting || route.MaybeSetTwice {
-			again, command = append(again, key), appendRoute(command, push.RoutesToDelete, key, nameSuffix(!route.Pinned))
+		if route := d.mirror.Route(key); route.MayHaveOtherText() {
+			again, command = append(again, key), appendRoute(command, push.RoutesToDelete, key, nameSuffix(!route.IsPinned()))
 		}
 	}
 	if len(again) == 0 {

@@ -90,9 +90,9 @@ func (o routeOutcome) fault() string {
 		return "the node keeps a route that the mirror takes for deleted"
 	case !o.mirrored || o.isWithdrawalUnheard:
 		return ""
-	case o.route.Undeletable && !o.node.forgotten:
+	case o.route.IsUndeletable() && !o.node.forgotten:
 		return "the link would be replaced for a route that the node can delete"
-	case o.route.Undeletable:
+	case o.route.IsUndeletable():
 		return ""
 	case copies > 1 && !o.doubtsDeletion:
 		return "the node has the route twice, and its deletion would be believed"
@@ -245,7 +245,9 @@ func (r *routeRun) readLists() {
 }
 
 func (r *routeRun) send(c routeChanges) {
-	r.execute(func() slot.Next { return r.d.routes.sendStep(r.leadership.view(), r.record, routeStep{routeChanges: c}) })
+	r.execute(func() slot.Next {
+		return r.d.routes.sendStep(r.leadership.view(), r.record, routeStep{routeChanges: c})
+	})
 }
 
 // renewLink leaves the mirror as it is if the link has come up since the last list: only the driver that
@@ -291,8 +293,8 @@ type routeEvent struct {
 // routeCommands returns the commands that a driver may send about a route.
 func routeCommands() []routeEvent {
 	isMissing := func(r *routeRun) bool { return !r.hasRoute() }
-	mayDelete := func(r *routeRun) bool { return r.hasRoute() && !r.route().Undeletable }
-	mayPin := func(r *routeRun) bool { return mayDelete(r) && !r.route().Pinned }
+	mayDelete := func(r *routeRun) bool { return r.hasRoute() && !r.route().IsUndeletable() }
+	mayPin := func(r *routeRun) bool { return mayDelete(r) && !r.route().IsPinned() }
 	isTextUnknown := func(r *routeRun) bool { return isPinStateUnknown(r.leadership.view(), r.key.Name, r.route()) }
 	return []routeEvent{
 		{"set", isMissing, func(r *routeRun) { r.send(routeChanges{sets: r.keys()}) }},

@@ -180,7 +180,7 @@ func (d *routeDriver) addMissingRoutes(with *compareContext, name desired.Name, 
 	for _, link := range wanted {
 		key := mirror.Key{LinkID: link.ID, Name: name.Key}
 		route, installed := d.mirror.RoutesOver(link.ID)[name.Key]
-		revoked := installed && !route.Undeletable && with.waits.MustGiveUpName(name)
+		revoked := installed && !route.IsUndeletable() && with.waits.MustGiveUpName(name)
 		if !revoked && !d.lacksRoute(link, name.Key) {
 			continue
 		}
@@ -211,10 +211,10 @@ func (d *routeDriver) addUnwantedDeletions(with *compareContext, name desired.Na
 		}
 		link, known := with.link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
-		if isEnd && route.Preexisting && d.l.lateSites.mayNeedRoute(with.view, with.node, link, name, &next.rechecks) {
+		if isEnd && route.IsPreexisting() && d.l.lateSites.mayNeedRoute(with.view, with.node, link, name, &next.rechecks) {
 			continue
 		}
-		next.batchFindings.NeedsConfirmation = next.batchFindings.NeedsConfirmation || !route.Undeletable // An undeletable route is no change to record in the log, or every sweep would propose an entry.
+		next.batchFindings.NeedsConfirmation = next.batchFindings.NeedsConfirmation || !route.IsUndeletable() // An undeletable route is no change to record in the log, or every sweep would propose an entry.
 		if !isEnd && (installed.Outgoing || !d.managesLink(with.view, id)) {
 			continue // Either this node ends the connection, and the route goes with it, or the connection is not the control plane's.
 		}
@@ -224,7 +224,7 @@ func (d *routeDriver) addUnwantedDeletions(with *compareContext, name desired.Na
 		case restoring.Left > 0: // after a restore, the state may have yet to learn of the name
 			next.recordUnwantedRoute(key, misleadsMessages(with, key))
 			next.delayRoute(restoring)
-		case route.Undeletable:
+		case route.IsUndeletable():
 			stays := undeletableRoute{link, name.Key, d.l.harmOfRoute(with, key, &next.rechecks)}
 			next.recordUnwantedRoute(key, stays.harm != "")
 			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.isEquivalent) {

@@ -14,10 +14,3 @@ const (
 	// so already.
 	AgeUnknown
 )
-
-// WithAge returns the route with the flags that follow from its age.
-func (r Route) WithAge(age RouteAge) Route {
-	r.MaybeUndeletable = r.MaybeUndeletable || age == SetBeforeStream
-	r.MaybeSetTwice = r.MaybeSetTwice || age == AgeUnknown
-	return r
-}

@@ -22,6 +22,11 @@ func NewGuess() *Mirror {
 	return &Mirror{UncertainNames: map[fsm.NameKey]struct{}{}, links: map[string]*Link{}}
 }
 
+// AddGuessedRoute adds to a guess a route that an earlier driver has set.
+func (m *Mirror) AddGuessedRoute(key Key, age RouteAge) {
+	m.GetOrAddLink(key.LinkID).Routes[key.Name] = Route{}.onFound().onAgeGuessed(age)
+}
+
 // GuessForNextSession returns a copy of the mirror, as a guess of the node's routes in its next
 // session. The node may or may not have carried out an unanswered command, so the names of its routes
 // count as uncertain. The mirror is not changed.
@@ -40,8 +45,7 @@ func (m *Mirror) GuessForNextSession() *Mirror {
 	for id, link := range m.links {
 		routes := make(map[fsm.NameKey]Route, len(link.Routes))
 		for name, route := range link.Routes {
-			route.Preexisting = true // Treat the route as inherited: the node may have withdrawn the name while it had no driver.
-			routes[name] = route
+			routes[name] = route.onFound() // The node may have withdrawn the name while it had no driver.
 		}
 		for name := range guess.UncertainNames {
 			delete(routes, name)
@@ -107,9 +111,12 @@ func (m *Mirror) MatchLedger(connections []*controllerpb.ConnectionEntry, recall
 		if _, guessed := link.Routes[key.Name]; !counted && !guessed {
 			sum -= brief.Hash(recalled.GetSeed(), key.Name.Encoded(), key.LinkID)
 		}
-		route = Route{Preexisting: true, Undeletable: route.Undeletable || entry.GetRefused()}
+		if entry.GetRefused() {
+			route = route.onDeletionRefused()
+		}
+		route = route.onFound()
 		if !link.Outgoing {
-			route = route.WithAge(known.RouteAge(key.LinkID, name))
+			route = route.onAgeGuessed(known.RouteAge(key.LinkID, name))
 		}
 		itemized[key] = route
 	}

@@ -34,7 +34,7 @@ func TestARecallMatchesOnlyTheGuessedRoutesOverTheSameConnection(t *testing.T) {
 // The sidecar's ledger may have seen the acknowledgement that the driver has missed.
 func TestUnansweredDeletionOfAnInheritedRouteIsUnprovenInTheNextSession(t *testing.T) {
 	key := Key{LinkID: "x", Name: statetest.Name.Key()}
-	for route, want := range map[Route]bool{{Preexisting: true}: true, {SetBeforeListWasRead: true}: true, {}: false} {
+	for route, want := range map[Route]bool{{origin: found}: true, {origin: unverified}: true, {}: false} {
 		m := New()
 		m.GetOrAddLink(key.LinkID).Routes[key.Name] = route
 		m.UnansweredRoutes = []Key{key}

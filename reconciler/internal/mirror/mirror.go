@@ -70,51 +70,12 @@ type Key struct {
 	Name   fsm.NameKey
 }
 
-// Route has the flags of an installed route. They mostly concern whether the node can delete it.
-type Route struct {
-	// MaybeUndeletable is true if the node may have forgotten how to delete the route, as it does when
-	// it withdraws the name. Only its answer to a deletion is certain: a withdrawal reaches the driver
-	// through the log, and may be older than the route.
-	MaybeUndeletable bool
-	// WithdrawalIsOnlyCause is true if MaybeUndeletable is set only because the node has withdrawn the route's name.
-	WithdrawalIsOnlyCause bool
-	// Undeletable is true if the node has refused to delete the route (protocol N6).
-	Undeletable bool
-	// Preexisting is true if this driver has not set the route but found it, or if the route was still
-	// there after its deletion. The driver does not know whether the node can still delete it.
-	Preexisting bool
-	// MaybeSetTwice is true if a full state set the route although the node may have forgotten it, if
-	// its age is unknown, or if its pin is not acknowledged. The node may have two copies, so an
-	// acknowledged deletion proves nothing.
-	MaybeSetTwice bool
-	// SetBeforeListWasRead is true if the route was set while the mirror was only a guess, or before a
-	// route list had shown that its last deletion worked. The node then has two copies only if an
-	// earlier leader has left the same route behind.
-	SetBeforeListWasRead bool
-	// Pinned is true if the node has the route with the pin's suffix on its name (protocol N14). A
-	// route that an earlier driver has set may be pinned although this is false.
-	Pinned bool
-	// KnownUnpinned is true if the node's answer has shown that a preexisting route is not pinned.
-	KnownUnpinned bool
-}
-
-// IsPresumedUndeletable reports whether the node is presumed unable to delete the route. A withdrawal alone does
-// not count, since it may be older than the route. The node can delete a pin that this driver has set,
-// even if it has forgotten the plain route.
-func (r Route) IsPresumedUndeletable() bool {
-	return r.Undeletable || r.MaybeUndeletable && !r.WithdrawalIsOnlyCause && !r.Pinned
-}
-
-// IsInherited reports whether an earlier driver has, or may have, set the route. The node may then have
-// two copies of it.
-func (r Route) IsInherited() bool { return r.Preexisting || r.SetBeforeListWasRead }
-
 // RoutedNames yields the names of the link's undeletable routes if undeletable is true, and otherwise
 // the names of its other routes.
 func (h *Link) RoutedNames(undeletable bool) iter.Seq[fsm.NameKey] {
 	return func(yield func(fsm.NameKey) bool) {
 		for name, route := range h.Routes {
-			if route.Undeletable == undeletable && !yield(name) {
+			if route.IsUndeletable() == undeletable && !yield(name) {
 				return
 			}
 		}
@@ -204,7 +165,7 @@ func (m *Mirror) HasRoute(linkID string, name fsm.NameKey) bool {
 	return ok
 }
 
-// Route returns the flags of a route, or the zero value if the node does not have it.
+// Route returns the state of a route, or the zero value if the node does not have it.
 func (m *Mirror) Route(key Key) Route {
 	if link, ok := m.links[key.LinkID]; ok {
 		return link.Routes[key.Name]
@@ -220,25 +181,49 @@ func (m *Mirror) AddUnprovenDeletion(route Key, service string) {
 	m.UnprovenDeletions[route] = service
 }
 
-// RecordPin records that a route is pinned, if the node has it. acknowledged is true if the node has
-// set the pinned route and deleted the plain one. It may still have a plain copy that it has forgotten.
-func (m *Mirror) RecordPin(key Key, acknowledged bool) {
+// update lets an event happen to a route, if the node has it.
+func (m *Mirror) update(key Key, event func(Route) Route) {
 	routes := m.RoutesOver(key.LinkID)
 	if route, ok := routes[key.Name]; ok {
-		proven := acknowledged && !route.Preexisting && !route.MaybeUndeletable
-		route.Pinned, route.MaybeSetTwice = true, !proven
-		routes[key.Name] = route
+		routes[key.Name] = event(route)
+	}
+}
+
+// RecordSet adds a route that the node has acknowledged. wasWithdrawn is true if the node has withdrawn
+// its name while the command was in flight.
+func (m *Mirror) RecordSet(key Key, wasWithdrawn bool) {
+	var route Route
+	if _, mayHaveStayed := m.UnprovenDeletions[key]; mayHaveStayed || m.RoutesAreGuessed {
+		route = route.onSetUnverified()
+	}
+	delete(m.UnprovenDeletions, key) // No route list could show any more whether the earlier deletion worked.
+	if m.IsSettingPinned(key) {
+		route = route.onSetPinned()
+	}
+	if wasWithdrawn {
+		route = route.onWithdrawal()
+	}
+	m.GetOrAddLink(key.LinkID).Routes[key.Name] = route
+}
+
+// RecordRefusedDeletion records that the node has a route which it has refused to delete.
+func (m *Mirror) RecordRefusedDeletion(key Key) {
+	routes := m.GetOrAddLink(key.LinkID).Routes
+	routes[key.Name] = routes[key.Name].onDeletionRefused()
+}
+
+// RecordPin records that a route is pinned, if the node has it. acknowledged is true if the node has
+// set the pinned route and deleted the plain one.
+func (m *Mirror) RecordPin(key Key, acknowledged bool) {
+	if acknowledged {
+		m.update(key, Route.onPinAcknowledged)
+	} else {
+		m.update(key, Route.onPinSent)
 	}
 }
 
 // RecordUnpinned records that a preexisting route is not pinned, if the node has it.
-func (m *Mirror) RecordUnpinned(key Key) {
-	routes := m.RoutesOver(key.LinkID)
-	if route, ok := routes[key.Name]; ok {
-		route.KnownUnpinned = true
-		routes[key.Name] = route
-	}
-}
+func (m *Mirror) RecordUnpinned(key Key) { m.update(key, Route.onShownPlain) }
 
 // RecordPinnedSets records which new routes a request sets as pinned. If its answer is lost, the next
 // route list shows these routes, but not that they are pinned.
@@ -258,7 +243,7 @@ func (m *Mirror) IsSettingPinned(route Key) bool { return m.routesBeingSetPinned
 // HasDeletableRoute reports whether the node has a route of a name that it has not refused to delete.
 func (m *Mirror) HasDeletableRoute(name fsm.NameKey) bool {
 	for _, link := range m.links {
-		if route, ok := link.Routes[name]; ok && !route.Undeletable {
+		if route, ok := link.Routes[name]; ok && !route.IsUndeletable() {
 			return true
 		}
 	}
@@ -278,7 +263,8 @@ func (m *Mirror) HasRouteOfName(name fsm.NameKey) bool {
 // MayRefuseDeletion reports whether the node may have forgotten how to delete a route (protocol N6).
 func (m *Mirror) MayRefuseDeletion(key Key) bool {
 	link := m.GetOrAddLink(key.LinkID)
-	return link.Routes[key.Name].MaybeUndeletable || link.Routes[key.Name].Preexisting && !link.Outgoing
+	route := link.Routes[key.Name]
+	return route.MayBeForgotten() || route.IsPreexisting() && !link.Outgoing
 }
 
 // IncludeInFullState reports whether a full state may name a route, and marks the route if that may set
@@ -292,9 +278,8 @@ func (m *Mirror) IncludeInFullState(linkID string, name fsm.NameKey) bool {
 		return true
 	}
 	route, ok := link.Routes[name]
-	if ok && (route.Preexisting || route.Pinned && route.MaybeUndeletable) { // A pinned route counts too, since SLIM does not promise that it stays deletable after a withdrawal.
-		route.MaybeSetTwice = true
-		link.Routes[name] = route
+	if next := route.onFullState(); ok && next != route {
+		link.Routes[name] = next
 	}
 	return !route.IsPresumedUndeletable()
 }
@@ -304,9 +289,7 @@ func (m *Mirror) IncludeInFullState(linkID string, name fsm.NameKey) bool {
 func (m *Mirror) OnWithdrawal(name fsm.NameKey) {
 	for _, link := range m.links {
 		if route, ok := link.Routes[name]; ok {
-			route.WithdrawalIsOnlyCause = route.WithdrawalIsOnlyCause || !route.MaybeUndeletable
-			route.MaybeUndeletable, link.LossReportedAt = true, time.Now()
-			link.Routes[name] = route
+			link.Routes[name], link.LossReportedAt = route.onWithdrawal(), time.Now()
 		}
 	}
 }

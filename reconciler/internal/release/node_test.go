@@ -91,7 +91,7 @@ func TestHowLongRoutesOverAnOldLinkAreWaitedFor(t *testing.T) {
 			if observed.Outgoing = c.outgoing; c.inFlight {
 				setting = []mirror.Key{{LinkID: link.ID, Name: statetest.Name.Key()}}
 			} else {
-				observed.Routes[statetest.Name.Key()] = mirror.Route{Undeletable: true}
+				n.Mirror.RecordRefusedDeletion(mirror.Key{LinkID: link.ID, Name: statetest.Name.Key()})
 			}
 			if found, _ := n.PendingReleases(view, setting, view.OwnLinkID); len(found) != 1 || time.Until(found[0].deadline) != c.want {
 				t.Errorf("%s: the releases are %v, want one of %v", name, found, c.want)

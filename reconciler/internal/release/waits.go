@@ -131,7 +131,7 @@ func (w *Waits) forOwnOldRoute(name desired.Name) (longest Wait) {
 			add(slimcppb.WaitReason_WAIT_REASON_REPORT, id, state.UnreportedLoss.Since, w.node.lossReportTimeout(w.view, state.UnreportedLoss))
 		}
 		link, ok := w.node.Mirror.Link(id)
-		stuck := ok && state.RefusedRouteDeletion && link.Routes[name.Key].Undeletable
+		stuck := ok && state.RefusedRouteDeletion && link.Routes[name.Key].IsUndeletable()
 		if stuck && w.node.mustRelease(w.view, w.forwarding, id, name) {
 			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, state.UndeletableRouteWait.Start(), 0)
 		}

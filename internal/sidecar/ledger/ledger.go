@@ -40,6 +40,7 @@ type Ledger struct {
 	estimatedRoutes *routeTable
 	// hasPeers is true once any of the node's connection lists has included a peer.
 	hasPeers         bool
+	listedPeers      listedPeers
 	refusedDeletions refusedDeletions
 	pins             pinnedRoutes
 	journal          noticeJournal
@@ -146,6 +147,7 @@ func (l *Ledger) ObserveAnswer(m *controllerpb.ControlMessage) {
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		chunk := payload.ConnectionListResponse
 		l.hasPeers = l.hasPeers || slices.ContainsFunc(chunk.GetEntries(), isPeer)
+		l.listedPeers.recordChunk(chunk)
 		if l.routes != nil && !l.routes.syncConnections(chunk.GetEntries()) {
 			l.routes = nil
 		}

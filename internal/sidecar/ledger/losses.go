@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"slices"
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -40,6 +41,21 @@ type linkLoss struct {
 	namesWithOtherRoute map[uint64]struct{}
 }
 
+// listedPeers tracks whether the node has peers now, according to its connection lists. A pod has its
+// predecessor for a peer during a rollout, and is alone afterwards.
+type listedPeers struct {
+	inLastList, inArrivingList bool
+}
+
+func (p *listedPeers) recordChunk(chunk *controllerpb.ConnectionListResponse) {
+	p.inArrivingList = p.inArrivingList || slices.ContainsFunc(chunk.GetEntries(), isPeer)
+	if chunk.GetDone() {
+		*p = listedPeers{inLastList: p.inArrivingList}
+	}
+}
+
+func (p *listedPeers) exist() bool { return p.inLastList || p.inArrivingList }
+
 // IsRedundantWithdrawal reports whether a message of the node only withdraws names of a lost link,
 // which earlier withdrawals have already revealed. Call it for each announcement and withdrawal, before
 // RecordNotice.
@@ -60,7 +76,7 @@ func (l *Ledger) IsRedundantWithdrawal(notice *controllerpb.ConfigurationCommand
 	}
 	// A node with peers needs every withdrawal forwarded, since its siblings take over each name as it
 	// is withdrawn (protocol C16).
-	return !isNews && !l.hasPeers && l.linkLoss.withdrawals > alwaysForwardedWithdrawals
+	return !isNews && !l.listedPeers.exist() && l.linkLoss.withdrawals > alwaysForwardedWithdrawals
 }
 
 func (l *Ledger) expireLinkLoss() {

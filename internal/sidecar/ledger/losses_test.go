@@ -44,8 +44,17 @@ func (r *rig) listPeer() {
 	r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
 }
 
+// endListsOfConnections sends that many last chunks without a peer. The first ends a list that listPeer has begun.
+func (r *rig) endListsOfConnections(count int) {
+	for range count {
+		list := &controllerpb.ConnectionListResponse{Done: true}
+		r.ObserveAnswer(&message{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: list}})
+	}
+}
+
 func TestWhichWithdrawalsOfALostLinkAreNews(t *testing.T) {
 	nothing := func(*rig) {}
+	losePeer := func(r *rig) { r.listPeer(); r.endListsOfConnections(2) }
 	listWithoutLink := func(r *rig) { r.answerList(r.askForList(), []string{"own"}, nil) }
 	for what, test := range map[string]struct {
 		// These happen before and after the first hundred withdrawals. Then the node withdraws x.
@@ -65,6 +74,9 @@ func TestWhichWithdrawalsOfALostLinkAreNews(t *testing.T) {
 		"a route in flight since":          {nothing, func(r *rig) { r.sendOverSpare("x") }, true},
 		"a new route after a list":         {nothing, func(r *rig) { listWithoutLink(r); r.setOverSpare("x") }, true},
 		"a node with a peer":               {(*rig).listPeer, nothing, true},
+		"a peer in an earlier chunk":       {func(r *rig) { r.listPeer(); r.endListsOfConnections(1) }, nothing, true},
+		"a peer that has gone":             {losePeer, nothing, false},
+		"a peer that is back":              {losePeer, (*rig).listPeer, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r := listed(t, []string{"own"}, []string{"x", "y"})

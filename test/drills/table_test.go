@@ -197,7 +197,7 @@ type variant struct {
 func (v variant) String() string { return fmt.Sprintf("%s/%s/%s", v.name, v.transport, v.profile) }
 
 func variants() (all []variant) {
-	for _, d := range slices.Concat(drills, heldDrills, hubDrills, copyDrills, podSiteDrills, manyNamesDrills) {
+	for _, d := range slices.Concat(drills, heldDrills, hubDrills, copyDrills, podSiteDrills, echoDrills, manyNamesDrills) {
 		for _, p := range append([]profile{standard}, d.profiles...) {
 			for _, links := range []transport{plain, secure, mutual} {
 				if links == mutual && d.sidecars != allGroups {

@@ -14,12 +14,15 @@ import (
 // These are values of SLIM's SessionMessageType.
 const (
 	Data             = 1
+	DataAck          = 2
 	DiscoveryRequest = 5
 	DiscoveryReply   = 6
 	JoinRequest      = 7
 	JoinReply        = 8
+	GroupUpdate      = 11
 	GroupClose       = 13
 	GroupAck         = 15
+	Heartbeat        = 17
 	MemberState      = 18
 )
 
@@ -28,6 +31,8 @@ type Message struct {
 	Kind        uint64
 	From, To    *dataplanepb.Name
 	Session, ID uint64
+	// TTL is left out if it is 0.
+	TTL uint64
 	// InChannel says that the session is not one of two applications.
 	InChannel bool
 	// Channel and Interval are of a join request.
@@ -53,7 +58,11 @@ func (m Message) Encode() []byte {
 		sessionType = 2
 	}
 	session := nested(2, number(1, sessionType), number(2, m.Kind), number(3, m.Session), number(4, m.ID))
-	return Prefixed(nested(3, nested(1, name(1, m.From), name(2, m.To)), session, nested(3, content)))
+	var ttl []byte
+	if m.TTL > 0 {
+		ttl = number(6, m.TTL)
+	}
+	return Prefixed(nested(3, nested(1, name(1, m.From), name(2, m.To), ttl), session, nested(3, content)))
 }
 
 // Prefixed returns any bytes as a message of gRPC.

@@ -28,7 +28,14 @@ const (
 	// Buffered collects the whole message, and then passes it to Hooks.Withhold. The caller must bound
 	// the message's size.
 	Buffered
+	// Previewed collects a publication only up to the end of its session's header, and then passes it to
+	// Hooks.Blanks. The message may have any size.
+	Previewed
 )
+
+// previewBytes is how many bytes after its header a Previewed message is collected. The session's
+// header follows there, and has at most 18.
+const previewBytes = 32
 
 // Hooks are the callbacks of a Reader. After a hook has failed, the Reader must not be used again.
 type Hooks struct {
@@ -45,6 +52,9 @@ type Hooks struct {
 	// rewrite it with Blank. If it returns true, the message is not forwarded: Withhold has kept a
 	// copy, which it must later give to Reinsert.
 	Withhold func(message []byte) bool
+	// Blanks is called with the beginning of each Previewed message, including its gRPC prefix. If it
+	// returns true, the message is rewritten so that its receiver discards it.
+	Blanks func(start []byte) bool
 	// OnStreamEnd, if set, is called before the end of the sender's stream is forwarded. It is the last
 	// chance to Reinsert withheld messages.
 	OnStreamEnd func()
@@ -75,6 +85,9 @@ type Reader struct {
 	scanner Scanner
 	// buffered is the beginning of the current message, until it is forwarded.
 	buffered []byte
+	// previewEnd is the length of buffered at which Hooks.Blanks is due. It is 0 unless a Previewed
+	// message is being collected.
+	previewEnd int
 	// passesCurrentMessage is true while the current message's bytes are forwarded as they arrive.
 	passesCurrentMessage bool
 	// toReinsert has the messages that were passed to Reinsert. They wait until the current message or
@@ -180,6 +193,9 @@ func (r *Reader) scanMessages(data []byte, out *Output) error {
 		if err != nil {
 			return err
 		}
+		if r.previewEnd > 0 {
+			r.continuePreview()
+		}
 		if r.passesCurrentMessage || r.scanner.isAtEnd() {
 			r.flushBuffered(out)
 		}
@@ -209,16 +225,37 @@ func (r *Reader) passUnparsed(data []byte, out *Output) (rest []byte) {
 func (r *Reader) applyVerdict() error {
 	verdict, err := r.hooks.Decide(r.scanner.Head())
 	isBuffered := int64(len(r.buffered)) == r.scanner.offset
-	r.passesCurrentMessage = verdict != Buffered || !isBuffered || r.streamEnded
+	collects := verdict == Buffered || verdict == Previewed
+	r.passesCurrentMessage = !collects || !isBuffered || r.streamEnded
+	if verdict == Previewed && !r.passesCurrentMessage {
+		r.previewEnd = len(r.buffered) + previewBytes
+	}
 	if err != nil || verdict != Blanked {
 		return err
 	}
 	if !isBuffered {
 		return ErrAlreadyForwarded
 	}
+	r.blankBuffered()
+	return nil
+}
+
+func (r *Reader) blankBuffered() {
 	Blank(r.buffered)
 	r.scanner.kind = Link // The node skips the content of the rewritten message, so the scanner must skip it too.
-	return nil
+}
+
+// continuePreview lets a Previewed message go on, blanked or not, once enough of it has arrived. One
+// that has turned out to be unreadable goes on unchanged.
+func (r *Reader) continuePreview() {
+	isUnreadable := r.passesCurrentMessage
+	if !isUnreadable && len(r.buffered) < r.previewEnd && !r.scanner.isAtEnd() {
+		return
+	}
+	if !isUnreadable && r.hooks.Blanks(r.buffered) {
+		r.blankBuffered()
+	}
+	r.previewEnd, r.passesCurrentMessage = 0, true
 }
 
 // flushBuffered forwards the buffered bytes of the current message. If the whole message was buffered

@@ -48,5 +48,7 @@ func routeWaitMetrics(counts func() routewait.Counts) []prometheus.Collector {
 			func() uint64 { return counts().Expired }),
 		metrics.Counter(subsystem, "route_waits_skipped_total", "Messages that have not waited, since too many others did.", nil,
 			func() uint64 { return counts().Skipped }),
+		metrics.Counter(subsystem, "channel_echoes_total", "Messages of channels that were dropped on their way back to their sender.", nil,
+			func() uint64 { return counts().Echoes }),
 	}
 }

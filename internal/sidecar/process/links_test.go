@@ -19,14 +19,17 @@ import (
 
 func TestEachCountOfWaitsHasItsMetric(t *testing.T) {
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(routeWaitMetrics(func() routewait.Counts { return routewait.Counts{Delayed: 3, Expired: 2, Skipped: 1} })...)
+	counts := routewait.Counts{Delayed: 3, Expired: 2, Skipped: 1, Echoes: 4}
+	registry.MustRegister(routeWaitMetrics(func() routewait.Counts { return counts })...)
 	families, err := registry.Gather()
 	got := map[string]float64{}
 	for _, family := range families {
 		_, name, _ := strings.Cut(family.GetName(), "_sidecar_")
 		got[name] = family.GetMetric()[0].GetCounter().GetValue()
 	}
-	want := map[string]float64{"route_waits_total": 3, "route_waits_expired_total": 2, "route_waits_skipped_total": 1}
+	want := map[string]float64{
+		"route_waits_total": 3, "route_waits_expired_total": 2, "route_waits_skipped_total": 1, "channel_echoes_total": 4,
+	}
 	if err != nil || !maps.Equal(got, want) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}

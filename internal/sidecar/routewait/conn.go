@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/echoes"
 	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 )
 
@@ -23,6 +24,7 @@ type conn struct {
 	net.Conn
 	stage         *Delayer
 	reverse       *conn
+	echoes        *echoes.Filter // shared with reverse
 	isFromNode    bool
 	runRecovering func(run func())
 
@@ -38,11 +40,12 @@ type conn struct {
 	chargedBytes int
 }
 
-// Wrap wraps the two ends of a link, so that messages written to them can be delayed. Each goroutine
-// that writes a released message runs within runRecovering, which may recover its panic.
+// Wrap wraps the two ends of a link, so that messages written to them can be delayed, and echoes are
+// dropped. Each goroutine that writes a released message runs within runRecovering, which may recover its panic.
 func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_, _ net.Conn) {
-	toRemote := &conn{Conn: remote, stage: s, runRecovering: runRecovering, isFromNode: true}
-	toNode := &conn{Conn: node, stage: s, runRecovering: runRecovering, reverse: toRemote}
+	filter := echoes.NewFilter()
+	toRemote := &conn{Conn: remote, stage: s, echoes: filter, runRecovering: runRecovering, isFromNode: true}
+	toNode := &conn{Conn: node, stage: s, echoes: filter, runRecovering: runRecovering, reverse: toRemote}
 	toRemote.reverse = toNode
 	toRemote.reader, toNode.reader = messages.NewServerReader(toRemote.hooks()), messages.NewClientReader(toNode.hooks())
 	return toRemote, toNode
@@ -50,15 +53,24 @@ func (s *Delayer) Wrap(remote, node net.Conn, runRecovering func(run func())) (_
 
 func (c *conn) hooks() messages.Hooks {
 	return messages.Hooks{
-		SkipsParsing: isNotHandshake,
+		// An echo takes the slow path, on which it can be blanked.
+		SkipsParsing: func(message []byte) bool { return isNotHandshake(message) && !c.isEcho(message) },
 		Decide: func(head messages.MessageHead) (messages.Verdict, error) {
-			if head.Kind == messages.Publish && head.Size <= maxHandshakeBytes {
+			switch {
+			case head.Kind != messages.Publish:
+				return messages.Passed, nil
+			case head.Size <= maxHandshakeBytes:
 				return messages.Buffered, nil
 			}
-			return messages.Passed, nil
+			return messages.Previewed, nil
 		},
+		Blanks:       c.dropsEcho,
 		OnUnreadable: func(error) error { return nil },
 		Withhold: func(message []byte) bool {
+			if c.dropsEcho(message) {
+				messages.Blank(message)
+				return false
+			}
 			h, ok := readHandshake(message)
 			return ok && c.stage.maybeDelay(c, &h, message)
 		},
@@ -67,6 +79,26 @@ func (c *conn) hooks() messages.Hooks {
 			c.reinsertReleased()
 		},
 	}
+}
+
+// isEcho shows the beginning of a message to the link's filter, and reports whether it is an echo.
+func (c *conn) isEcho(start []byte) bool {
+	if c.isFromNode {
+		return c.echoes.IsEcho(start)
+	}
+	c.echoes.ObserveIncoming(start)
+	return false
+}
+
+// dropsEcho is isEcho for a caller that then blanks the message. It counts the echo.
+func (c *conn) dropsEcho(start []byte) bool {
+	if !c.isEcho(start) {
+		return false
+	}
+	c.stage.mu.Lock()
+	defer c.stage.mu.Unlock()
+	c.stage.counts.Echoes++
+	return true
 }
 
 func (c *conn) Write(p []byte) (int, error) {

@@ -20,5 +20,5 @@
 //	waits.go      decides which of them wait, and what becomes of retries
 //	closing.go    which closed channels could still mislead a request
 //	callers.go    which routes of withdrawn names stay, since their client may be back
-//	conn.go       takes delayed messages out of a link, and puts them back
+//	conn.go       takes delayed messages out of a link, and puts them back; drops what package echoes finds
 package routewait

@@ -74,6 +74,8 @@ type Counts struct {
 	Delayed, Expired uint64
 	// Skipped counts the messages that were not delayed because a limit was reached.
 	Skipped uint64
+	// Echoes counts the messages of channels that were dropped on their way back to their sender.
+	Echoes uint64
 }
 
 // New returns a Delayer. It delays nothing until Reset gives it a node.

@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"math/rand/v2"
 	"slices"
 
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
@@ -155,8 +154,6 @@ func (w *Network) syncedID(e *tableEntry) uint64 {
 	case SyncRouteID:
 		return ids[len(ids)-1]
 	default:
-		// The draw depends on the name and the connection, and not on the draws before it, so that a seed can be replayed.
-		name := e.nameKey.service[2] ^ e.nameKey.idLow
-		return ids[rand.New(rand.NewPCG(w.seed^name, w.peeringCount)).IntN(len(ids))]
+		return ids[w.chance(e.nameKey, w.peeringCount).IntN(len(ids))]
 	}
 }

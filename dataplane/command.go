@@ -162,8 +162,10 @@ func (c *controller) removeUnlistedRoutes(wanted map[routeKey]bool, ack *control
 	c.mu.Unlock()
 	deadline := c.subscriptionDeadline() // one deadline for all routes: they wait concurrently
 	for _, key := range slices.SortedFunc(maps.Keys(stale), compareKeys) {
-		slices.SortStableFunc(stale[key], func(a, b trackedRoute) int { return cmp.Compare(a.connection, b.connection) })
-		for _, s := range stale[key] {
+		routes := stale[key]
+		// A real node deletes in any order. The last route of a name decides which id its peers lose (advertise.go).
+		for _, at := range c.node.datapath.network.chance(key, 0).Perm(len(routes)) {
+			s := routes[at]
 			name, connection := s.name, s.connection
 			existed, err := c.removeRouteForFullState(deadline, name, connection)
 			if existed {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -85,6 +86,12 @@ func NewNetwork(options NetworkOptions) *Network {
 	}
 }
 
+// chance returns a generator for what a real node leaves to chance about a name, on some occasion. It
+// does not depend on earlier draws, whose order differs from run to run, so a seed can be replayed.
+func (w *Network) chance(key nameKey, occasion uint64) *rand.Rand {
+	return rand.New(rand.NewPCG(w.seed^key.service[2]^key.idLow, occasion))
+}
+
 // memoryDatapath is the Datapath of one node of a Network. The network's mu guards the field running
 // and all fields after it.
 type memoryDatapath struct {
@@ -96,6 +103,7 @@ type memoryDatapath struct {
 	tls          bool
 	appType      controllerpb.ConnectionType // EDGE or LOCAL
 	keepalive    time.Duration               // time to notice that an incoming link is silent
+	connPerApp   bool
 	proxied      bool
 	staticPeers  bool
 	peerGroup    string // the group whose nodes are this node's peers; empty: it has none
@@ -109,8 +117,8 @@ type memoryDatapath struct {
 	connsByID          map[uint64]*connEnd
 	peerConns          []*connEnd            // the connections to siblings, sorted by id
 	connsByLinkID      map[string][]*connEnd // by link id, oldest first
-	minFreeConnID      uint64                // no connection id below it is free
-	appConn            *connEnd              // the connection to the node's applications; nil if there are none, or they are in the node's process
+	freeConnIDs        []uint64              // the ids of connections that have ended, oldest first
+	appConn            *connEnd              // the connection that the node's applications share; nil if there is none
 	table              table[*tableEntry]
 	peerNames          *peerNameTable          // shared by the nodes of peerGroup
 	selfAsAdvertisers  []*memoryDatapath       // a slice of just this datapath, shared by all names that only this node advertises
@@ -151,6 +159,7 @@ func (w *Network) newDatapath(options NodeOptions) *memoryDatapath {
 		tls:          options.TLSRequired,
 		appType:      options.appType(),
 		keepalive:    options.ServerKeepalive,
+		connPerApp:   options.ConnectionPerApplication,
 		proxied:      options.Proxied,
 		staticPeers:  options.StaticPeers,
 		peerGroup:    options.Group,
@@ -187,7 +196,7 @@ func (d *memoryDatapath) Start(observer Observer) error {
 	}
 	delete(w.poweredOffAddrs, d.externalAddr)
 	d.running, d.observer, d.selfAsAdvertisers, d.dialledBy = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
-	d.connsByID, d.peerConns, d.connsByLinkID, d.minFreeConnID = make(map[uint64]*connEnd), nil, make(map[string][]*connEnd), 1
+	d.connsByID, d.peerConns, d.connsByLinkID, d.freeConnIDs = make(map[uint64]*connEnd), nil, make(map[string][]*connEnd), nil
 	d.appConn, d.table, d.peerNames = nil, make(table[*tableEntry]), w.peerNamesOf(d.peerGroup)
 	d.lastAdvertisedID = make(map[nameIdentity]uint64)
 	for _, id := range slices.Sorted(maps.Keys(d.peerNames.members)) {
@@ -282,12 +291,12 @@ func (w *Network) connectNodes(source, target *memoryDatapath, config ClientConf
 	near.keepalive, far.keepalive = config.keepalive, target.keepalive
 }
 
-// addConn adds a connection under the lowest free id. Ids are reused.
+// addConn adds a connection under the id that was freed last, or else under a new one.
 func (d *memoryDatapath) addConn(view Connection) *connEnd {
-	for d.connsByID[d.minFreeConnID] != nil {
-		d.minFreeConnID++
+	view.ID = uint64(len(d.connsByID)) + 1
+	if last := len(d.freeConnIDs) - 1; last >= 0 {
+		view.ID, d.freeConnIDs = d.freeConnIDs[last], d.freeConnIDs[:last]
 	}
-	view.ID = d.minFreeConnID
 	p := &connEnd{owner: d, info: view, creationSeq: d.network.connectionCount, tableEntries: make(map[*tableEntry]struct{})}
 	d.connsByID[view.ID] = p
 	if view.Type == peer {
@@ -344,7 +353,7 @@ func (w *Network) closeConn(p *connEnd) {
 func (d *memoryDatapath) dropConn(p *connEnd) {
 	delete(d.connsByID, p.info.ID)
 	d.peerConns = slices.DeleteFunc(d.peerConns, func(other *connEnd) bool { return other == p })
-	d.minFreeConnID = min(d.minFreeConnID, p.info.ID)
+	d.freeConnIDs = append(d.freeConnIDs, p.info.ID)
 	if rest := slices.DeleteFunc(d.connsByLinkID[p.info.LinkID], func(other *connEnd) bool { return other == p }); len(rest) > 0 {
 		d.connsByLinkID[p.info.LinkID] = rest
 	} else {

@@ -53,6 +53,9 @@ type NodeOptions struct {
 	// LocalApplications puts the applications into the node's process (LOCAL) instead of behind
 	// connections (EDGE).
 	LocalApplications bool
+	// ConnectionPerApplication gives each application a connection of its own, as separate processes
+	// have. By default all share one, which keeps the connection lists of a large fleet short.
+	ConnectionPerApplication bool
 	// Credentials returns the text of a registration's credentials; nil: none.
 	Credentials func() string
 	// OutboundCredentials lists the endpoints, with scheme, for which the node has credentials, should

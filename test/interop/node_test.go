@@ -32,6 +32,7 @@ type nodeSpec struct {
 	secret       string     // of its group; empty if nodes prove nothing
 	sidecarDir   string     // of the sidecar that is its control plane, if that is one
 	login        bool       // its data plane asks for a password
+	unsigned     bool       // its data plane takes messages without a MAC
 	release      int        // of SLIM: 2 or 3
 	backoff      string     // between its attempts to reach the control plane; empty: the default
 	// mtls says that it dials with its sidecar's link key. That sidecar passes links from external to behindSidecar.
@@ -60,6 +61,9 @@ services:
         - endpoint: %q
           tls: {insecure: true}
 `, s.endpoint())
+	if s.unsigned {
+		text += "          require_header_mac: false\n"
+	}
 	if s.login {
 		text += "          auth: {type: basic, username: app, password: secret}\n"
 	}

@@ -13,6 +13,8 @@
 // link that falls silent, a certificate that nobody trusts, a cut between siblings. A node that is told
 // to dial a refusing endpoint, with no limit on retries, is blocked until the endpoint answers.
 //
+// TestSimulator in test/interop compares these nodes with real ones. test/README.md lists the known differences.
+//
 // Read these files first:
 //
 //   - node.go is one simulated node, and fleet.go a set of them.

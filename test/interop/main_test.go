@@ -31,7 +31,7 @@ func prepare() (err error) {
 		if !ok {
 			return fmt.Errorf("-releases %q: want 2, 3 or 2,3", *releases)
 		}
-		if _, err := os.Stat(place); err != nil {
+		if _, err := os.Stat(place); err != nil && *slimProgram == "" && *slimPython == "" {
 			return fmt.Errorf("%w: run \"make interop\", which installs it", err)
 		}
 	}

@@ -91,3 +91,10 @@ func (a *applier) setSiblingFaults(command *slimcppb.SetSiblingFaults) Result {
 	a.nodes.set(&node) // the field is in no index, so setNode is not needed
 	return Result{NodeID: node.ID}
 }
+
+// ListsPinnedText reports whether the node lists the names in SiblingFaults.Stale with the suffix of a
+// pinned route. A sibling that connects gets wrong hashes for such names (protocol N14). The fault is
+// the node's own, so the record has the node itself in place of a sibling.
+func (n *Node) ListsPinnedText() bool {
+	return n.SiblingFaults != nil && slices.Equal(n.SiblingFaults.Stale.Siblings, []string{n.ID})
+}

@@ -60,6 +60,10 @@ func TestExplainFailsWhereASiblingRouteOnThePathIsFaulty(t *testing.T) {
 		"beyond the listed names": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 1, "a1")} },
 			"a>a1 a>b1 a/3>a1 a/3>b1" + intoA3},
 		"a stale route": {"a/1", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 0, "c1")} }, "a>c1 a/1>c1 b>c1"},
+		"a pinned text": {"a/1", func(f *fleet) faults { return faults{Stale: f.faulty("a/1", 0, "b1", "a1")} },
+			"a>a1 a/2>a1 a/3>a1 c>a1 a>b1 a/2>b1 a/3>b1 c>b1"},
+		"pinned texts beyond the listed ones": {"a/2", func(f *fleet) faults { return faults{Stale: f.faulty("a/2", 1, "a2")} },
+			"a>a2 a/1>a2 a/3>a2 b>a2 a>a2-later a/1>a2-later a/3>a2-later b>a2-later a>c1 a/1>c1 a/3>c1 b>c1"},
 		"stale routes beyond the listed ones": {"a/2", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 1, "b1")} },
 			"a>a1 a>a2 a>a2-later a>a3 a>b1 a/2>a1 a/2>a2 a/2>a2-later a/2>a3 a/2>b1 c>a1 c>a2 c>a2-later c>a3 c>b1"},
 	} {
@@ -112,6 +116,20 @@ func TestExplainWarnsOfAStepFromOrToASilentSibling(t *testing.T) {
 	f.wantVerdict(t, "a1", "b", slimcppb.Reason_REASON_NODE_SILENT) // It would not report the end of that instance.
 	f.wantVerdict(t, "c1", "a/2", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_NODE_SILENT) // It may keep a stale route to a/1.
+}
+
+func TestStatusNamesANodeThatListsAPinnedText(t *testing.T) {
+	f := chainWithSiblings(t)
+	f.setSiblingFaults("a/1", fsm.SiblingFaults{Stale: f.faulty("a/1", 0, "b1")})
+	status := f.convergence()
+	if status.GetConverged() || len(status.GetCauses()) != 1 || status.GetCauses()[0].GetImpact() != slimcppb.Impact_IMPACT_UNKNOWN {
+		t.Fatalf("the status is %v", status)
+	}
+	for _, words := range []string{"node a/1 knows org/ns/b1/", "only by the text of a pinned route", "delete the pod of a/1"} {
+		if !strings.Contains(status.GetLines()[0], words) {
+			t.Errorf("%q lacks %q", status.GetLines()[0], words)
+		}
+	}
 }
 
 func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {

@@ -30,6 +30,11 @@ type fullState struct {
 	routeCount, omittedRouteCount int
 }
 
+// call returns the call that sends a step's full state, which deletes so many routes.
+func (s fullState) call(deletionCount int) southbound.Call {
+	return southbound.Call{Encoded: s.encoded, RouteAcks: uint32(s.routeCount + deletionCount)}
+}
+
 // sendFullState dials a link by a full state, the only form in which the node uses its own credentials
 // (protocol C5). That dial has no timeout. If it fails in TCP or TLS, meaning is the kind of failure to
 // report.
@@ -82,8 +87,11 @@ func (d *routeDriver) routesSentWithDial(view *fsm.View, link *fsm.Link) (routes
 		if over.ID != link.ID || with.hasPeers && d.mirror.HasDeletableRoute(record.Key) {
 			continue
 		}
-		if with.waits.ForOldRoutes(desired.FromRecord(record)).Left <= 0 {
-			routes = append(routes, mirror.Key{LinkID: link.ID, Name: record.Key})
+		// A route that was pinned over the link's last connection would keep that text, and could be
+		// the first of its service.
+		route := mirror.Key{LinkID: link.ID, Name: record.Key}
+		if !d.isPinnedInFullState(route) && with.waits.ForOldRoutes(desired.FromRecord(record)).Left <= 0 {
+			routes = append(routes, route)
 		}
 	}
 	return routes
@@ -117,11 +125,15 @@ func (d *routeDriver) encodeFullState(kept func(id string, installed *mirror.Lin
 	encoded, _ := proto.Marshal(command) // Marshal fails only on a string that is not UTF-8, and all strings here have been decoded before.
 	encoded = slices.Grow(encoded, min(commandSize(routes), maxFullStateBytes))
 	for i, route := range routes {
-		longer := appendRoute(encoded, push.RoutesToSet, route, nameSuffix(d.mirror.Route(route).IsPinned() || d.mirror.IsSettingPinned(route)))
+		longer := appendRoute(encoded, push.RoutesToSet, route, nameSuffix(d.isPinnedInFullState(route)))
 		if len(longer) > maxFullStateBytes {
 			return fullState{encoded: encoded, routeCount: i, omittedRouteCount: len(routes) - i}
 		}
 		encoded = longer
 	}
 	return fullState{encoded: encoded, routeCount: len(routes)}
+}
+
+func (d *routeDriver) isPinnedInFullState(route mirror.Key) bool {
+	return d.mirror.Route(route).IsPinned() || d.mirror.IsSettingPinned(route)
 }

@@ -132,7 +132,7 @@ func (d *driverState) send(call southbound.Call, done func(southbound.Answer)) {
 func (d *driverState) notifyingSiblingWatcher(done func(southbound.Answer)) func(southbound.Answer) {
 	return func(answer southbound.Answer) {
 		done(answer)
-		d.l.siblings.OnRoutesListed(d.id, answer.PeerSums)
+		d.l.siblings.OnRoutesListed(d.id, answer.PeerSums, answer.Routes)
 	}
 }
 

@@ -37,9 +37,6 @@ type routeDriver struct {
 	// noDeadPeerAtIndex is a log index at which the node is known to have had no dead peer, which would
 	// slow its commands down. It is 0 if no such index is known.
 	noDeadPeerAtIndex uint64
-	// lastStepWasLonePin is true if the last request only set one pinned route that the node had lost
-	// (see nextLostPinnedRoute).
-	lastStepWasLonePin bool
 	// ackedIndexAtStart is the log index up to which the node had confirmed its routes when the driver
 	// began, or before its sidecar moved to another replica.
 	ackedIndexAtStart uint64
@@ -108,11 +105,6 @@ func (d *routeDriver) executeStep(view *fsm.View, node *fsm.Node, forwarding fsm
 		return d.readListsFirst(resync.FullState) // The step would go out as a full state, which deletes every route that the guessed mirror lacks.
 	case d.movesRoutesOffFailedLink(view, next):
 		return d.deleteBeforeSetting(view, node, next)
-	}
-	pin, goesAlone := d.nextLostPinnedRoute(next)
-	if d.lastStepWasLonePin = goesAlone; goesAlone {
-		alone := []mirror.Key{pin}
-		next = routeStep{routeChanges: routeChanges{sets: alone, pinnedSets: alone}} // Send only this route. No name of the batch counts as done by it.
 	}
 	return d.sendStep(view, node, next)
 }
@@ -199,6 +191,7 @@ func (d *routeDriver) scanAllNames(view *fsm.View, node *fsm.Node, forwarding fs
 	var names []desired.Name
 	var last *fsm.Link // the link of the previous route, to save a lookup: most nodes have only one link
 	var routes map[fsm.NameKey]mirror.Route
+	siblingEpoch := d.newestSiblingEpoch(view)
 	for link, record := range view.NodeRoutes(node.ID) {
 		if link != last {
 			last, routes = link, d.mirror.RoutesOver(link.ID)
@@ -208,7 +201,7 @@ func (d *routeDriver) scanAllNames(view *fsm.View, node *fsm.Node, forwarding fs
 		if hasRoute {
 			installed--
 		}
-		differs := !hasRoute && link.Status == fsm.LinkApplied || d.lacksPin(view, link, record)
+		differs := !hasRoute && link.Status == fsm.LinkApplied || d.needsOtherText(view, link, record, siblingEpoch)
 		if differs && (len(names) == 0 || names[len(names)-1].Key != record.Key) {
 			if len(names) == manyMissingRoutes {
 				names = slices.Grow(names, max(0, view.NameCount()-d.mirror.RouteCount()-len(names)))

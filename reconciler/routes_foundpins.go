@@ -154,16 +154,11 @@ func (d *routeDriver) probePinStates(view *fsm.View, routes []mirror.Key, procee
 	}})
 }
 
-// recordPinsOfFullState marks in the mirror the routes that a step's full state is to name as pinned.
-// Nothing more is needed to pin them: in a full state the node deletes before it sets, which is the
-// order that its peers need.
-func (d *routeDriver) recordPinsOfFullState(c routeChanges) {
-	view := d.l.view()
-	for _, route := range c.routesToRepin {
-		d.mirror.RecordPin(route, false)
-	}
+// recordLikelyPins marks in the mirror the preexisting routes that a step's full state is to name as
+// pinned. It leaves out the routes in deletes.
+func (d *routeDriver) recordLikelyPins(view *fsm.View, deletes []mirror.Key) {
 	for route := range d.routesWithUnknownPinState(view, keepEveryLink) {
-		if d.isLikelyPinned(view, route) && !slices.Contains(c.deletes, route) {
+		if d.isLikelyPinned(view, route) && !slices.Contains(deletes, route) {
 			d.mirror.RecordPin(route, false)
 		}
 	}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
@@ -21,6 +22,8 @@ import (
 // Each name gets its own pair of commands, with no wait between the two. So the name lacks its route
 // only for as long as when it alone moves to another link (protocol C4).
 //
+// The first route of a service must be plain, which routes_spares.go sees to.
+//
 // Only the names of the node's own applications are pinned there. When a link ends, the node withdraws
 // no pinned route from its peers. For its own names that costs nothing, since it would not withdraw a
 // plain route of these either. For any other name it would.
@@ -36,6 +39,16 @@ func (d *routeDriver) mayHavePeers(view *fsm.View) bool {
 	return !known || group.Present > 1 || push.SiblingMayBeDead(view, d.id, d.noDeadPeerAtIndex)
 }
 
+// mustPostponePins reports whether the node gets plain routes for now, in place of pinned ones.
+//
+// When a link is lost, a node reports its routes only under their listed names, which lack the pin's
+// suffix. So it believes its pinned routes to be set over the link's next connection, and skips them in
+// every full state, as its route list then shows. Only a delta sets such a route, and beside a dead peer
+// that takes 5 s or more for each. One full state sets all of them as plain routes.
+func (d *routeDriver) mustPostponePins(view *fsm.View) bool {
+	return !d.routesFoundMissingAt.IsZero() && push.SiblingMayBeDead(view, d.id, d.noDeadPeerAtIndex)
+}
+
 // addPinsAtNodeWithPeers adds the pinning of a name's routes to the step. It pins the installed routes
 // or, if there are none, the name's new routes, which are s.sets[firstSet:].
 func (s *routeStep) addPinsAtNodeWithPeers(name desired.Name, installed []mirror.Key, firstSet int) {
@@ -47,6 +60,49 @@ func (s *routeStep) addPinsAtNodeWithPeers(name desired.Name, installed []mirror
 	s.interruptedRouteCount += swapsPerRepin
 	if len(s.sets) > firstSet { // Delay the new sets: the name must have no other route when its plain routes are deleted.
 		s.sets, s.namesToRetry = s.sets[:firstSet], append(s.namesToRetry, name)
+	}
+}
+
+// newestSiblingEpoch returns the log index at which the newest session of the node's siblings began, or 0.
+func (d *routeDriver) newestSiblingEpoch(view *fsm.View) (epoch uint64) {
+	for id := range view.ConnectedMembers(d.group) {
+		sibling, _ := view.Node(id)
+		if session, _ := sibling.CommandSession(); id != d.id {
+			epoch = max(epoch, session.Epoch)
+		}
+	}
+	return epoch
+}
+
+// needsRenewal reports whether an installed route must be deleted and set again for a sibling's sake.
+//
+// A sibling that connects is told only one subscription of each name: that of an application, or that of
+// a route (protocol E20). If it was the application's, the sibling drops its route to this node when the
+// application leaves, and only a new route restores it. So a route needs that if it is still pinned after
+// its application has left, and a sibling has come between the name's oldest announcement and its last
+// change. The new route is plain.
+func (d *routeDriver) needsRenewal(view *fsm.View, linkID string, record *fsm.NameRecord, siblingEpoch uint64) bool {
+	siblingCameMeanwhile := record.Announcers[0].First.Index < siblingEpoch && siblingEpoch < record.Revision
+	if !siblingCameMeanwhile || d.announces(record) {
+		return false
+	}
+	key := mirror.Key{LinkID: linkID, Name: record.Key}
+	route, installed := d.mirror.RoutesOver(linkID)[record.Key]
+	return installed && (route.IsPinned() || isPinStateUnknown(view, key.Name, route) && d.isLikelyPinned(view, key))
+}
+
+// addRenewals adds to a step the deletion of a name's routes that need a renewal. The next step sets them.
+func (d *routeDriver) addRenewals(with *compareContext, name desired.Name, wanted []*fsm.Link, next *routeStep) {
+	firstDelete := len(next.deletes)
+	for _, link := range wanted {
+		key := mirror.Key{LinkID: link.ID, Name: name.Key}
+		if d.needsRenewal(with.view, link.ID, name.Record, with.siblingEpoch) && !slices.Contains(next.deletes, key) {
+			next.deletes = append(next.deletes, key)
+		}
+	}
+	if count := len(next.deletes) - firstDelete; count > 0 {
+		next.interruptedRouteCount += count
+		next.namesToRetry = append(next.namesToRetry, name)
 	}
 }
 

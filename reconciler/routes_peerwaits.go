@@ -62,6 +62,11 @@ func (c routeChanges) isEmpty() bool {
 	return len(c.deletes)+len(c.sets)+len(c.pins)+len(c.routesToRepin) == 0
 }
 
+// pinsAtNodeWithPeers returns the routes that are set with the pin's suffix while they have no plain form.
+func (c routeChanges) pinsAtNodeWithPeers() []mirror.Key {
+	return slices.Concat(c.pinnedSets, c.routesToRepin)
+}
+
 // fullStateMayPayOff reports whether count route changes may be worth sending as one full state instead
 // of deltas. The full state must be at most three times as large as the deltas. The node needs a
 // sidecar, or the route list that follows would fill the site's uplink. And it must accept no links,
@@ -120,55 +125,52 @@ func (d *routeDriver) needsFullStateForDeadPeer(c routeChanges) bool {
 	return !isLone && !d.mirror.RoutesAreGuessed && push.SiblingMayBeDead(d.l.view(), d.id, d.noDeadPeerAtIndex) && !d.setsInstalledRoute(c)
 }
 
-// nextLostPinnedRoute returns a pinned route that is to be set alone, by a delta, ahead of a step that would be a full state.
-//
-// When a link is lost, a node reports its routes only under their listed names, which lack the pin's
-// suffix. So it believes its pinned routes to be set over the link's next connection, and skips them in
-// every full state, as its route list then shows. A delta sets such a route, but waits 5 s for a dead
-// peer. So while other names wait, these routes alternate with full states.
-func (d *routeDriver) nextLostPinnedRoute(next routeStep) (_ mirror.Key, found bool) {
-	if time.Since(d.routesFoundMissingAt) >= deltasOnlyAfterRouteLoss || !d.needsFullStateForDeadPeer(next.routeChanges) {
-		return mirror.Key{}, false
-	}
-	othersWait := d.batch.HasPendingWork() || len(next.deletes)+len(next.routesToRepin) > 0 || len(next.sets) > len(next.pinnedSets)
-	if d.lastStepWasLonePin && othersWait {
-		return mirror.Key{}, false
-	}
-	for _, route := range next.pinnedSets {
-		// A name's old route must go before its new one is set (E15), and a refused route has its own retries.
-		replacesRoute := slices.ContainsFunc(next.deletes, func(old mirror.Key) bool { return old.Name == route.Name })
-		if _, refused := d.refusedRoutes[route]; !refused && !replacesRoute {
-			return route, true
-		}
-	}
-	return mirror.Key{}, false
-}
-
 // sendDeltasOrFullState sends route changes as deltas (incremental commands), or as one full state. In
 // either case handle gets one answer for the deletions and one for the new routes, if there are any.
 // After deltas, the answers for the pins follow.
 func (d *routeDriver) sendDeltasOrFullState(work slot.Work, c routeChanges, handle slot.Handler) slot.Next {
-	var state fullState
+	var states stepStates
 	d.mirror.RecordPinnedSets(c.pinnedSets)
 	if len(c.pins) == 0 && (c.asFullState || d.needsFullStateForDeadPeer(c)) {
-		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c), resync.MemoryBudget(d.l.view()))) {
+		view := d.l.view()
+		spares := d.spareRoutes(view, c.pinsAtNodeWithPeers(), slices.Concat(c.deletes, c.routesToRepin))
+		if !d.acquireFullStateQuota(work, min(d.fullStateAndAnswerBytes(c)+d.spareStatesBytes(c, spares), resync.MemoryBudget(view))) {
 			d.batch.MarkAllDirty() // Nothing was sent, but the batch may already count these names as done.
 			return slot.Idle()
 		}
-		d.recordPinsOfFullState(c)
-		state = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
+		states = d.encodeStepStates(view, c, spares)
 	}
 	d.withdrawnInFlight, d.mirror.UnansweredRoutes = nil, slices.Concat(c.deletes, c.sets, c.pins, c.routesToRepin)
-	if state.encoded == nil || state.omittedRouteCount > 0 {
+	if !states.canBeSent() {
 		return d.sendAsDeltas(c, handle)
 	}
-	return d.sendAsFullState(state, c, handle)
+	return d.sendAsFullState(states, c, handle)
+}
+
+// encodeStepStates encodes the full states of a step, and records its pins in the mirror. Nothing more is
+// needed to pin an installed route: in a full state the node deletes before it sets, which is the order
+// that its peers need.
+func (d *routeDriver) encodeStepStates(view *fsm.View, c routeChanges, spares []mirror.Key) stepStates {
+	states := stepStates{spareCount: len(spares)}
+	d.recordLikelyPins(view, c.deletes)
+	if len(spares) > 0 {
+		states.addSpares = d.encodeFullState(keepEveryLink, nil, spares)
+	}
+	for _, route := range c.routesToRepin {
+		d.mirror.RecordPin(route, false)
+	}
+	states.change = d.encodeFullState(keepEveryLink, c.deletes, slices.Concat(c.sets, spares))
+	if len(spares) > 0 {
+		states.deleteSpares = d.encodeFullState(keepEveryLink, c.deletes, c.sets)
+	}
+	return states
 }
 
 func keepEveryLink(string, *mirror.Link) bool { return true }
 
 func (d *routeDriver) sendAsDeltas(c routeChanges, handle slot.Handler) slot.Next {
 	var calls []southbound.Call
+	spares := d.spareRoutes(d.l.view(), c.pinsAtNodeWithPeers(), c.deletes)
 	if len(c.deletes) > 0 {
 		calls = append(calls, d.routeCall(push.RoutesToDelete, c.deletes, c.refusableDeletes))
 	}
@@ -180,15 +182,16 @@ func (d *routeDriver) sendAsDeltas(c routeChanges, handle slot.Handler) slot.Nex
 	}
 	calls = append(calls, d.repinCalls(c.routesToRepin)...)
 	sent := time.Now()
-	return d.sendRequest(slot.Request{Calls: calls, RoutesToSet: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
+	request := slot.Request{Calls: calls, RoutesToSet: c.sets, Handle: func(answers []southbound.Answer) slot.Next {
 		if time.Since(sent) >= deadPeerWait {
 			d.noDeadPeerAtIndex = 0 // The slow answer suggests that a sibling has died since that index.
 		}
 		return handle(answers)
-	}})
+	}}
+	return d.sendRequest(d.withSpareDeltas(request, spares))
 }
 
-func (d *routeDriver) sendAsFullState(state fullState, c routeChanges, handle slot.Handler) slot.Next {
+func (d *routeDriver) sendAsFullState(states stepStates, c routeChanges, handle slot.Handler) slot.Next {
 	view, sent := d.l.view(), time.Now()
 	// Find a new route for which the node must wait for its peers, so that a quick answer shows that
 	// none is dead. The node notifies its peers only of a name that it neither serves nor routes yet.
@@ -196,8 +199,8 @@ func (d *routeDriver) sendAsFullState(state fullState, c routeChanges, handle sl
 		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
 		return !own && !d.mirror.HasRouteOfName(route.Name)
 	})
-	call := southbound.Call{Encoded: state.encoded, RouteAcks: uint32(state.routeCount + len(c.deletes) + len(c.routesToRepin))}
-	return d.sendRequest(slot.Request{Calls: []southbound.Call{call}, RoutesToSet: c.sets, KeepsMemoryQuota: true, Handle: func(whole []southbound.Answer) slot.Next {
+	calls := []southbound.Call{states.change.call(len(c.deletes) + len(c.routesToRepin))}
+	request := slot.Request{Calls: calls, RoutesToSet: c.sets, KeepsMemoryQuota: true, Handle: func(whole []southbound.Answer) slot.Next {
 		answer := whole[0]
 		if newlyOffered >= 0 && time.Since(sent) < deadPeerWait && (answer.AllRoutesDone || routeAcks(answer.Ack)[c.sets[newlyOffered]].GetSuccess()) {
 			d.noDeadPeerAtIndex = view.Index()
@@ -211,7 +214,8 @@ func (d *routeDriver) sendAsFullState(state fullState, c routeChanges, handle sl
 			answers = append(answers, answer)
 		}
 		return handle(answers)
-	}})
+	}}
+	return d.sendRequest(states.withSpares(request))
 }
 
 // answerToDeletions extracts the acknowledgements of deleted routes from a full state's answer, in the

@@ -23,9 +23,9 @@ type pinCheck struct {
 	// lastPinned is the route that was pinned last. The node's next route list has to show it.
 	lastPinned                    mirror.Key
 	nodeKeepsPins, pinningStopped bool
-	// wasPinnedFromStart is true if lastPinned was set as pinned without a plain route before it. If no
-	// application had the name at that moment, which the state may not know yet, even a correct node
-	// lists that route with the pin's suffix.
+	// wasPinnedFromStart is true if lastPinned was set as pinned without its plain form before it. Even a
+	// correct node then lists it with the pin's suffix, if an older version has made that the service's
+	// text. Package siblings reports such a node.
 	wasPinnedFromStart bool
 }
 

@@ -57,11 +57,15 @@ func (d *routeDriver) wantsPins(view *fsm.View, record *fsm.NameRecord) bool {
 	if len(record.Announcers) < 2 || !d.canPin(view) {
 		return false
 	}
-	isOwn := slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id })
+	isOwn := d.announces(record)
 	if isOwn && view.ActiveSchema() >= fsm.PeerPinSchema {
 		return true
 	}
 	return (isOwn || len(view.Paths(view.ClassOf(record)).Hops(d.group)) > 1) && !d.mayHavePeers(view)
+}
+
+func (d *routeDriver) announces(record *fsm.NameRecord) bool {
+	return slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == d.id })
 }
 
 func (d *routeDriver) canPin(view *fsm.View) bool {
@@ -75,7 +79,7 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 	}
 	route, installed := d.mirror.RoutesOver(link.ID)[record.Key]
 	canBePinned := installed && !route.IsPinned() && !route.IsUndeletable()
-	if !canBePinned || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) {
+	if !canBePinned || link.Status != fsm.LinkApplied || !d.wantsPins(view, record) || d.mustPostponePins(view) {
 		return false
 	}
 	// A route that an earlier driver has set needs a pin only if its name has changed since the node
@@ -84,10 +88,15 @@ func (d *routeDriver) lacksPin(view *fsm.View, link *fsm.Link, record *fsm.NameR
 	return !route.IsPreexisting() || record.Revision > d.ackedIndexAtStart
 }
 
+// needsOtherText reports whether an installed route has yet to be pinned, or must become plain again.
+func (d *routeDriver) needsOtherText(view *fsm.View, link *fsm.Link, record *fsm.NameRecord, siblingEpoch uint64) bool {
+	return d.lacksPin(view, link, record) || d.needsRenewal(view, link.ID, record, siblingEpoch)
+}
+
 // addPins adds to a step the pinning of a name's routes, if they need it: the installed routes, and the
 // new ones in next.sets[firstSet:].
 func (d *routeDriver) addPins(view *fsm.View, name desired.Name, wanted []*fsm.Link, firstSet int, next *routeStep) {
-	if !d.wantsPins(view, name.Record) {
+	if !d.wantsPins(view, name.Record) || d.mustPostponePins(view) {
 		return
 	}
 	var installed []mirror.Key

@@ -35,6 +35,8 @@ type compareContext struct {
 	stagger    release.Stagger
 	waits      release.Waits
 	hasPeers   bool
+	// siblingEpoch is the log index at which the newest session of a sibling began, or 0.
+	siblingEpoch uint64
 	// hasOtherGateways is true if the group has another gateway, to or from which names may move, and
 	// groups are currently moving their routes one after the other.
 	hasOtherGateways bool
@@ -56,6 +58,7 @@ func (d *routeDriver) newCompareContext(view *fsm.View, node *fsm.Node, forwardi
 	with.waits = d.releaseState().Waits(view, forwarding, d.l.releases.Plan(d.group), with.stagger)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
 		with.hasPeers, with.hasOtherGateways = true, with.stagger.Active && view.HasOtherGateway(node)
+		with.siblingEpoch = d.newestSiblingEpoch(view)
 	}
 	return with
 }
@@ -160,6 +163,9 @@ func (d *routeDriver) compareName(with *compareContext, name desired.Name, next 
 	}
 	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mayRefuseDeletion) {
 		next.sets, next.namesToRetry = next.sets[:firstSet], append(next.namesToRetry, name)
+	}
+	if !setting {
+		d.addRenewals(with, name, wanted, next)
 	}
 	d.addPins(with.view, name, wanted, firstSet, next)
 }

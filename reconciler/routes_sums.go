@@ -69,12 +69,14 @@ func (d *routeDriver) routesMatchByChecksum(view *fsm.View, node *fsm.Node, forw
 	if !ok {
 		return false, false
 	}
+	siblingEpoch := d.newestSiblingEpoch(view)
 	balance := map[string]uint64{} // the desired minus the installed checksum, by link id
 	for _, class := range classes {
 		for _, link := range forwarding.Links(class.newestRecord) {
 			unconfirmed = unconfirmed || view.RouteRevision(link, node.ID, class.newestRecord) > node.Acked
 			balance[link.ID] += class.checksum
-			if slices.ContainsFunc(class.multiAnnouncerNames, func(record *fsm.NameRecord) bool { return d.lacksPin(view, link, record) }) {
+			needsOtherText := func(record *fsm.NameRecord) bool { return d.needsOtherText(view, link, record, siblingEpoch) }
+			if slices.ContainsFunc(class.multiAnnouncerNames, needsOtherText) {
 				return false, false
 			}
 		}

@@ -142,6 +142,9 @@ func (c *checker) checkSiblingRoutes(node *fsm.Node) *Finding {
 	if faults == nil {
 		return nil
 	}
+	if node.ListsPinnedText() {
+		return pinnedTextFinding(node)
+	}
 	var parts []string
 	if faults.Missing.Count > 0 {
 		parts = append(parts, "has no route to "+faultyRoutesText(faults.Missing))
@@ -184,12 +187,27 @@ func (c *checker) checkSiblingRoutes(node *fsm.Node) *Finding {
 	return f
 }
 
+// pinnedTextFinding returns the finding of a node that lists names with the suffix of a pinned route
+// (protocol N14). Its impact is unknown, since no list shows which siblings have connected afterwards.
+func pinnedTextFinding(node *fsm.Node) *Finding {
+	f := nodeFinding(slimcppb.Reason_REASON_SIBLING_ROUTES, node,
+		"node %s knows %s only by the text of a pinned route: a peer that has connected since, or does so later, gets no route",
+		node.ID, faultyNamesText(node.SiblingFaults.Stale)).
+		withRemedy("at a site of pods, delete the pod of %s; elsewhere, gracefully restart the nodes of group %s, lowest id first", node.ID, node.Group)
+	f.siblingFaults = node.SiblingFaults
+	return f.withImpact(Unknown)
+}
+
 func faultyRoutesText(routes fsm.FaultyRoutes) string {
+	return joinFirstFew(routes.Siblings) + " for " + faultyNamesText(routes)
+}
+
+func faultyNamesText(routes fsm.FaultyRoutes) string {
 	var names []string
 	for _, name := range atMost(routes.Names, maxListed) {
 		names = append(names, name.String())
 	}
-	text := joinFirstFew(routes.Siblings) + " for " + strings.Join(names, ", ")
+	text := strings.Join(names, ", ")
 	if more := routes.Count - uint64(len(names)); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)
 	}

@@ -138,11 +138,26 @@ func (t *tracer) misroutingCandidates(id string, wanted NamePattern, record *fsm
 		case sibling == id, !slices.Contains(exits, sibling) && (!node.Silent || !node.Connected()):
 		case IsCutOff(node), node.Silent, sibling > id && SiblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
 			found = append(found, sibling)
+		case hidesFromSiblings(node, record.Name):
+			found = append(found, sibling)
 		case IsCutOff(entry), entry.Silent:
 			found = append(found, id)
 		}
 	}
 	return found
+}
+
+// hidesFromSiblings reports whether a node may have told its siblings wrong hashes for a name, because it
+// lists the name's service with the suffix of a pinned route.
+func hidesFromSiblings(node *fsm.Node, name fsm.Name) bool {
+	if !node.ListsPinnedText() {
+		return false
+	}
+	listed := node.SiblingFaults.Stale
+	return listed.Count > uint64(len(listed.Names)) || slices.ContainsFunc(listed.Names, func(instance fsm.Name) bool {
+		instance.ID = name.ID
+		return instance == name
+	})
 }
 
 func lacksRoutesTo(faults *fsm.SiblingFaults, sibling string) bool {
@@ -160,7 +175,7 @@ func isGateway(id string, record *fsm.NameRecord, exits []string) bool {
 // that sibling either.
 func mayMisroute(node *fsm.Node, wanted NamePattern, record *fsm.NameRecord, exits []string) bool {
 	faults := SiblingFaults(node)
-	if faults == nil {
+	if faults == nil || node.ListsPinnedText() {
 		return false
 	}
 	cut := func(routes fsm.FaultyRoutes) bool { return routes.Count > uint64(len(routes.Names)) }

@@ -167,7 +167,7 @@ func TestNewRouteAtPodsIsPinnedAtOnce(t *testing.T) {
 			f.each(room.Join, "x/n", "y/n")
 			pass(10 * time.Second)
 			for _, command := range f.Taps.Commands("x/n") {
-				if len(command.GetRoutesToDelete()) > 0 {
+				if len(withoutSpares(command.GetRoutesToDelete())) > 0 {
 					t.Errorf("answer lost: %t; the gateway is told %v", isAnswerLost, command)
 				}
 			}
@@ -362,7 +362,7 @@ func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
 		f.redial()
 		var pinned []bool
 		for _, command := range f.Taps.Commands("x/n") {
-			for _, route := range command.GetRoutesToSet() {
+			for _, route := range withoutSpares(command.GetRoutesToSet()) {
 				if !command.GetReconcile() {
 					pinned = append(pinned, pin.IsPinned(route.GetName()))
 				}

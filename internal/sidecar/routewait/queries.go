@@ -75,7 +75,7 @@ func (s *Delayer) ObserveRoutes(command *controllerpb.ConfigurationCommand) {
 	var lazy []uint64
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
-		if err != nil || pin.IsPinned(route.GetName()) {
+		if err != nil || pin.IsPinned(route.GetName()) || name.ID == pin.SpareID {
 			continue
 		}
 		hash := s.hash(name)

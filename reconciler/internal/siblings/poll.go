@@ -45,6 +45,8 @@ type groupPoll struct {
 	Options
 	seed  uint64
 	group string
+	// nodesWithPinnedText have lately listed a name with the pin's suffix, which no checksum shows.
+	nodesWithPinnedText []string
 	// view is the state at the start. The poll uses the sessions of this view, so a node that has
 	// restarted since does not answer.
 	view *fsm.View
@@ -69,7 +71,8 @@ func (l *groupPoll) run(ctx context.Context, last pollResult) pollResult {
 	})
 	suspects := nodesWithMismatch(result.checksumsByNode)
 	result.checksumsDiffer = len(suspects) > 0
-	if result.checksumsDiffer && result.fingerprint == last.fingerprint {
+	suspects = l.addNodesWithPinnedText(suspects)
+	if len(suspects) > 0 && result.fingerprint == last.fingerprint {
 		result.evaluatedAtIndex, result.hasFinding, result.incomplete = last.evaluatedAtIndex, last.hasFinding, l.incomplete
 		return result
 	}
@@ -156,7 +159,11 @@ func (l *groupPoll) readFaults(ctx context.Context, nodes, suspects []string, ea
 	})
 	var idle []string
 	l.requestAll(ctx, suspects, southbound.Call{ListRoutes: true}, func(id string, answer southbound.Answer) {
-		if f := offers.findFaults(l.Store.View(), l.isUnchangedDuringPoll, id, answer.Routes).keepIfSeenBefore(earlier[id]); f != nil {
+		f := offers.findFaults(l.Store.View(), l.isUnchangedDuringPoll, id, answer.Routes).keepIfSeenBefore(earlier[id])
+		if f == nil {
+			f = l.pinnedTextFaults(id, answer.Routes)
+		}
+		if f != nil {
 			if found[id] = f; len(answer.Routes) == 0 {
 				idle = append(idle, id)
 			}

@@ -102,11 +102,11 @@ func TestLoneNodeIsPolledIfItsListHasAPeer(t *testing.T) {
 				if got, isSmall := g.isLookedAt(), period == 0; got != isSmall {
 					t.Errorf("the node is looked at before its first list: %t", got)
 				}
-				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1})
+				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1}, nil)
 				if g.isLookedAt() {
 					t.Error("a node without routes to peers is looked at")
 				}
-				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1, Heard: map[uint64]uint64{1: 1}})
+				g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{Offered: 1, Heard: map[uint64]uint64{1: 1}}, nil)
 				if !g.isLookedAt() {
 					t.Error("a node with a route to a peer is not looked at")
 				}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 )
@@ -96,6 +98,8 @@ type groupState struct {
 	// The next poll runs only if pollNeeded is true, or if a node in cutOffNodes has not returned.
 	pollNeeded  bool
 	cutOffNodes map[string]bool
+	// nodesWithPinnedText have listed a name with the pin's suffix since the last poll began.
+	nodesWithPinnedText []string
 }
 
 // New returns a Watcher that polls nothing until Run.
@@ -320,7 +324,11 @@ func (g *groupState) schedulePoll(wait time.Duration) {
 // group costs no extra list. Siblings are read minutes apart, so their checksums differ whenever a name
 // came or went in between. A difference is therefore no finding. It only leads to a poll, at most once
 // in SweepPeriod or quietTime, whichever is longer.
-func (w *Watcher) OnRoutesListed(nodeID string, sums *slimcppb.PeerSums) {
+//
+// entries are the routes that the list has in full. A name with the pin's suffix leads to a poll too. It
+// is always among them in the end, since it does not fit the checksum of the node's links.
+func (w *Watcher) OnRoutesListed(nodeID string, sums *slimcppb.PeerSums, entries []*controllerpb.RouteEntry) {
+	hasPinnedText := len(namesWithPinnedText(entries)) > 0
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	name := w.sessions[nodeID].group
@@ -329,6 +337,10 @@ func (w *Watcher) OnRoutesListed(nodeID string, sums *slimcppb.PeerSums) {
 		return
 	}
 	g.checksumsByNode[nodeID] = checksumsOf(w.checksumSeed, name, nodeID, sums)
+	if hasPinnedText && !slices.Contains(g.nodesWithPinnedText, nodeID) {
+		g.nodesWithPinnedText = append(g.nodesWithPinnedText, nodeID)
+		g.pollWhenQuiet()
+	}
 	if len(nodesWithMismatch(g.checksumsByNode)) > 0 {
 		g.schedulePoll(max(quietTime, time.Until(g.lastPollAt.Add(w.options.SweepPeriod))))
 	}
@@ -341,7 +353,8 @@ func (w *Watcher) Run(ctx context.Context) {
 		running.Go(func() {
 			for name, over := w.dueGroups.Get(); !over; name, over = w.dueGroups.Get() {
 				if g, last, ok := w.beginPoll(name); ok {
-					w.endPoll(g, (&groupPoll{Options: w.options, seed: w.checksumSeed, group: name}).run(ctx, last))
+					poll := &groupPoll{Options: w.options, seed: w.checksumSeed, group: name, nodesWithPinnedText: w.takeNodesWithPinnedText(g)}
+					w.endPoll(g, poll.run(ctx, last))
 				}
 				w.dueGroups.Done(name)
 			}
@@ -383,6 +396,13 @@ func (w *Watcher) beginPoll(name string) (g *groupState, last pollResult, ok boo
 	hasSeveralNodes := record != nil && record.Nodes > 1
 	mayHaveFault := hasSeveralNodes || w.mayRouteToPeers(g, view)
 	return g, g.lastResult, g.lastResult.hasFinding || !highChurn && mayHaveFault
+}
+
+func (w *Watcher) takeNodesWithPinnedText(g *groupState) (ids []string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	ids, g.nodesWithPinnedText = g.nodesWithPinnedText, nil
+	return ids
 }
 
 // mayRouteToPeers reports whether a node of a group may have a route to a peer. Only the node's route

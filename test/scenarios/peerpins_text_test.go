@@ -1,0 +1,258 @@
+package scenarios_test
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// The tests of this file are about what a node tells a sibling that connects later: one text for each
+// service, and one subscription for each name (protocol E19, E20).
+
+// leaveDuringNextCommand lets the applications of some names leave x/n while its next command with routes
+// waits for the peers' first answer. The leader has then built the rest for applications that are gone.
+func (f *hubFleet) leaveDuringNextCommand(names ...*dataplanepb.Name) {
+	f.Network.Node("x/n").WithdrawLate(busyPeer)
+	anyRoute := func(*controllerpb.Route) bool { return true }
+	f.atNextCommand(anyRoute, func() { time.AfterFunc(busyPeer.EachName/2, func() { f.leave(names) }) })
+}
+
+// leaveAtNextPin lets them leave just before the next command with a pinned or a spare route arrives.
+func (f *hubFleet) leaveAtNextPin(names ...*dataplanepb.Name) {
+	isOfPin := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) || isSpare(route) }
+	f.atNextCommand(isOfPin, func() { f.leave(names) })
+}
+
+func (f *hubFleet) leave(names []*dataplanepb.Name) {
+	for _, name := range names {
+		f.Network.Node("x/n").Withdraw(name)
+	}
+}
+
+func (f *hubFleet) atNextCommand(counts func(*controllerpb.Route) bool, do func()) {
+	var once sync.Once
+	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+		routes := slices.Concat(call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete())
+		if call.NodeID == "x/n" && slices.ContainsFunc(routes, counts) {
+			once.Do(do)
+		}
+		return nil
+	})
+}
+
+func isSpare(route *controllerpb.Route) bool { return world.Key(route.GetName()).ID == pin.SpareID }
+
+func withoutSpares(routes []*controllerpb.Route) []*controllerpb.Route {
+	return slices.DeleteFunc(slices.Clone(routes), isSpare)
+}
+
+// expectPlainTexts fails the test if a node lists a name with the pin's suffix, or keeps a spare route.
+func (f *hubFleet) expectPlainTexts(ids ...string) {
+	f.t.Helper()
+	for _, id := range ids {
+		for _, entry := range f.Network.Node(id).Table() {
+			if pin.IsPinned(entry.Name) || world.Key(entry.Name).ID == pin.SpareID {
+				f.t.Errorf("%s lists %v", id, entry.Name)
+			}
+		}
+	}
+}
+
+// restartSecondPod ends x/second in good order, and starts it again without applications.
+func (f *hubFleet) restartSecondPod() {
+	second := f.Network.Node("x/second")
+	f.EndPod(second)
+	pass(time.Second)
+	f.Start(second)
+	pass(30 * time.Second)
+}
+
+func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
+	agent := world.Name("moves")
+	announceAt := func(f *hubFleet, ids ...string) {
+		for _, id := range ids {
+			f.Network.Node(id).Announce(agent)
+		}
+	}
+	for name, race := range map[string]func(*hubFleet){
+		"a new route": func(f *hubFleet) {
+			announceAt(f, "x/n")
+			f.Settle()
+			f.leaveAtNextPin(agent)
+			announceAt(f, "y/n")
+		},
+		"an installed route": func(f *hubFleet) {
+			announceAt(f, "y/n")
+			f.Settle()
+			f.leaveDuringNextCommand(agent)
+			announceAt(f, "x/n")
+		},
+		"a full sync": func(f *hubFleet) {
+			f.announceMany("y/n", 30)
+			announceAt(f, "x/n", "y/n")
+			f.Settle()
+			f.Taps.Record()
+			f.leaveAtNextPin(agent)
+			if f.drainWithin(f.a, time.Minute); f.fullStates("x/n") == 0 {
+				f.t.Fatal("the routes have moved without a full state")
+			}
+		},
+		"a full state beside a dead peer": func(f *hubFleet) {
+			third := f.addPod("third")
+			announceAt(f, "x/n")
+			f.Settle()
+			f.PowerOff(third)
+			pass(30 * time.Second)
+			f.Taps.Record()
+			f.leaveAtNextPin(agent)
+			f.Resign()
+			announceAt(f, "y/n")
+			f.Network.Node("y/n").Announce(world.Name("comes with it"))
+			f.Lead()
+			if pass(time.Minute); f.fullStates("x/n") == 0 {
+				f.t.Fatal("the routes were set without a full state")
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+				race(f)
+				pass(30 * time.Second)
+				f.expectPlainTexts("x/n", "x/second")
+				if f.restartSecondPod(); arrivals(t, f.World, "x/second", agent, "y/n") != 1 {
+					t.Error("the restarted pod does not reach the agent")
+				}
+			})
+		})
+	}
+}
+
+// Each id of a channel keeps the plain text while the other is deleted and set again.
+func TestInstalledRoutesOfAChannelNeedNoSpareRoute(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		channel := world.NewChannel("other", "host")
+		f.each(channel.Join, "y/n")
+		f.Taps.Record()
+		f.leaveDuringNextCommand(channel[:]...)
+		f.each(channel.Join, "x/n")
+		pass(10 * time.Second)
+		f.expectPlainTexts("x/n", "x/second")
+		for _, command := range f.Taps.Commands("x/n") {
+			if slices.ContainsFunc(command.GetRoutesToSet(), isSpare) {
+				t.Errorf("the gateway is told %v", command)
+			}
+		}
+	})
+}
+
+func TestSpareRouteThatStaysIsFoundAndDeleted(t *testing.T) {
+	withAgentAtPods(t, func(_ *testing.T, f *hubFleet) {
+		f.each(room.Join, "x/n", "y/n") // The session's first pin is checked by a list anyway.
+		pass(10 * time.Second)
+		var once sync.Once
+		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if deletes := call.Command.GetRoutesToDelete(); len(deletes) == 1 && isSpare(deletes[0]) {
+				once.Do(func() { deletes[0].Name = world.Name("another") })
+			}
+			return nil
+		})
+		f.each(world.NewChannel("other", "host").Join, "x/n", "y/n")
+		pass(10 * time.Second)
+		f.expectPlainTexts("x/n", "x/second")
+	})
+}
+
+// setPinnedFirst does what 0.8.0 did to an agent that had just moved away from x/n.
+func (f *hubFleet) setPinnedFirst(agent *dataplanepb.Name) {
+	route := push.Route(world.Key(agent), f.Link("x", "a").ID)
+	route.Name.StrName.StrComponent_2 += pin.Suffix
+	f.Push("x/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{route}})
+}
+
+func TestNodeThatListsAPinnedTextGetsAFindingUntilItRestarts(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		agent := world.Name("moves")
+		f.Resign()
+		f.setPinnedFirst(agent)
+		f.Network.Node("y/n").Announce(agent)
+		f.Lead()
+		pass(time.Minute)
+		expect := func(when string, want bool) {
+			t.Helper()
+			if got := f.Record("x/n").ListsPinnedText(); got != want || f.Record("x/second").SiblingFaults != nil {
+				t.Errorf("%s, the gateway has the finding: %t, and its sibling has %v", when, got, f.Record("x/second").SiblingFaults)
+			}
+		}
+		expect("at first", true)
+		f.restartSecondPod()
+		f.elect()
+		pass(time.Minute)
+		expect("after a restart of the sibling and an election", true)
+
+		gateway := f.Network.Node("x/n")
+		f.EndPod(gateway)
+		f.Start(gateway)
+		pass(time.Minute)
+		expect("after its own restart", false)
+		if arrivals(t, f.World, "x/second", agent, "y/n") != 1 {
+			t.Error("the sibling does not reach the agent")
+		}
+	})
+}
+
+func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *testing.T) {
+	for name, meanwhile := range map[string]func(*hubFleet){"one leader": func(*hubFleet) {}, "a new leader": (*hubFleet).elect} {
+		t.Run(name, func(t *testing.T) {
+			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+				var channels []world.Channel
+				for _, text := range strings.Fields("a b c d e f") {
+					channels = append(channels, world.NewChannel("room-"+text, "host"))
+				}
+				inAll := func(do func(world.Channel, *dataplane.Node), ids ...string) {
+					for _, channel := range channels {
+						f.each(func(node *dataplane.Node) { do(channel, node) }, ids...)
+					}
+					pass(3 * time.Second)
+				}
+				inAll(world.Channel.Join, "y/n", "x/n")
+				f.Network.SetPeerSync(dataplane.SyncApplicationID)
+				f.restartSecondPod()
+				inAll(world.Channel.Join, "x/second")
+				meanwhile(f)
+				inAll(world.Channel.Leave, "x/n")
+				for _, channel := range channels {
+					if arrivals(t, f.World, "x/second", channel[0], "y/n") != 1 || arrivals(t, f.World, "x/second", channel[1], "y/n") != 1 {
+						t.Errorf("the member at the second pod is cut off from %v", world.Key(channel[0]))
+					}
+				}
+				inAll(world.Channel.Leave, "x/second", "y/n")
+				pass(15 * time.Second)
+				for _, channel := range channels {
+					f.expectNoTrace(channel, "x/n", "x/second")
+				}
+			})
+		})
+	}
+}
+
+func TestMemberThatLeavesTheGatewayInterruptsNobodyIfTheSiblingsWereThereFirst(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		f.each(room.Join, "y/n", "x/second", "x/n")
+		pass(5 * time.Second)
+		f.Taps.Record()
+		f.each(room.Leave, "x/n")
+		if pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
+			t.Errorf("the gateway is told %v", f.Taps.Commands("x/n"))
+		}
+	})
+}

@@ -1,6 +1,7 @@
 package scenarios_test
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
@@ -23,14 +24,17 @@ import (
 // waits for the peers' first answer. The leader has then built the rest for applications that are gone.
 func (f *hubFleet) leaveDuringNextCommand(names ...*dataplanepb.Name) {
 	f.Network.Node("x/n").WithdrawLate(busyPeer)
-	anyRoute := func(*controllerpb.Route) bool { return true }
-	f.atNextCommand(anyRoute, func() { time.AfterFunc(busyPeer.EachName/2, func() { f.leave(names) }) })
+	hasRoutes := func(c *controllerpb.ConfigurationCommand) bool {
+		return len(c.GetRoutesToSet())+len(c.GetRoutesToDelete()) > 0
+	}
+	f.atNextCommand(hasRoutes, func() { time.AfterFunc(busyPeer.EachName/2, func() { f.leave(names) }) })
 }
 
-// leaveAtNextPin lets them leave just before the next command with a pinned or a spare route arrives.
+// leaveAtNextPin lets them leave just before the next command arrives that sets a pinned or a spare route.
 func (f *hubFleet) leaveAtNextPin(names ...*dataplanepb.Name) {
 	isOfPin := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) || isSpare(route) }
-	f.atNextCommand(isOfPin, func() { f.leave(names) })
+	setsPin := func(c *controllerpb.ConfigurationCommand) bool { return slices.ContainsFunc(c.GetRoutesToSet(), isOfPin) }
+	f.atNextCommand(setsPin, func() { f.leave(names) })
 }
 
 func (f *hubFleet) leave(names []*dataplanepb.Name) {
@@ -39,11 +43,10 @@ func (f *hubFleet) leave(names []*dataplanepb.Name) {
 	}
 }
 
-func (f *hubFleet) atNextCommand(counts func(*controllerpb.Route) bool, do func()) {
+func (f *hubFleet) atNextCommand(counts func(*controllerpb.ConfigurationCommand) bool, do func()) {
 	var once sync.Once
 	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-		routes := slices.Concat(call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete())
-		if call.NodeID == "x/n" && slices.ContainsFunc(routes, counts) {
+		if call.NodeID == "x/n" && counts(call.Command) {
 			once.Do(do)
 		}
 		return nil
@@ -98,7 +101,9 @@ func TestPinIsNeverTheFirstTextAtANodeWithPeers(t *testing.T) {
 			announceAt(f, "x/n")
 		},
 		"a full sync": func(f *hubFleet) {
-			f.announceMany("y/n", 30)
+			for i := range 10 { // So many new routes go out as one full state.
+				f.each(world.NewChannel(fmt.Sprint("room-", i), "host").Join, "x/n", "y/n")
+			}
 			announceAt(f, "x/n", "y/n")
 			f.Settle()
 			f.Taps.Record()

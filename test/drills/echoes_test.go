@@ -10,10 +10,11 @@ import (
 	"time"
 )
 
-// echoDrills pause the hub in use under a channel with retries. At the site of pods, the member is not on the gateway.
+// echoDrills pause the hub in use under a channel with retries. At the site of pods, each pod has a member
+// and one hub's link, so one member reaches the spare through a peer. With a single gateway, its echoes would run out of TTL.
 var echoDrills = []drill{
 	{name: "channel-hub-paused", layout: twoHubs, wanted: 7 * s, only: mutual, fault: pauseUnderChannel},
-	{name: "channel-pods-hub-paused", layout: podsWithFewNames(), wanted: 7 * s, only: mutual, fault: pauseUnderChannel},
+	{name: "channel-pods-hub-paused", layout: podsWithFewNames(), wanted: 7 * s, only: mutual, before: splitLinks, fault: pauseUnderChannel},
 }
 
 func podsWithFewNames() layout {

@@ -14,7 +14,7 @@ import (
 
 // TestModelOfBroadcasts has channels with an agent's name, and with one member at most at each of a site's two or
 // three pods. Leaders change, and the pods get full states. A broadcast may leave no route and cost no link, and its
-// pins may interrupt neither a busy channel nor any other name.
+// pins may interrupt neither a busy channel nor any other name. At the end an agent moves with its id, and a new pod must reach it.
 func TestModelOfBroadcasts(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
@@ -28,6 +28,7 @@ func TestModelOfBroadcasts(t *testing.T) {
 				}
 				m.each(m.busy.Leave, m.shuffled(m.busyMembers())...)
 				m.expectEnded(m.busy)
+				m.moveAgentAndAddPod(newMovingAgent(f, seed))
 			})
 		})
 	}
@@ -96,6 +97,17 @@ func (m *broadcastModel) broadcast() {
 		m.passUndisturbed(time.Second)
 	}
 	m.expectEnded(channel)
+}
+
+func (m *broadcastModel) moveAgentAndAddPod(agent *movingAgent) {
+	var pods []*dataplane.Node
+	for _, id := range m.pods {
+		pods = append(pods, m.Network.Node(id))
+	}
+	agent.visit(pods)
+	pods = append(pods, m.addPod("late"))
+	m.Settle()
+	agent.expectReached(pods)
 }
 
 // disturb changes the leader, has a pod dial with a full state, moves all routes, or does nothing.

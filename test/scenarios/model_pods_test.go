@@ -13,18 +13,22 @@ import (
 
 // TestModelOfPods gives a site two or three pods that wait for each other, and withdraw names late. One thing
 // happens at a time, so that each has a bound on what it may cost. No event of a hub may cost the site its link
-// with the other hub, and no dial a route.
+// with the other hub, and no dial a route. Every pod must reach an agent that has moved with its id.
 func TestModelOfPods(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	for _, seed := range modelSeeds(2) {
+	for _, seed := range modelSeeds(2) { // Both seeds find a pin that is the first text of the agent's service.
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withHubs(t, world.Options{Seed: seed}, func(_ *testing.T, f *hubFleet) {
 				m := &podModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 7)), pods: []*dataplane.Node{f.Network.Node("x/n")}}
 				f.announceMany("y/n", m.random.IntN(120))
+				agent := newMovingAgent(f, seed)
 				for range 6 {
+					agent.visit(m.pods)
 					m.changePods()
+					agent.expectReached(m.pods)
 					m.loseHub()
+					agent.expectReached(m.pods)
 				}
 			})
 		})

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 )
 
@@ -43,8 +44,20 @@ func reserve(tb testing.TB, port int) bool {
 		return false
 	}
 	tb.Cleanup(func() { _ = lock.Close() })
-	listener, err := net.Listen("tcp", Loopback(port))
-	return err == nil && listener.Close() == nil
+	return canBind(port)
+}
+
+// canBind reports whether nothing listens on a TCP port. It does not listen itself: a process that another
+// test starts at that moment would keep the socket until its exec, and so block the port.
+func canBind(port int) bool {
+	socket, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = syscall.Close(socket) }()
+	syscall.CloseOnExec(socket)
+	return syscall.SetsockoptInt(socket, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1) == nil &&
+		syscall.Bind(socket, &syscall.SockaddrInet4{Port: port, Addr: [4]byte{127, 0, 0, 1}}) == nil
 }
 
 // Loopback returns the address of a port on this host.

@@ -94,9 +94,9 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
         ground:
           list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
+          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/filecall/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten and internal/unicode15 use internal/sleep only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/filecall, internal/shorten and internal/unicode15 use internal/sleep only"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -125,8 +125,8 @@ linters:
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/expiry, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/dial, internal/expiry, internal/input and internal/sleep only"}]
+          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/expiry, github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/dial, internal/expiry, internal/filecall, internal/input and internal/sleep only"}]
         clusterfiles:
           list-mode: lax
           files: ["**/internal/clusterfiles/*.go", "!$test"]
@@ -221,8 +221,8 @@ linters:
         listener:
           list-mode: lax
           files: ["**/southbound/listener/*.go", "**/southbound/retry/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/listener and southbound/retry use internal/sleep only}]
+          allow: [github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/listener and southbound/retry use internal/filecall and internal/sleep only}]
         upper:
           list-mode: lax
           files: ["**/reconciler/*.go", "**/northbound/*.go", "!$test"]

@@ -7,11 +7,13 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/logging"
 )
 
@@ -27,6 +29,7 @@ const (
 type auditFiles struct {
 	changes, denials hclog.Logger
 	writers          []*logging.Writer
+	files            []*errorLoggingFile
 }
 
 // openAudit opens the audit files. It fails if a file that the configuration names cannot be written.
@@ -36,7 +39,8 @@ func (s *Server) openAudit() error {
 		if path == "" || s.stdStreamFor(path) != nil {
 			continue
 		}
-		if _, err := (logging.File{Path: path, MaxSize: settings.MaxSize}).Write(nil); err != nil {
+		file := logging.File{Path: path, MaxSize: settings.MaxSize}
+		if _, err := filecall.Get(path, filecall.Timeout, func() (int, error) { return file.Write(nil) }); err != nil {
 			return fmt.Errorf("audit.%s: %w", key, err)
 		}
 	}
@@ -72,7 +76,8 @@ func (s *Server) openAuditFile(path string) hclog.Logger {
 	}
 	out := s.stdStreamFor(path)
 	if out == nil {
-		out = &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
+		file := &errorLoggingFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
+		out, s.audit.files = file, append(s.audit.files, file)
 	}
 	writer := logging.NewWriter(out)
 	s.audit.writers = append(s.audit.writers, writer)
@@ -85,9 +90,14 @@ type errorLoggingFile struct {
 	logging.File
 	logger  hclog.Logger
 	failing bool
+	// writeBegan is when the write in progress began, or nil. A write has no timeout, since the lines
+	// behind it wait in their queue, and outlast a short outage there.
+	writeBegan atomic.Pointer[time.Time]
 }
 
 func (f *errorLoggingFile) Write(line []byte) (int, error) {
+	f.writeBegan.Store(new(time.Now()))
+	defer f.writeBegan.Store(nil)
 	n, err := f.File.Write(line)
 	switch {
 	case err != nil && !f.failing:
@@ -97,6 +107,16 @@ func (f *errorLoggingFile) Write(line []byte) (int, error) {
 	}
 	f.failing = err != nil
 	return n, err
+}
+
+// statusNotes returns a note for each audit file whose write hangs.
+func (a *auditFiles) statusNotes(now time.Time) (notes []string) {
+	for _, file := range a.files {
+		if began := file.writeBegan.Load(); began != nil && now.Sub(*began) > filecall.Timeout {
+			notes = append(notes, fmt.Sprintf("the audit file %s is not written: %v", file.Path, filecall.ErrHung))
+		}
+	}
+	return notes
 }
 
 func (a *auditFiles) droppedLineCount() (lines uint64) {

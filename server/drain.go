@@ -12,8 +12,8 @@ import (
 
 const (
 	// stopTimeout is the timeout of a whole shutdown, since supervisors kill after 30 s. After
-	// drainTimeout, operatorCallsTimeout and forceStopTimeout, 4 s or more remain for stopping Raft and closing
-	// the files.
+	// backgroundHeadStart, drainTimeout, operatorCallsTimeout and forceStopTimeout, 3 s or more remain for
+	// stopping Raft and closing the files.
 	stopTimeout = 25 * time.Second
 	// drainTimeout is the timeout for moving the nodes to other replicas. It covers the longest
 	// shutdown delay, a leadership transfer, and the second over which streams are ended.

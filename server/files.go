@@ -44,7 +44,7 @@ func (s *Server) watchFiles(ctx context.Context) {
 // certAndFileNotes returns the problems with this replica's certificates, files and disk. The status on the
 // other members shows them too.
 func (s *Server) certAndFileNotes() []string {
-	notes := s.certificates.statusNotes()
+	notes := append(s.certificates.statusNotes(), s.audit.statusNotes(time.Now())...)
 	if slow := s.replica.DiskNote(); slow != "" {
 		notes = append(notes, slow)
 	}

@@ -58,7 +58,7 @@ func TestWatchContinuesAList(t *testing.T) {
 	if err != nil || response.GetIndex() <= index || strings.Contains(response.String(), "private") {
 		t.Fatalf("%v, %v", response, err)
 	}
-	s.stopBackground()
+	s.stopBackground(t.Context())
 	for err == nil {
 		_, err = stream.Recv()
 	}

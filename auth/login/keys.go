@@ -2,6 +2,7 @@ package login
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -20,10 +22,13 @@ type configuredKeys struct {
 	settings config.JWTKey
 	logger   hclog.Logger
 
-	mu          sync.Mutex
+	// fileInfo is the key file's metadata when it was last read. Only refresh uses it, and filecall runs
+	// one refresh at a time.
+	fileInfo os.FileInfo
+
+	mu          sync.Mutex // never held during a call to the file system
 	current     keySet
-	fileInfo    os.FileInfo // the key file's metadata when it was last read
-	fileProblem string      // why the key file cannot be used; "" if it is in use
+	fileProblem string // why the key file cannot be used; "" if it is in use
 }
 
 func newConfiguredKeys(key string, settings config.JWTKey, logger hclog.Logger) (*configuredKeys, error) {
@@ -50,22 +55,27 @@ func (f *configuredKeys) freshKeys(ctx context.Context) ([]jose.JSONWebKey, erro
 
 // cachedKeys implements keySource. If the key file cannot be read, the previous keys stay in use.
 func (f *configuredKeys) cachedKeys(context.Context) ([]jose.JSONWebKey, error) {
+	var err error
+	if f.settings.File != "" {
+		err = filecall.Run(f, filecall.ShortTimeout, f.refresh)
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.settings.File != "" {
-		if err := f.refresh(); err == nil {
-			f.fileProblem = ""
-		} else if f.fileProblem != err.Error() {
-			f.fileProblem = err.Error()
-			f.logger.Warn("cannot use the file of keys: the previous keys stay in use", "file", f.settings.File, "error", err)
-		}
+	if err == nil {
+		f.fileProblem = ""
+	} else if f.fileProblem != err.Error() {
+		f.fileProblem = err.Error()
+		f.logger.Warn("cannot use the file of keys: the previous keys stay in use", "file", f.settings.File, "error", err)
 	}
 	return f.current.keys, nil
 }
 
 // refresh rereads the key file if it has changed.
 func (f *configuredKeys) refresh() error {
-	info, err := os.Stat(f.settings.File)
+	info, err := filecall.Get(f.settings.File, filecall.Timeout, func() (os.FileInfo, error) { return os.Stat(f.settings.File) })
+	if errors.Is(err, filecall.ErrHung) {
+		return fmt.Errorf("%s: %w", f.settings.File, err)
+	}
 	if err != nil && f.settings.File != input.Stdin {
 		return err
 	}
@@ -85,6 +95,8 @@ func (f *configuredKeys) refresh() error {
 func (f *configuredKeys) parseAndStore(content []byte) error {
 	found, err := parseKeys(content, f.settings)
 	if err == nil {
+		f.mu.Lock()
+		defer f.mu.Unlock()
 		logSkipped(f.logger, f.current, found)
 		text := string(input.ToUTF8(content))
 		secret := strings.HasPrefix(f.settings.Algorithm, "HS") && !strings.HasPrefix(f.settings.Format, "jwk")

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/filecall"
 )
 
 // Stdin is the path that stands for standard input.
@@ -95,7 +97,8 @@ func applyOverlay(ctx context.Context, path string) string {
 }
 
 // Read returns the unmodified bytes of a file. For a pipe it blocks until the pipe is closed or the
-// context ends. A pipe is opened once, and later calls return the same bytes. The error is a
+// context ends. A pipe is opened once, and later calls return the same bytes. The file system gets
+// filecall.Timeout to answer, or until the context's deadline if that is later. The error is a
 // *fs.PathError.
 func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	all, ok := ctx.Value(pipeCacheKey{}).(*pipeCache)
@@ -103,10 +106,14 @@ func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 		all = processPipes
 	}
 	path = applyOverlay(ctx, path)
+	timeout := filecall.Timeout
+	if deadline, limited := ctx.Deadline(); limited {
+		timeout = max(timeout, time.Until(deadline))
+	}
 	var info fs.FileInfo
 	var err error
 	if path != Stdin {
-		info, err = os.Stat(path)
+		info, err = filecall.Get(path, timeout, func() (fs.FileInfo, error) { return os.Stat(path) })
 	} else if file, ok := all.stdin.(*os.File); ok {
 		info, err = file.Stat()
 	}
@@ -118,7 +125,7 @@ func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	case info != nil && info.Mode().IsRegular() && info.Size() > kind.maxBytes:
 		err = kind.tooLargeError()
 	case path != Stdin && (info.Mode().IsRegular() || info.IsDir()):
-		content, err = readFile(path, kind)
+		content, err = filecall.Get(path, timeout, func() ([]byte, error) { return readFile(path, kind) })
 	default:
 		content, err = all.open(path, info, kind).wait(ctx, kind)
 	}

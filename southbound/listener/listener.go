@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/filecall"
 )
 
 const (
@@ -53,7 +55,8 @@ func Listen(network, address string) (*Listener, error) {
 	var socket pausableSocket
 	var err error
 	if network == "unix" {
-		socket, err = &unixSocket{path: address}, RemoveStaleSocket(address)
+		socket = &unixSocket{path: address}
+		err = filecall.Run(address, filecall.Timeout, func() error { return RemoveStaleSocket(address) })
 	} else {
 		socket, err = newTCPSocket(network, address)
 	}
@@ -104,11 +107,20 @@ func (l *Listener) Resume() error {
 	if !l.Paused() {
 		return nil
 	}
+	if l.isClosed() {
+		return net.ErrClosed
+	}
 	if err := l.socket.resume(); err != nil {
 		return err
 	}
 	l.update(func() { l.paused = false })
 	return nil
+}
+
+func (l *Listener) isClosed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.closed
 }
 
 func (l *Listener) update(change func()) {
@@ -185,10 +197,7 @@ func (l *Listener) isPauseError(err error) bool {
 func (l *Listener) Close() error {
 	l.pauseMu.Lock()
 	defer l.pauseMu.Unlock()
-	l.mu.Lock()
-	closed := l.closed
-	l.mu.Unlock()
-	if closed {
+	if l.isClosed() {
 		return net.ErrClosed
 	}
 	err := l.socket.close()

@@ -2,11 +2,14 @@ package listener
 
 import (
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/filecall"
 )
 
 // unixSocket is a pausable Unix socket. It opens a new socket after each pause, since one that was shut
@@ -56,7 +59,7 @@ func (u *unixSocket) accept() (net.Conn, error) {
 // that the queue cannot fill again.
 func (u *unixSocket) pause() ([]net.Conn, error) {
 	listener := u.listener.Load()
-	if err := os.Remove(u.path); err != nil && !errors.Is(err, os.ErrNotExist) {
+	if err := u.removePath(); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
 	var queued []net.Conn
@@ -70,19 +73,39 @@ func (u *unixSocket) pause() ([]net.Conn, error) {
 	return queued, listener.Close()
 }
 
+// removePath removes the socket from its directory. A file system that hangs is no error: a closed
+// socket refuses connections too, and is replaced at the next resume or start.
+func (u *unixSocket) removePath() error {
+	err := filecall.Run(u.path, filecall.ShortTimeout, func() error { return os.Remove(u.path) })
+	if errors.Is(err, filecall.ErrHung) {
+		return nil
+	}
+	return err
+}
+
 func (u *unixSocket) resume() error {
-	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: u.path, Net: "unix"})
+	listener, err := filecall.Get(u.path, filecall.Timeout, u.listen)
 	if err != nil {
 		return err
 	}
-	listener.SetUnlinkOnClose(false)
 	u.listener.Store(listener)
 	return nil
 }
 
+func (u *unixSocket) listen() (*net.UnixListener, error) {
+	if err := RemoveStaleSocket(u.path); err != nil {
+		return nil, fmt.Errorf("listen on unix %s: %w", u.path, err)
+	}
+	listener, err := net.ListenUnix("unix", &net.UnixAddr{Name: u.path, Net: "unix"})
+	if err == nil {
+		listener.SetUnlinkOnClose(false)
+	}
+	return listener, err
+}
+
 func (u *unixSocket) close() error {
 	if listener := u.listener.Swap(nil); listener != nil {
-		return errors.Join(listener.Close(), os.Remove(u.path))
+		return errors.Join(listener.Close(), u.removePath())
 	}
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
@@ -165,7 +166,8 @@ func (i *TokenCache) RetrySave(ctx context.Context) string {
 func (i *TokenCache) saveRefreshToken(path string) {
 	err := errors.New("refresh_token_file is not set")
 	if path != "" {
-		err = durable.WriteFile(path, []byte(i.refreshToken))
+		token := []byte(i.refreshToken)
+		err = filecall.Run(path, filecall.Timeout, func() error { return durable.WriteFile(path, token) })
 		i.saveFailure.Store(note.WriteFailure(path, err))
 	}
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
@@ -119,12 +120,14 @@ func (f *tlsFiles) read(name string) ([]byte, error) {
 
 func (f *tlsFiles) replace(name string, content []byte) error {
 	path := filepath.Join(f.dir, name)
-	if present, err := f.read(name); err == nil && bytes.Equal(present, content) {
-		return nil
-	}
-	err := durable.Replace(path, func(file *os.File) error {
-		_, err := file.Write(content)
-		return errors.Join(err, file.Chmod(f.mode))
+	err := filecall.Run(f.dir, filecall.Timeout, func() error {
+		if present, err := f.read(name); err == nil && bytes.Equal(present, content) {
+			return nil
+		}
+		return durable.Replace(path, func(file *os.File) error {
+			_, err := file.Write(content)
+			return errors.Join(err, file.Chmod(f.mode))
+		})
 	})
 	if err != nil {
 		f.writeFailures = append(f.writeFailures, note.WriteFailure(path, err))
@@ -135,15 +138,17 @@ func (f *tlsFiles) replace(name string, content []byte) error {
 
 // checkWritable checks that the files of a new key could be written, without changing any of them.
 func (f *tlsFiles) checkWritable() error {
-	path := filepath.Join(f.dir, trialFile)
-	err := durable.Replace(path, func(file *os.File) error {
-		_, err := file.Write(make([]byte, len(f.trustAnchorsPEM)+len(f.extraCAsPEM)+keyPairBytes))
-		return err
+	path, size := filepath.Join(f.dir, trialFile), len(f.trustAnchorsPEM)+len(f.extraCAsPEM)+keyPairBytes
+	return filecall.Run(f.dir, filecall.Timeout, func() error {
+		err := durable.Replace(path, func(file *os.File) error {
+			_, err := file.Write(make([]byte, size))
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return os.Remove(path)
 	})
-	if err != nil {
-		return err
-	}
-	return os.Remove(path)
 }
 
 // hasKey reports whether the node's key file already contains key.

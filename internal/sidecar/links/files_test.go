@@ -1,10 +1,14 @@
 package links
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/test/hung"
 )
 
 func TestPipeInPlaceOfAFileIsReplaced(t *testing.T) {
@@ -20,5 +24,17 @@ func TestPipeInPlaceOfAFileIsReplaced(t *testing.T) {
 	}
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
 		t.Errorf("got %v, %v", info, err)
+	}
+}
+
+func TestDirectoryThatHangsIsReportedAndLeftAlone(t *testing.T) {
+	t.Parallel()
+	f := tlsFiles{dir: t.TempDir(), mode: 0o600}
+	hung.Call(t, f.dir)
+	if err := f.write(t.Context()); !errors.Is(err, filecall.ErrHung) || len(f.writeFailures) != 3 {
+		t.Errorf("the write: %v, with the failures %q", err, f.writeFailures)
+	}
+	if err := f.checkWritable(); !errors.Is(err, filecall.ErrHung) {
+		t.Errorf("the trial: %v", err)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/southbound/listener"
@@ -81,7 +82,7 @@ func listenForStepAside(dir string) (socket *net.UnixListener, err error) {
 // serveStepAside opens the step-aside socket, and serves it until stop is called. If it cannot be opened,
 // the sidecar logs a warning and still serves its node.
 func serveStepAside(s *sidecar.Sidecar, options Options) (stop func()) {
-	socket, err := listenForStepAside(options.Dir)
+	socket, err := filecall.Get(options.Dir, filecall.Timeout, func() (*net.UnixListener, error) { return listenForStepAside(options.Dir) })
 	if err != nil {
 		options.Logger.Warn(`"slim-cp sidecar step-aside" will not work`, "socket", filepath.Join(options.Dir, asideSocket), "error", err)
 		return func() {}
@@ -102,7 +103,8 @@ func serveStepAside(s *sidecar.Sidecar, options Options) (stop func()) {
 	return func() {
 		cancel()
 		_ = socket.Close()
-		_ = os.Remove(filepath.Join(options.Dir, asideSocket)) // If this fails, the next start replaces the stale socket.
+		// If the removal fails, the next start replaces the stale socket.
+		_ = filecall.Run(options.Dir, filecall.ShortTimeout, func() error { return os.Remove(filepath.Join(options.Dir, asideSocket)) })
 		callers.Wait()
 	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/sidecar/inbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
@@ -15,7 +16,8 @@ import (
 // newTrust creates the links.Trust that gives the node's links mTLS. Its files get the same mode as
 // node.key, the key with which the node connects to the sidecar.
 func newTrust(options Options) (*links.Trust, error) {
-	nodeKey, err := os.Stat(filepath.Join(options.Dir, "node.key"))
+	path := filepath.Join(options.Dir, "node.key")
+	nodeKey, err := filecall.Get(path, filecall.Timeout, func() (os.FileInfo, error) { return os.Stat(path) })
 	if err != nil {
 		return nil, err
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 )
 
@@ -40,11 +41,15 @@ func newPodChecks(dir string) podChecks {
 // makes it fail.
 func (p podChecks) servedCheck(status sidecar.Status) admin.Check {
 	check, path := admin.Check{Name: "served", Optional: true}, filepath.Join(p.dir, servedFile)
-	switch _, err := os.Stat(path); {
-	case err == nil:
-	case status.Attachments > 0:
-		_ = os.WriteFile(path, nil, 0o600) // If this fails, the next probe retries. Until the sidecar restarts, the check passes without the file.
-	default:
+	served := status.Attachments > 0
+	err := filecall.Run(path, filecall.ShortTimeout, func() error {
+		_, err := os.Stat(path)
+		if err != nil && served {
+			return os.WriteFile(path, nil, 0o600)
+		}
+		return err
+	})
+	if err != nil && !served { // If the write fails, the next probe retries. Until the sidecar restarts, the check passes without the file.
 		check.Problem = "the cluster has not served the node yet: the sidecar's log says why"
 	}
 	return check

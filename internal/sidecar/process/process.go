@@ -2,6 +2,7 @@ package process
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"sync"
@@ -11,12 +12,16 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/systemd"
 )
+
+// certificatesTimeout bounds the creation of the sidecar's certificates, each of which is synced to the disk.
+const certificatesTimeout = 4 * filecall.Timeout
 
 // Options configures a sidecar process.
 type Options struct {
@@ -44,8 +49,11 @@ func Run(ctx context.Context, options Options) error {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer listener.Close()
-	pod := newPodChecks(options.Dir)
-	security, err := loadOrCreateTLS(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
+	var pod podChecks // It is read only after the call has returned.
+	security, err := filecall.Get(options.Dir, certificatesTimeout, func() (*tls.Config, error) {
+		pod = newPodChecks(options.Dir)
+		return loadOrCreateTLS(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
+	})
 	if err != nil {
 		return fmt.Errorf("dir: %w", err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -51,8 +52,8 @@ func (r savedReplica) valid() bool {
 
 // replicaCache stores the replica addresses that the cluster has advertised, in memory and on disk (protocol H9).
 type replicaCache struct {
-	path   string
-	logger hclog.Logger
+	dir, path string
+	logger    hclog.Logger
 
 	mu   sync.Mutex
 	list savedReplicaList
@@ -63,11 +64,13 @@ type replicaCache struct {
 // loadReplicaCache reads the saved addresses. It never fails, since the configured addresses may
 // suffice, and the cluster then sends the list again.
 func loadReplicaCache(ctx context.Context, dir, endpoint string, logger hclog.Logger) *replicaCache {
-	l := &replicaCache{path: filepath.Join(dir, replicasFile), logger: logger}
+	l := &replicaCache{dir: dir, path: filepath.Join(dir, replicasFile), logger: logger}
 	var err error
-	if l.list, err = readReplicaList(ctx, l.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	l.list, err = filecall.Get(dir, filecall.Timeout, func() (savedReplicaList, error) { return readReplicaList(ctx, l.path) })
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		logger.Warn("ignoring the saved addresses of replicas", "error", err)
-		_ = os.Remove(l.path) // If the file cannot be removed, the next list from the cluster overwrites it, or reports the failure.
+		// If the file cannot be removed, the next list from the cluster overwrites it, or reports the failure.
+		_ = filecall.Run(dir, filecall.Timeout, func() error { return os.Remove(l.path) })
 	}
 	l.setEndpoint(endpoint)
 	return l
@@ -165,19 +168,20 @@ func (l *replicaCache) retrySave() string {
 
 // save brings the file up to date. The caller holds mu.
 func (l *replicaCache) save() {
-	err := l.write()
+	list := l.list
+	err := filecall.Run(l.dir, filecall.Timeout, func() error { return writeReplicaList(l.path, list) })
 	if err != nil && l.writeFailure == "" {
 		l.logger.Error("cannot save the addresses of the replicas, so a restart would lose them: make dir writable", "error", err)
 	}
 	l.writeFailure = note.WriteFailure(l.path, err)
 }
 
-func (l *replicaCache) write() error {
-	if len(l.list.Replicas) > 0 {
-		return durable.Replace(l.path, func(file *os.File) error { return json.NewEncoder(file).Encode(l.list) })
+func writeReplicaList(path string, list savedReplicaList) error {
+	if len(list.Replicas) > 0 {
+		return durable.Replace(path, func(file *os.File) error { return json.NewEncoder(file).Encode(list) })
 	}
-	if _, err := os.Lstat(l.path); errors.Is(err, fs.ErrNotExist) { // A read-only disk would refuse even to remove a missing file.
+	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) { // A read-only disk would refuse even to remove a missing file.
 		return nil
 	}
-	return os.Remove(l.path)
+	return os.Remove(path)
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/credential"
@@ -32,11 +33,23 @@ type Flags struct {
 
 func (g Flags) decode(ctx context.Context, text []byte) (f configFile, failures, warnings []input.Problem) {
 	failures, warnings = input.Format{Syntax: input.WhereNamed}.Decode(ctx, text, &f)
-	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseCertificateDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
+	var err error
+	if f.Dir, err = g.dir(f.Dir); err != nil {
+		failures = append(failures, input.Problem{Key: "dir", Text: err.Error()})
+	}
+	f.Listen, f.Admin = cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
 	f.Controller.Endpoint = cmp.Or(input.CommaList(g.Server), f.Controller.Endpoint)
 	f.Tunnel = f.Tunnel || g.Tunnel
 	f.LogLevel, f.LogFormat = cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, failures, warnings
+}
+
+// dir returns the directory of the flag, or else the one that chooseCertificateDir finds.
+func (g Flags) dir(configured string) (string, error) {
+	if g.Dir != "" {
+		return g.Dir, nil
+	}
+	return filecall.Get(configured, filecall.Timeout, func() (string, error) { return chooseCertificateDir(configured), nil })
 }
 
 // withFileName prefixes an error with the name of the configuration file, if there is one.
@@ -98,6 +111,7 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 	if f.Tunnel && !dial.HasProxyEnv("https") {
 		logger.Warn("tunnel is on, and the sidecar's environment names no proxy: the node's links go directly")
 	}
+	flags.Dir = f.Dir // The directory is chosen once, so that no later connection touches it, and waits if it hangs.
 	return &Settings{flags: flags, configText: text, configAtStart: f, logger: logger, tokens: credential.NewTokenCache(logger)}, nil
 }
 

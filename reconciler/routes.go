@@ -37,6 +37,10 @@ type routeDriver struct {
 	// noDeadPeerAtIndex is a log index at which the node is known to have had no dead peer, which would
 	// slow its commands down. It is 0 if no such index is known.
 	noDeadPeerAtIndex uint64
+	// pinsOlderThanSibling are the routes that were pinned when the sibling's session with
+	// recordedSiblingEpoch began, and have not been set since.
+	pinsOlderThanSibling map[mirror.Key]bool
+	recordedSiblingEpoch uint64
 	// ackedIndexAtStart is the log index up to which the node had confirmed its routes when the driver
 	// began, or before its sidecar moved to another replica.
 	ackedIndexAtStart uint64
@@ -79,6 +83,7 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 		return
 	}
 	d.forgetExpiredLingering()
+	d.recordPinsOlderThanSibling(view)
 	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Scan {
 		d.l.harmlessRouteWatch.forget(d.id)    // The scan finds the harmless unwanted routes again, and renews their watches.
 		d.l.unprovenDeletionWatch.forget(d.id) // The paths may have changed, so every unproven deletion is checked again.
@@ -98,6 +103,9 @@ func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.F
 
 // executeStep sends the node the route changes of a step, or ends the batch if the step has none.
 func (d *routeDriver) executeStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, next routeStep) slot.Next {
+	if d.mustPostponePins(view) {
+		d.setTimer(timerCompareAll, postponedPinsInterval)
+	}
 	switch {
 	case next.isEmpty():
 		return d.confirmBatch(view, node, forwarding)
@@ -473,6 +481,7 @@ func (d *routeDriver) handleSetAck(view *fsm.View, node *fsm.Node, key mirror.Ke
 			installed.Routes = make(map[fsm.NameKey]mirror.Route, d.estimateRouteCount(key.LinkID, sets))
 		}
 		d.mirror.RecordSet(key, slices.Contains(d.withdrawnInFlight, key))
+		delete(d.pinsOlderThanSibling, key)
 		delete(d.refusedRoutes, key)
 		d.linkStates.GetOrAdd(key.LinkID).ConnectionNotFoundCount = 0
 	case ack == nil:

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
@@ -32,6 +33,10 @@ import (
 // one step pins six names. Each takes two commands, and a sidecar shortens the answers to only 16
 // commands at a time (protocol H7).
 const swapsPerRepin = maxInterruptedRoutes / 6
+
+// postponedPinsInterval is how often a node's routes are compared while its pins are postponed. No
+// event tells its driver that the dead peer is back, or that its connection has timed out.
+const postponedPinsInterval = 15 * time.Second
 
 // mayHavePeers reports whether the node has a sibling, or may still be connected to a former one.
 func (d *routeDriver) mayHavePeers(view *fsm.View) bool {
@@ -74,19 +79,39 @@ func (d *routeDriver) newestSiblingEpoch(view *fsm.View) (epoch uint64) {
 	return epoch
 }
 
+// recordPinsOlderThanSibling notes which routes are pinned when a sibling's session has begun. The state
+// does not show their age once all of a channel's members from that time have left.
+func (d *routeDriver) recordPinsOlderThanSibling(view *fsm.View) {
+	epoch := d.newestSiblingEpoch(view)
+	if epoch <= d.recordedSiblingEpoch {
+		return
+	}
+	d.recordedSiblingEpoch, d.pinsOlderThanSibling = epoch, map[mirror.Key]bool{}
+	for id, installed := range d.mirror.Links() {
+		for name, route := range installed.Routes {
+			if route.IsPinned() {
+				d.pinsOlderThanSibling[mirror.Key{LinkID: id, Name: name}] = true
+			}
+		}
+	}
+}
+
 // needsRenewal reports whether an installed route must be deleted and set again for a sibling's sake.
 //
 // A sibling that connects is told only one subscription of each name: that of an application, or that of
 // a route (protocol E20). If it was the application's, the sibling drops its route to this node when the
 // application leaves, and only a new route restores it. So a route needs that if it is still pinned after
-// its application has left, and a sibling has come between the name's oldest announcement and its last
-// change. The new route is plain.
+// its application has left, and a sibling has come before the name's last change, but after the pin or the
+// name's oldest announcement. The new route is plain.
 func (d *routeDriver) needsRenewal(view *fsm.View, linkID string, record *fsm.NameRecord, siblingEpoch uint64) bool {
-	siblingCameMeanwhile := record.Announcers[0].First.Index < siblingEpoch && siblingEpoch < record.Revision
-	if !siblingCameMeanwhile || d.announces(record) {
+	if siblingEpoch == 0 || record.Revision <= siblingEpoch { // A scan of all names must not follow each pointer to the announcers.
 		return false
 	}
 	key := mirror.Key{LinkID: linkID, Name: record.Key}
+	isOlder := record.Announcers[0].First.Index < siblingEpoch || d.pinsOlderThanSibling[key]
+	if !isOlder || d.announces(record) {
+		return false
+	}
 	route, installed := d.mirror.RoutesOver(linkID)[record.Key]
 	return installed && (route.IsPinned() || isPinStateUnknown(view, key.Name, route) && d.isLikelyPinned(view, key))
 }

@@ -33,7 +33,9 @@ func (f *hubFleet) leaveDuringNextCommand(names ...*dataplanepb.Name) {
 // leaveAtNextPin lets them leave just before the next command arrives that sets a pinned or a spare route.
 func (f *hubFleet) leaveAtNextPin(names ...*dataplanepb.Name) {
 	isOfPin := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) || isSpare(route) }
-	setsPin := func(c *controllerpb.ConfigurationCommand) bool { return slices.ContainsFunc(c.GetRoutesToSet(), isOfPin) }
+	setsPin := func(c *controllerpb.ConfigurationCommand) bool {
+		return slices.ContainsFunc(c.GetRoutesToSet(), isOfPin)
+	}
 	f.atNextCommand(setsPin, func() { f.leave(names) })
 }
 
@@ -260,4 +262,50 @@ func TestMemberThatLeavesTheGatewayInterruptsNobodyIfTheSiblingsWereThereFirst(t
 			t.Errorf("the gateway is told %v", f.Taps.Commands("x/n"))
 		}
 	})
+}
+
+// The state then has no announcement that is as old as the gateway's route.
+func TestSiblingThatConnectedLaterKeepsAChannelWhoseOlderMembersHaveAllLeft(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		channel := world.NewChannel("other", "host")
+		f.each(channel.Join, "y/n", "x/n")
+		f.Network.SetPeerSync(dataplane.SyncApplicationID)
+		f.restartSecondPod()
+		f.each(channel.Join, "x/second", "a/n")
+		f.each(channel.Leave, "y/n", "x/n")
+		pass(5 * time.Second)
+		if arrivals(t, f.World, "x/second", channel[0], "a/n") != 1 {
+			t.Error("the member at the second pod is cut off")
+		}
+	})
+}
+
+func TestPostponedPinsAreMadeUpFor(t *testing.T) {
+	for name, end := range map[string]func(*hubFleet){
+		"the peer returns": func(f *hubFleet) { f.Start(f.Network.Node("x/second")); pass(time.Minute) },
+		"the peer stays away": func(f *hubFleet) {
+			pass(15 * time.Minute)
+			f.Network.Node("a/n").Announce(world.Name("advances the clock of the state"))
+			pass(time.Minute)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+				channel := world.NewChannel("other", "host")
+				f.each(channel.Join, "y/n", "x/n")
+				f.PowerOff(f.Network.Node("x/second"))
+				pass(30 * time.Second)
+				f.Network.Break(f.Link("x", "a").ID)
+				pass(2 * time.Minute)
+				end(f)
+				before := f.Network.Links()
+				f.each(channel.Leave, "x/n", "y/n")
+				pass(15 * time.Second)
+				f.expectNoTrace(channel, "x/n")
+				if replaced := f.replaced(before); replaced > 0 {
+					t.Errorf("%d links are replaced", replaced)
+				}
+			})
+		})
+	}
 }

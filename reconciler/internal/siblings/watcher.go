@@ -337,9 +337,11 @@ func (w *Watcher) OnRoutesListed(nodeID string, sums *slimcppb.PeerSums, entries
 		return
 	}
 	g.checksumsByNode[nodeID] = checksumsOf(w.checksumSeed, name, nodeID, sums)
-	if hasPinnedText && !slices.Contains(g.nodesWithPinnedText, nodeID) {
-		g.nodesWithPinnedText = append(g.nodesWithPinnedText, nodeID)
-		g.pollWhenQuiet()
+	if hasPinnedText {
+		if !slices.Contains(g.nodesWithPinnedText, nodeID) {
+			g.nodesWithPinnedText = append(g.nodesWithPinnedText, nodeID)
+		}
+		g.pollWhenQuiet() // Also if the node is noted already, since high churn may have cancelled that poll.
 	}
 	if len(nodesWithMismatch(g.checksumsByNode)) > 0 {
 		g.schedulePoll(max(quietTime, time.Until(g.lastPollAt.Add(w.options.SweepPeriod))))

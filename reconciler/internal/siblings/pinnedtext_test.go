@@ -1,0 +1,45 @@
+package siblings
+
+import (
+	"testing"
+	"testing/synctest"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+// listWithPinnedText returns a route list whose one name has the pin's suffix.
+func listWithPinnedText(over controllerpb.ConnectionType) []*controllerpb.RouteEntry {
+	name := push.Route(fsm.Name{C0: "org", C1: "ns", C2: "agent", ID: fsm.InstanceID{1}}, "link").GetName()
+	name.StrName.StrComponent_2 += pin.Suffix
+	return []*controllerpb.RouteEntry{{Name: name, Connections: []*controllerpb.ConnectionEntry{{ConnectionType: over}}}}
+}
+
+// An upgrade restarts many sidecars at once, and is just when the first list shows such a text.
+func TestPinnedTextThatWasListedDuringHighChurnIsPolledAfterTheNextList(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newSidecarGroup(t)
+		list := listWithPinnedText(controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE)
+		for range churnThreshold + 1 {
+			g.cutOff()
+			g.register("2", false)
+		}
+		g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{}, list)
+		if g.isLookedAt() {
+			t.Fatal("the group is polled during high churn")
+		}
+		g.watcher.OnRoutesListed("a/1", &slimcppb.PeerSums{}, list)
+		if !g.isLookedAt() {
+			t.Error("the group is not polled after the next list")
+		}
+	})
+}
+
+func TestPinnedTextOfARouteToAPeerIsNotTheNodesOwn(t *testing.T) {
+	if names := namesWithPinnedText(listWithPinnedText(controllerpb.ConnectionType_CONNECTION_TYPE_PEER)); len(names) > 0 {
+		t.Errorf("the node is blamed for %v", names)
+	}
+}

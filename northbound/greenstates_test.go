@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -48,6 +49,38 @@ func TestAnIDThatStaysAtTwoNodesGetsAWarning(t *testing.T) {
 		f.announceInstance("b/1", "svc", id)
 		if c.change(f); len(f.findingsWith(words)) != c.want {
 			t.Errorf("%s: %v", name, f.diagnosis().Findings.Texts())
+		}
+	}
+}
+
+func TestWhichSharedIDsGetNoWarning(t *testing.T) {
+	const words = "have the same id"
+	share := func(f *fleet, service, id string) {
+		f.announceInstance("a/1", service, id)
+		f.announceInstance("b/1", service, id)
+	}
+	for name, c := range map[string]struct {
+		change func(*fleet)
+		want   int
+	}{
+		"a reserved id": {func(f *fleet) { share(f, "svc", strings.Repeat("\xff", 15)+"\xfe") }, 0},
+		"a withdrawal that is not verified yet": {func(f *fleet) {
+			name, session := appName("svc"), f.sessions["b/1"]
+			name.InstanceId = []byte(strings.Repeat("x", 16))
+			share(f, "svc", string(name.GetInstanceId()))
+			session.sequence++
+			f.do(&slimcppb.Announce{Session: session.name, Sequence: session.sequence, Changes: []*slimcppb.NameChange{{Name: name, Withdraw: true}}})
+		}, 0},
+		"those beyond 200 services": {func(f *fleet) {
+			for i := range 201 {
+				share(f, fmt.Sprint("svc-", i), strings.Repeat("x", 16))
+			}
+		}, 200},
+	} {
+		f := serviceFleet(t, "ab", "", pairsSegment("all", "ab"))
+		c.change(f)
+		if f.pass(time.Minute); len(f.findingsWith(words)) != c.want {
+			t.Errorf("%s: %d warnings, want %d", name, len(f.findingsWith(words)), c.want)
 		}
 	}
 }

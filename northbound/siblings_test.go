@@ -118,6 +118,14 @@ func TestExplainWarnsOfAStepFromOrToASilentSibling(t *testing.T) {
 	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_NODE_SILENT) // It may keep a stale route to a/1.
 }
 
+func TestPinnedTextConcernsAllInstancesOfItsService(t *testing.T) {
+	f := chainWithSiblings(t)
+	listed := f.faulty("a/1", 0, "b1")
+	listed.Names[0].ID = fsm.InstanceID{1}
+	f.setSiblingFaults("a/1", fsm.SiblingFaults{Stale: listed})
+	f.wantVerdict(t, "b1", "a/3", slimcppb.Reason_REASON_SIBLING_ROUTES)
+}
+
 func TestStatusNamesANodeThatListsAPinnedText(t *testing.T) {
 	f := chainWithSiblings(t)
 	f.setSiblingFaults("a/1", fsm.SiblingFaults{Stale: f.faulty("a/1", 0, "b1")})

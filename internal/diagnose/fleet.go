@@ -120,7 +120,7 @@ func Fleet(in Input) *Report {
 // checkFailedReplicas finds the replicas that the leader has marked as failed.
 func (c *checker) checkFailedReplicas() (all Findings) {
 	for replica := range c.view.Replicas() {
-		if replica.Failure != "" && !replica.Removed {
+		if replica.Failure != "" {
 			all.add(newFinding(slimcppb.Reason_REASON_REPLICA_FAILED, Subject{}, "replica %s is out of service: %s", fsm.ReplicaName(replica.ID), replica.Failure))
 		}
 	}

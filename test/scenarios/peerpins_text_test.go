@@ -309,3 +309,41 @@ func TestPostponedPinsAreMadeUpFor(t *testing.T) {
 		})
 	}
 }
+
+func TestRestartOfASiblingInterruptsNoChannelWhoseMemberStaysAtTheGateway(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		channel := world.NewChannel("other", "host")
+		f.each(channel.Join, "y/n", "x/n")
+		f.restartSecondPod()
+		f.Taps.Record()
+		f.each(channel.Join, "x/second")
+		if pass(5 * time.Second); len(f.Taps.Commands("x/n")) > 0 {
+			t.Errorf("the gateway gets %d commands", len(f.Taps.Commands("x/n")))
+		}
+	})
+}
+
+// A full state deletes the plain routes of both ids before it sets a pinned one.
+func TestChannelThatOneFullStatePinsGetsASpareRoute(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		channel, third := world.NewChannel("other", "host"), f.addPod("third")
+		f.each(channel.Join, "y/n")
+		f.Settle()
+		f.PowerOff(third)
+		pass(30 * time.Second)
+		f.Taps.Record()
+		f.Resign()
+		f.each(channel.Join, "x/n")
+		f.Lead()
+		if pass(time.Minute); f.fullStates("x/n") == 0 {
+			t.Fatal("the routes were pinned without a full state")
+		}
+		setsSpare := func(c *controllerpb.ConfigurationCommand) bool {
+			return slices.ContainsFunc(c.GetRoutesToSet(), isSpare)
+		}
+		if !slices.ContainsFunc(f.Taps.Commands("x/n"), setsSpare) {
+			t.Error("the gateway gets no spare route")
+		}
+		f.expectPlainTexts("x/n", "x/second")
+	})
+}

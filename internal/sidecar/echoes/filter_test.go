@@ -143,6 +143,7 @@ func TestAMessageThatTheNeighbourMayLackPasses(t *testing.T) {
 		"invited from that side":     {sent, comes(admission), passes(said("paris", 1, 4))},
 		"it answers from this side":  {sent, passes(ack("paris", "lyon")), passes(said("paris", 1, 4))},
 		"a member that is forgotten": {sent, wait(memory), passes(echo)},
+		"the id of an ended channel": {hasRetries, wait(memory), viaPeerOrTransit, passes(echo)},
 		"too many members":           {sent, crowd(4096), passes(echo)},
 	})
 }

@@ -79,7 +79,8 @@ func readHeader(start []byte, seed maphash.Seed) (h header, ok bool) {
 	if !publication.Next() || publication.Number != fieldSession {
 		return h, false
 	}
-	return h, h.readSession(publication.Bytes()) && h.readRouting(routing, seed) && !publication.Failed()
+	ok = h.readSession(publication.Bytes()) && h.readRouting(routing, seed) && !publication.Failed()
+	return h, ok
 }
 
 // bodyOfPublication returns as much of a publication's body as start has, or nil for another kind of message.

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -47,6 +48,18 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 		r.ObserveRoutes(fullState)
 		r.ObserveRoutes(routes("old" + pin.Suffix))
 		r.passes(r.in, request("old", 1))
+	})
+}
+
+func TestASpareRouteOpensNoQuery(t *testing.T) {
+	withStage(t, func(r *rig) {
+		command := routes("old", "new")
+		spare := fsm.Name{C0: "org", C1: "ns", C2: "old", ID: pin.SpareID}
+		command.RoutesToSet[0].Name = spare.Wire()
+		r.ObserveRoutes(command)
+		if about := r.confirm(); about != "new" {
+			r.t.Errorf("the queries are about %q", about)
+		}
 	})
 }
 

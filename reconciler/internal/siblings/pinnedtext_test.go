@@ -3,6 +3,7 @@ package siblings
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/pin"
@@ -42,4 +43,18 @@ func TestPinnedTextOfARouteToAPeerIsNotTheNodesOwn(t *testing.T) {
 	if names := namesWithPinnedText(listWithPinnedText(controllerpb.ConnectionType_CONNECTION_TYPE_PEER)); len(names) > 0 {
 		t.Errorf("the node is blamed for %v", names)
 	}
+}
+
+func TestPinnedTextIsAFaultOnlyAtANodeWithASibling(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := newEmptyGroup(t, time.Hour)
+		for i, node := range []string{"1", "2"} {
+			g.register(node, false)
+			poll := &groupPoll{group: "a", view: g.watcher.options.Store.View()}
+			faults := poll.pinnedTextFaults("a/1", listWithPinnedText(controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE))
+			if hasSibling := i > 0; (faults != nil) != hasSibling {
+				t.Errorf("with %d siblings the faults are %v", i, faults)
+			}
+		}
+	})
 }

@@ -1,0 +1,67 @@
+package reconciler
+
+import (
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+)
+
+// installPinned adds a pinned route of timerName to the mirror.
+func installPinned(d *driver, link *fsm.Link) mirror.Key {
+	route := mirror.Key{LinkID: link.ID, Name: timerName.Key()}
+	d.mirror.RecordSet(route, false)
+	d.mirror.RecordPin(route, true)
+	return route
+}
+
+// otherInstance returns a route over the same link for another instance of the route's service.
+func otherInstance(route mirror.Key) mirror.Key {
+	name := route.Name.Name()
+	name.ID = fsm.InstanceID{7}
+	return mirror.Key{LinkID: route.LinkID, Name: name.Key()}
+}
+
+func TestOnlyARouteThatIsSureToStayReplacesASpareRoute(t *testing.T) {
+	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
+		installed := installPinned(d, link)
+		want := func(count int, when string, removed ...mirror.Key) {
+			if spares := d.routes.spareRoutes(view, []mirror.Key{otherInstance(installed)}, removed); len(spares) != count {
+				t.Errorf("if the other route %s, the spare routes are %v", when, spares)
+			}
+		}
+		want(0, "stays")
+		want(1, "is deleted", installed)
+		d.mirror.RoutesAreGuessed = true
+		want(1, "is only guessed")
+	})
+}
+
+func TestDialSetsNoRouteThatWasPinnedOverTheLastConnection(t *testing.T) {
+	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
+		d.mirror.RecordPinnedSets([]mirror.Key{{LinkID: link.ID, Name: timerName.Key()}})
+		if routes := d.routes.routesSentWithDial(view, link); len(routes) > 0 {
+			t.Errorf("the dial has the routes %v", routes)
+		}
+	})
+}
+
+func TestRenewalCountsAsAnInterruptionAndDeletesItsRouteOnce(t *testing.T) {
+	withSidecarSource(t, func(t *testing.T, d *driver, log *lone, link *fsm.Link) {
+		installPinned(d, link)
+		log.register(time.Now(), d.group, "late")
+		log.announce(time.Now(), log.register(time.Now(), link.DestGroup, "member"))
+		view := log.store.View()
+		node, _ := view.Node(d.id)
+		with := d.routes.newCompareContext(view, node, view.ForwardingLinks(d.id))
+		var next routeStep
+		for range 2 { // The second time, the step has the deletion already, as for a name that the node must give up.
+			d.routes.addRenewals(&with, desired.LookUp(view, timerName.Key()), []*fsm.Link{link}, &next)
+		}
+		if len(next.deletes) != 1 || next.interruptedRouteCount != 1 {
+			t.Errorf("the step deletes %v, and counts %d interruptions", next.deletes, next.interruptedRouteCount)
+		}
+	})
+}

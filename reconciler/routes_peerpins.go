@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"iter"
-	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -65,69 +64,6 @@ func (s *routeStep) addPinsAtNodeWithPeers(name desired.Name, installed []mirror
 	s.interruptedRouteCount += swapsPerRepin
 	if len(s.sets) > firstSet { // Delay the new sets: the name must have no other route when its plain routes are deleted.
 		s.sets, s.namesToRetry = s.sets[:firstSet], append(s.namesToRetry, name)
-	}
-}
-
-// newestSiblingEpoch returns the log index at which the newest session of the node's siblings began, or 0.
-func (d *routeDriver) newestSiblingEpoch(view *fsm.View) (epoch uint64) {
-	for id := range view.ConnectedMembers(d.group) {
-		sibling, _ := view.Node(id)
-		if session, _ := sibling.CommandSession(); id != d.id {
-			epoch = max(epoch, session.Epoch)
-		}
-	}
-	return epoch
-}
-
-// recordPinsOlderThanSibling notes which routes are pinned when a sibling's session has begun. The state
-// does not show their age once all of a channel's members from that time have left.
-func (d *routeDriver) recordPinsOlderThanSibling(view *fsm.View) {
-	epoch := d.newestSiblingEpoch(view)
-	if epoch <= d.recordedSiblingEpoch {
-		return
-	}
-	d.recordedSiblingEpoch, d.pinsOlderThanSibling = epoch, map[mirror.Key]bool{}
-	for id, installed := range d.mirror.Links() {
-		for name, route := range installed.Routes {
-			if route.IsPinned() {
-				d.pinsOlderThanSibling[mirror.Key{LinkID: id, Name: name}] = true
-			}
-		}
-	}
-}
-
-// needsRenewal reports whether an installed route must be deleted and set again for a sibling's sake.
-//
-// A sibling that connects is told only one subscription of each name: that of an application, or that of
-// a route (protocol E20). If it was the application's, the sibling drops its route to this node when the
-// application leaves, and only a new route restores it. So a route needs that if it is still pinned after
-// its application has left, and a sibling has come before the name's last change, but after the pin or the
-// name's oldest announcement. The new route is plain.
-func (d *routeDriver) needsRenewal(view *fsm.View, linkID string, record *fsm.NameRecord, siblingEpoch uint64) bool {
-	if siblingEpoch == 0 || record.Revision <= siblingEpoch { // A scan of all names must not follow each pointer to the announcers.
-		return false
-	}
-	key := mirror.Key{LinkID: linkID, Name: record.Key}
-	isOlder := record.Announcers[0].First.Index < siblingEpoch || d.pinsOlderThanSibling[key]
-	if !isOlder || d.announces(record) {
-		return false
-	}
-	route, installed := d.mirror.RoutesOver(linkID)[record.Key]
-	return installed && (route.IsPinned() || isPinStateUnknown(view, key.Name, route) && d.isLikelyPinned(view, key))
-}
-
-// addRenewals adds to a step the deletion of a name's routes that need a renewal. The next step sets them.
-func (d *routeDriver) addRenewals(with *compareContext, name desired.Name, wanted []*fsm.Link, next *routeStep) {
-	firstDelete := len(next.deletes)
-	for _, link := range wanted {
-		key := mirror.Key{LinkID: link.ID, Name: name.Key}
-		if d.needsRenewal(with.view, link.ID, name.Record, with.siblingEpoch) && !slices.Contains(next.deletes, key) {
-			next.deletes = append(next.deletes, key)
-		}
-	}
-	if count := len(next.deletes) - firstDelete; count > 0 {
-		next.interruptedRouteCount += count
-		next.namesToRetry = append(next.namesToRetry, name)
 	}
 }
 

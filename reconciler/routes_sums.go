@@ -70,6 +70,9 @@ func (d *routeDriver) routesMatchByChecksum(view *fsm.View, node *fsm.Node, forw
 		return false, false
 	}
 	siblingEpoch := d.newestSiblingEpoch(view)
+	if d.hasPinToRenew(view, siblingEpoch) {
+		return false, false
+	}
 	balance := map[string]uint64{} // the desired minus the installed checksum, by link id
 	for _, class := range classes {
 		for _, link := range forwarding.Links(class.newestRecord) {

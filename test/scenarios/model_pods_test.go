@@ -17,7 +17,7 @@ import (
 func TestModelOfPods(t *testing.T) {
 	suite.Long(t)
 	t.Parallel()
-	for _, seed := range modelSeeds(2) { // Both seeds find a pin that is the first text of the agent's service.
+	for _, seed := range modelSeeds(2, 4) { // 1 and 2 find a pin that is the first text of a service, and 4 one that outlasts its agent.
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withHubs(t, world.Options{Seed: seed}, func(_ *testing.T, f *hubFleet) {
 				m := &podModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 7)), pods: []*dataplane.Node{f.Network.Node("x/n")}}

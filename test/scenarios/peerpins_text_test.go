@@ -347,3 +347,27 @@ func TestChannelThatOneFullStatePinsGetsASpareRoute(t *testing.T) {
 		f.expectPlainTexts("x/n", "x/second")
 	})
 }
+
+// A node withdraws no pinned route from its peers when the link ends. They would keep a route to it, and
+// prefer that to the agent itself if the agent came to one of them.
+func TestRouteOfAnAgentThatHasLeftTheGatewayBecomesPlain(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		agent := world.Name("moves")
+		move := func(from, to string) {
+			f.Network.Node(to).Announce(agent)
+			pass(3 * time.Second)
+			f.Network.Node(from).Withdraw(agent)
+			pass(3 * time.Second)
+		}
+		f.Network.Node("x/n").Announce(agent)
+		move("x/n", "y/n")
+		f.Network.Break(f.Link("x", "a").ID)
+		f.Settle()
+		move("y/n", "x/second")
+		for _, entry := range f.Network.Node("x/second").Table() {
+			if world.Key(entry.Name) == world.Key(agent) && len(entry.Connections) != 1 {
+				t.Errorf("the second pod routes its own agent to %v", entry.Connections)
+			}
+		}
+	})
+}

@@ -138,6 +138,19 @@ func (m *Mirror) KnownRoutes() map[Key]struct{} {
 	return routes
 }
 
+// PinnedRoutes yields the routes that are known to be pinned, in no order.
+func (m *Mirror) PinnedRoutes() iter.Seq[Key] {
+	return func(yield func(Key) bool) {
+		for id, link := range m.links {
+			for name, route := range link.Routes {
+				if route.IsPinned() && !yield(Key{id, name}) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // RemoveLink records that the node no longer has a link.
 func (m *Mirror) RemoveLink(id string) { delete(m.links, id) }
 

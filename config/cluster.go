@@ -242,9 +242,13 @@ func (a *Autopilot) decode(v value) {
 }
 
 func (s *Snapshots) decode(v value) {
-	v.decodeMap(fields{
+	found := v.decodeMap(fields{
 		"interval": duration(&s.Interval),
 		"retain":   integer(&s.Retain, 1, math.MaxInt32),
 		"path":     filePath(&s.Path, "the path of a directory"),
+		"s3":       optional(s.S3.decode),
 	})
+	if s.S3.URL != "" && s.Interval <= 0 {
+		found.failAt("interval", "with s3, 0s would upload nothing: accepted: a longer time")
+	}
 }

@@ -234,6 +234,7 @@ type Snapshots struct {
 	Interval time.Duration // 0 disables scheduled snapshots
 	Retain   int           // number of files to keep, at least 1
 	Path     string        // directory
+	S3       S3            // where each replica also uploads the state
 }
 
 // Admin is the HTTP listener for probes, metrics and profiles.

@@ -33,6 +33,9 @@ func TestDocumentedDefaults(t *testing.T) {
 		if strings.HasPrefix(key, "tracing.opentelemetry.") && key != "tracing.opentelemetry.enabled" {
 			base = "tracing.opentelemetry.enabled: true\n"
 		}
+		if strings.HasPrefix(key, "cluster.snapshots.s3.") {
+			base += "cluster.snapshots.s3.url: s3://backups\ncluster.snapshots.s3.access_key_id: i\ncluster.snapshots.s3.secret_access_key: s\n"
+		}
 		if strings.Contains(base, key+":") {
 			continue // a default that needs another file
 		}

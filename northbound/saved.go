@@ -122,6 +122,9 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	return shown
 }
 
+// restoreFunc is the type of Options.Restore.
+type restoreFunc = func(context.Context, io.Reader, bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error)
+
 // restoreStream is the server's side of a RestoreSnapshot call.
 type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
 
@@ -160,11 +163,21 @@ func (s *Service) restoreLocally(stream restoreStream) (*slimcppb.RestoreSnapsho
 	if first.GetOptions() == nil {
 		return nil, s.grpcStatusOf(argumentError("the first message of a restore must carry its options"))
 	}
-	info, err := s.cluster.RestoreSnapshot(stream.Context(), &snapshotReader{stream: stream}, first.GetOptions().GetForce())
+	info, replaced, err := s.restore(stream.Context(), &snapshotReader{stream: stream}, first.GetOptions().GetForce())
 	if err != nil {
 		return nil, s.membershipErrorStatus(err)
 	}
-	return &slimcppb.RestoreSnapshotResponse{Info: snapshotInfo(info)}, nil
+	shown := snapshotInfo(info)
+	shown.Replaced = replaced
+	return &slimcppb.RestoreSnapshotResponse{Info: shown}, nil
+}
+
+func (s *Service) restore(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
+	if s.restoreAndSave != nil {
+		return s.restoreAndSave(ctx, file, force)
+	}
+	info, err := s.cluster.RestoreSnapshot(ctx, file, force)
+	return info, nil, err
 }
 
 // receiveRestorePart waits up to stallTimeout for the next part of a restore. Only the end of the call

@@ -3,6 +3,7 @@ package northbound
 import (
 	"cmp"
 	"context"
+	"io"
 	"sync/atomic"
 	"time"
 
@@ -44,6 +45,9 @@ type Options struct {
 	Nodes    NodeLister
 	// Cluster is the cluster that the replica is part of, or nil if there is none.
 	Cluster Cluster
+	// Restore, if it is set, is called in place of Cluster.RestoreSnapshot. It also returns where the
+	// replaced state is saved.
+	Restore func(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error)
 	// WhileQuorum returns a context that also ends, with the reason as its cause, when no leader can be
 	// elected. If it is nil, a lost quorum is never detected.
 	WhileQuorum func(context.Context) (context.Context, context.CancelFunc)
@@ -98,6 +102,7 @@ type Service struct {
 	proposer             Proposer
 	nodes                NodeLister
 	cluster              Cluster
+	restoreAndSave       restoreFunc
 	whileQuorum          func(context.Context) (context.Context, context.CancelFunc)
 	replicaWarnings      func() []string
 	listUncommittedNodes func() []string
@@ -131,6 +136,7 @@ func NewService(options Options) *Service {
 		proposer:             options.Proposer,
 		nodes:                options.Nodes,
 		cluster:              options.Cluster,
+		restoreAndSave:       options.Restore,
 		whileQuorum:          options.WhileQuorum,
 		replicaWarnings:      options.Notes,
 		listUncommittedNodes: options.Provisional,

@@ -58,7 +58,7 @@ func TestChangedKeys(t *testing.T) {
 func TestEveryKeyIsComparedOrNeedsNoRestart(t *testing.T) {
 	settings := config.Default()
 	settings.Cluster = &config.Cluster{}
-	known := append(fleetdoc.Keys(), "tracing.log_level", "northbound.roles", "cluster.site_address",
+	known := append(fleetdoc.Keys(), "tracing.log_level", "northbound.roles", "cluster.site_address", "cluster.snapshots.s3",
 		"cluster.name", "cluster.join", "cluster.bootstrap_expect", "cluster.strict_init", "cluster.tls.insecure")
 	for section, values := range startOnlySettings(settings) {
 		for key := range values {

@@ -26,6 +26,7 @@ func (s *Server) watchFiles(ctx context.Context) {
 		case <-s.options.Hangups:
 			if file, err := s.options.Reload(); err == nil {
 				s.reloadRoles(file)
+				s.backups.reload(file)
 				s.roster.SetAddress(siteAddress(file))
 			} else {
 				s.logger.Warn("the roles stay as they are: the configuration file cannot be loaded")

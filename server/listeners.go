@@ -56,6 +56,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Proposer:      s.replica,
 		Nodes:         s.reconciler,
 		Cluster:       drainingReplica{Replica: s.replica, server: s},
+		Restore:       s.restoreSnapshot,
 		WhileQuorum:   s.replica.WhileQuorum,
 		Notes:         s.statusNotes,
 		Provisional:   s.nodeService.Provisional,

@@ -61,7 +61,8 @@ func (s *Server) addMetrics(service *northbound.Service) {
 	s.metrics.MustRegister(s.reconciler.Collectors()...)
 	s.metrics.MustRegister(service.Collectors()...)
 	s.metrics.MustRegister(s.certificates.expiryCollector())
-	s.metrics.MustRegister(s.snapshots.Collectors()...)
+	s.metrics.MustRegister(s.backups.schedule.Collectors()...)
+	s.metrics.MustRegister(s.backups.uploader.Collectors()...)
 }
 
 // readinessCollector returns a gauge for each check of /readyz.

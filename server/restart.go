@@ -34,7 +34,7 @@ func (s *Server) checkRestart(now time.Time) {
 		if len(notes) == 0 { // Suggest a restart only if it would succeed.
 			notes = s.changedSettingsNotes(file)
 		}
-		notes = append(notes, s.staleRoleNotes(file)...)
+		notes = slices.Concat(notes, s.staleRoleNotes(file), s.backups.staleSettingsNotes(file))
 	}
 	notes = slices.Concat(notes, s.missingHostNameNotes(file, now), s.regrantedRoleNotes(now))
 	before := s.restartNotes.Swap(&notes)

@@ -153,6 +153,7 @@ func (t *commandTree) clusterListing(answer *slimcppb.ClusterStatusResponse) lis
 			list.footer = append(list.footer, added.rows[0][0]+": "+names.Replace(replica.GetProblem()))
 		}
 	}
+	list.footer = append(list.footer, backupLines(replicas)...)
 	return list
 }
 

@@ -88,7 +88,9 @@ slim-cp cluster recover --config cp-1.yaml   # only says what it would do
 slim-cp cluster recover --config cp-1.yaml --yes
 slim-cp snapshot save backup.snap
 slim-cp snapshot save --redact report.snap   # without secrets
+slim-cp snapshot list s3://backups/prod
 slim-cp snapshot inspect backup.snap
+slim-cp snapshot inspect s3://backups/prod   # the newest upload
 slim-cp snapshot archive /var/lib/slim-cp/saved | tar -x
 slim-cp snapshot restore backup.snap
 slim-cp snapshot restore --dry-run backup.snap

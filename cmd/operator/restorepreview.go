@@ -14,8 +14,8 @@ import (
 
 // previewRestore implements "snapshot restore --dry-run" by comparing the file with the cluster's
 // status. The file is not sent, since an older replica would ignore a dry-run option and restore it.
-func (t *commandTree) previewRestore(command *cobra.Command, path string, file checkedSnapshot, force bool) error {
-	info := file.info
+func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapshot, force bool) error {
+	path, info := file.source, file.info
 	now, err := t.clusterStatus(command, "compare "+path)
 	switch {
 	case err != nil:
@@ -29,15 +29,39 @@ func (t *commandTree) previewRestore(command *cobra.Command, path string, file c
 	case info.Distrusted != "" && !force:
 		return fmt.Errorf("%s: %s", path, snapshotInfoProto(info).GetWarning())
 	case info.Schema > now.GetSchema():
-		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
+		return fmt.Errorf("%s needs schema %d, the cluster uses %d: %s", path, info.Schema, now.GetSchema(), schemaRemedy(now, info.Schema))
 	case now.GetLeaderId() == "":
 		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
 	}
 	if err := t.checkSecrets(command, file, now); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
+	warnings, err := t.restoreWarnings(command, file, force)
+	if err != nil {
+		return err
+	}
 	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
-	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(snapshotInfoProto(info), t.accessWarnings(command, file)))
+	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(snapshotInfoProto(info), warnings))
+}
+
+// schemaRemedy says how a cluster gets to a newer schema. Finalizing helps only if all replicas know it.
+func schemaRemedy(now *slimcppb.ClusterStatusResponse, schema uint32) string {
+	isTooOld := func(replica *slimcppb.ReplicaStatus) bool {
+		return hasAnswered(replica) && replica.GetSchema() < schema
+	}
+	if slices.ContainsFunc(now.GetReplicas(), isTooOld) {
+		return "its replicas do not know that schema: upgrade them and finalize, or restore a snapshot from before the upgrade"
+	}
+	return "finalize its upgrade first"
+}
+
+// restoreWarnings returns the warnings about what a restore changes, or an error if it must not begin.
+func (t *commandTree) restoreWarnings(command *cobra.Command, file checkedSnapshot, force bool) ([]string, error) {
+	losses, err := t.lossWarnings(command, file, force)
+	if err != nil {
+		return nil, err
+	}
+	return append(losses, t.accessWarnings(command, file)...), nil
 }
 
 // checkSecrets returns an error if a restore would fail because of a group's secret in the snapshot

@@ -29,3 +29,16 @@ func TestDryRunGoesByTheKeysOfTheLeader(t *testing.T) {
 		}
 	}
 }
+
+func TestDryRunAdvisesToFinalizeOnlyIfAllReplicasKnowTheSchema(t *testing.T) {
+	for want, schemas := range map[string][3]uint32{"finalize its upgrade first": {12, 0, 12}, "upgrade them": {12, 11, 12}} {
+		status := threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
+			for i, replica := range answer.GetReplicas() {
+				replica.Schema = schemas[i]
+			}
+		})
+		if got := schemaRemedy(status, 12); !strings.Contains(got, want) {
+			t.Errorf("with the schemas %v: %q", schemas, got)
+		}
+	}
+}

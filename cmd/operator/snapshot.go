@@ -17,7 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/bucket"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -26,6 +26,13 @@ const standardOutput = "-"
 
 // snapshotChunkBytes is how much of a snapshot file is sent in one message.
 const snapshotChunkBytes = 256 << 10
+
+// mainRecordKinds are the kinds of records whose counts are shown without -o wide.
+const mainRecordKinds = "nodes links names segments secrets"
+
+// sourceHelp says in the help of a command where it can read a snapshot from.
+const sourceHelp = "FILE may be a pipe, \"-\" for standard input, or a URL. s3://BUCKET/PATH is the newest snapshot that a replica has uploaded there; " +
+	"if that path has several clusters or histories, name one object. " + bucketHelp
 
 func (t *commandTree) snapshotCommand() *cobra.Command {
 	var force, dryRun, stale, redact bool
@@ -48,7 +55,7 @@ func (t *commandTree) snapshotCommand() *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Check a saved state and say what it holds",
 		Long: "Check a saved state as a restore does, and say what it holds, or all that is wrong with it. " +
-			"It asks no control plane, so it does not check what a restore compares with the cluster. FILE may be a pipe, or \"-\" for standard input.",
+			"It asks no control plane, so it does not check what a restore compares with the cluster. " + sourceHelp,
 		Args: namedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := t.openSnapshot(command, args[0])
@@ -59,21 +66,22 @@ func (t *commandTree) snapshotCommand() *cobra.Command {
 				for _, problem := range wrong.Problems {
 					fmt.Fprintln(command.ErrOrStderr(), printable(problem))
 				}
-				return fmt.Errorf("%s: %w: %d problems", args[0], fsm.ErrSnapshot, len(wrong.Problems))
+				return fmt.Errorf("%s: %w: %d problems", file.source, fsm.ErrSnapshot, len(wrong.Problems))
 			}
 			if err != nil {
 				return err
 			}
-			return t.printSnapshot(command, args[0], "Snapshot "+args[0], snapshotInfoProto(file.info))
+			return t.printSnapshot(command, file.source, "Snapshot "+file.source, snapshotInfoProto(file.info))
 		},
 	}
 	restore := &cobra.Command{
 		Use:   "restore FILE",
 		Short: "Replace the state of the cluster by a saved one",
 		Long: "Replace the state of the cluster by a saved one, while it runs. Nodes stay connected and are brought to the restored state. " +
-			"It warns if the guard, the rules for names or the segments change. " +
+			"It warns if the guard, the rules for names or the segments change, and if groups lose their secrets or all their links. " +
 			"Changes in flight have an unknown outcome. A damaged file changes nothing; " +
-			"a file of another cluster needs --force. FILE may be a pipe, or \"-\" for standard input. " + longWaitHelp,
+			"a file of another cluster needs --force. The leader first saves the present state, and the answer says where. " +
+			sourceHelp + " " + longWaitHelp,
 		Args: namedArgs("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
 			file, err := t.openSnapshot(command, args[0])
@@ -82,17 +90,22 @@ func (t *commandTree) snapshotCommand() *cobra.Command {
 			}
 			defer file.close()
 			if dryRun {
-				return t.previewRestore(command, args[0], file, force)
+				return t.previewRestore(command, file, force)
 			}
-			return t.restoreSnapshot(command, args[0], file, force)
+			return t.restoreSnapshot(command, file, force)
 		},
 	}
-	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, one that its replica distrusted, or one that lacks links or names of a node that is cut off")
+	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, one that its replica distrusted, "+
+		"one that lacks links or names of a node that is cut off, or a bucket's newest although it cuts off connected groups")
 	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster, its schema and the keys of its secrets, and print what it holds and what access it changes")
-	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
+	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"},
+		save, t.snapshotListCommand(), inspect, restore, archiveCommand())
 }
 
 func (t *commandTree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {
+	if bucket.IsURL(path) {
+		return usageErrorf("%q is no file: only replicas upload, with cluster.snapshots.s3", path)
+	}
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
 	if toOutput && isTerminal(command.OutOrStdout()) {
@@ -191,50 +204,15 @@ func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.Sav
 	}
 }
 
-// checkedSnapshot is an open snapshot file that has been verified, and can be read repeatedly.
-type checkedSnapshot struct {
-	content io.ReaderAt
-	size    int64
-	info    fsm.SnapshotInfo
-	close   func()
-}
-
-func (f checkedSnapshot) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }
-
-// openSnapshot opens a snapshot file once, and verifies it. A snapshot from a pipe is buffered in memory.
-func (t *commandTree) openSnapshot(command *cobra.Command, path string) (file checkedSnapshot, err error) {
-	if stat, err := os.Stat(path); err == nil && stat.Mode().IsRegular() && path != input.Stdin {
-		opened, err := os.Open(path)
-		if err != nil {
-			return file, err
-		}
-		file = checkedSnapshot{content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}
-	} else {
-		ctx, cancel := t.fileReadContext(command)
-		defer cancel()
-		if _, given := ctx.Deadline(); !given {
-			ctx, cancel = context.WithTimeout(ctx, defaultLongWait)
-			defer cancel()
-		}
-		content, err := input.Read(ctx, path, input.Snapshot)
-		if err != nil {
-			return file, err
-		}
-		file = checkedSnapshot{content: bytes.NewReader(content), size: int64(len(content)), close: func() {}}
-	}
-	if file.info, err = fsm.InspectSnapshot(file.reader()); err != nil {
-		file.close()
-		return file, fmt.Errorf("%s: %w", path, err)
-	}
-	return file, nil
-}
-
-func (t *commandTree) restoreSnapshot(command *cobra.Command, path string, file checkedSnapshot, force bool) error {
+func (t *commandTree) restoreSnapshot(command *cobra.Command, file checkedSnapshot, force bool) error {
 	var answer *slimcppb.RestoreSnapshotResponse
-	progress := &callProgress{}
-	access := t.accessWarnings(command, file)
+	path, progress := file.source, &callProgress{}
+	access, err := t.restoreWarnings(command, file, force)
+	if err != nil {
+		return err
+	}
 	t.dev.commandChangesState = true
-	err := t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
+	err = t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent byteCount
@@ -309,12 +287,35 @@ func (t *commandTree) printSnapshot(command *cobra.Command, path, heading string
 		switch count := fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()); {
 		case kind.GetKind() != "secrets" && strings.Contains(kind.GetKind(), "secrets"): // Always show how the secrets are stored: a restore needs the keys of encrypted secrets, and the file lacks redacted ones.
 			keys = append(keys, count)
-		case t.format == formatWide || isWordIn(kind.GetKind(), "nodes links names segments secrets"):
+		case t.format == formatWide || isWordIn(kind.GetKind(), mainRecordKinds):
 			records = append(records, count)
 		}
 	}
 	facts := []string{"cluster: " + orAbsent(info.GetClusterId()), "last change: " + nanosText(info.GetTimeUnixNanos()), strings.Join(records, ", ")}
 	text := indented(heading, append(facts, keys...))
 	text += t.onlyWide("  generation: %d, index: %d, term: %d, schema: %d\n", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema())
+	text += replacedStateText(info.GetReplaced())
 	return t.printMessage(command, text, info, path)
+}
+
+// replacedStateText says where the state before a restore is. It returns "" for nil.
+func replacedStateText(replaced *slimcppb.ReplacedState) string {
+	if replaced == nil {
+		return ""
+	}
+	var places []string
+	if replaced.GetFile() != "" {
+		places = append(places, replaced.GetFile()+" on "+replaced.GetReplica())
+	}
+	if replaced.GetUrl() != "" {
+		places = append(places, replaced.GetUrl()+" once it is uploaded")
+	}
+	text := ""
+	if replaced.GetProblem() != "" {
+		text = printable("The state before the restore is in no file: "+replaced.GetProblem()) + "\n"
+	}
+	if len(places) > 0 {
+		text += indented("To undo this, restore", places)
+	}
+	return text
 }

@@ -1,9 +1,10 @@
-// Two figures of the cluster's view: the age of the last snapshot, and the certificate that expires first.
+// Figures of the cluster's view: the ages of the last snapshot and the last upload, and the certificate that expires first.
 
 import { badge, html } from "./dom.js";
 import { counted } from "./parts.js";
 
-/** @typedef {{ageMs?: string, failing: boolean}} Schedule */
+/** @typedef {{url: string, ageMs?: string, problem: string}} Upload */
+/** @typedef {{ageMs?: string, failing: boolean, upload?: Upload | null}} Schedule */
 /** @typedef {{listener: string, subject: string, notAfterUnixSeconds: string, needsRenewal: boolean}} Certificate */
 /** @typedef {{name: string, snapshots?: Schedule, firstCertificate?: Certificate}} Replica */
 
@@ -26,17 +27,37 @@ function roughly(seconds) {
 const remark = (text) => html("small", { class: "remark" }, text);
 
 /**
+ * youngest writes the least of some ages in milliseconds, of which any may be missing.
+ * @param {(string | undefined)[]} ages
+ */
+function youngest(ages) {
+  const least = Math.min(...ages.map((age) => Number(age ?? Infinity)));
+  return least === Infinity ? "none yet" : `${roughly(least / 1000)} ago`;
+}
+
+/**
  * lastSnapshot shows the newest scheduled snapshot of any replica, and names those whose schedule fails.
  * @param {Replica[]} replicas
  */
 export function lastSnapshot(replicas) {
   if (!replicas.some(({ snapshots }) => snapshots)) return "not scheduled";
-  /** @param {Replica} replica */
-  const age = ({ snapshots }) => Number(snapshots?.ageMs ?? Infinity) / 1000;
-  const newest = Math.min(...replicas.map(age));
-  const text = newest === Infinity ? "none yet" : `${roughly(newest)} ago`;
+  const text = youngest(replicas.map(({ snapshots }) => snapshots?.ageMs));
   const failing = replicas.filter(({ snapshots }) => snapshots?.failing).map(({ name }) => name);
   return failing.length > 0 ? [badge("waiting", text), remark(`fails at ${failing.join(", ")}`)] : text;
+}
+
+/**
+ * lastUpload shows the newest upload of any replica, and why uploads fail.
+ * @param {Replica[]} replicas
+ */
+export function lastUpload(replicas) {
+  const uploads = replicas.flatMap(({ name, snapshots }) => (snapshots?.upload ? [{ ...snapshots.upload, name }] : []));
+  const [first] = uploads;
+  if (!first) return "no bucket";
+  const text = youngest(uploads.map(({ ageMs }) => ageMs));
+  const failing = uploads.filter(({ problem }) => problem);
+  if (failing.length === 0) return [text, remark(`to ${first.url}`)];
+  return [badge("waiting", text), ...failing.map(({ name, problem }) => remark(`fails at ${name}: ${problem}`))];
 }
 
 /**

@@ -5,7 +5,7 @@ import { address, badge, figures, html, link, list, note, number, replace } from
 import { verdict } from "./findings.js";
 import { groupChoices } from "./parts.js";
 import { grid } from "./table.js";
-import { firstExpiry, lastSnapshot } from "./upkeep.js";
+import { firstExpiry, lastSnapshot, lastUpload } from "./upkeep.js";
 
 // illness has the words of "slim-cp cluster status". A member that has answered knows a schema.
 function illness(replica) {
@@ -28,7 +28,8 @@ export function cluster(_, signal) {
     figures({
       Leader: status.replicas.find((replica) => replica.replicaId === status.leaderId)?.name ?? "none",
       "Failure tolerance": status.failureTolerance === 0 && status.replicas.length > 1 ? badge("bad", "0") : status.failureTolerance,
-      "Last snapshot": lastSnapshot(status.replicas), "Certificate expires": firstExpiry(status.replicas),
+      "Last snapshot": lastSnapshot(status.replicas), "Last upload": lastUpload(status.replicas),
+      "Certificate expires": firstExpiry(status.replicas),
     }),
     status.replicas.length > 0 && html("div", { class: "sheet" }, grid(Object.entries({
       Replica: (replica) => link("events", { q: `replica ${replica.name}` }, replica.name), Role: (replica) => replica.role.replace("REPLICA_ROLE_", "").replace("_", "-").toLowerCase(),

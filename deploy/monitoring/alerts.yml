@@ -170,6 +170,18 @@ groups:
           description: "No replica has saved or verified a snapshot for three hours."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
 
+      - alert: SlimCPUploadFailed
+        # The time is 0 until a replica's first upload.
+        expr: |
+          slimcp_snapshots_upload_interval_seconds > 0
+          and time() - slimcp_snapshots_last_uploaded_timestamp_seconds > slimcp_snapshots_upload_interval_seconds + 15 * 60
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Snapshots do not reach their bucket.
+          description: "An upload of {{ $labels.instance }} is overdue; slim-cp cluster status gives the reason."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+
       - alert: SlimCPLogLinesDropped
         expr: increase(slimcp_log_dropped_lines_total[15m]) > 0
         labels: {severity: warning}

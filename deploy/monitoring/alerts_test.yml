@@ -278,6 +278,27 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
       - {alertname: SlimCPBackupFailed, eval_time: 240m}
 
+  # cp-1 uploads once, misses the next hour, and recovers. cp-2 has no bucket, and cp-3 uploads each hour.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_snapshots_upload_interval_seconds{job="slim-cp", instance="cp-1"}', values: 3600x150}
+      - {series: 'slimcp_snapshots_last_uploaded_timestamp_seconds{job="slim-cp", instance="cp-1"}', values: 0 60x119 7200x30}
+      - {series: 'slimcp_snapshots_upload_interval_seconds{job="slim-cp", instance="cp-2"}', values: 0x150}
+      - {series: 'slimcp_snapshots_last_uploaded_timestamp_seconds{job="slim-cp", instance="cp-2"}', values: 0x150}
+      - {series: 'slimcp_snapshots_upload_interval_seconds{job="slim-cp", instance="cp-3"}', values: 3600x150}
+      - {series: 'slimcp_snapshots_last_uploaded_timestamp_seconds{job="slim-cp", instance="cp-3"}', values: 0 60x59 3660x59 7260x30}
+    alert_rule_test:
+      - {alertname: SlimCPUploadFailed, eval_time: 91m}
+      - alertname: SlimCPUploadFailed
+        eval_time: 92m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: Snapshots do not reach their bucket.
+              description: "An upload of cp-1 is overdue; slim-cp cluster status gives the reason."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+      - {alertname: SlimCPUploadFailed, eval_time: 122m}
+
   - interval: 1m
     input_series:
       - {series: 'slimcp_state_names_memory_ratio{job="slim-cp", instance="cp-1"}', values: 0.79x9 0.9x20 0.45x5}

@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/leftovers"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -29,6 +30,8 @@ import (
 const (
 	// snapshotTimeout is the timeout of one scheduled snapshot.
 	snapshotTimeout = 10 * time.Minute
+	// maxDirectoryWait is the longest time after which a snapshot that is not saved yet counts as failed.
+	maxDirectoryWait = 2 * time.Minute
 	// startDelay is the minimum wait before the first snapshot, which gives a replica that has just
 	// started the time to find its leader.
 	startDelay     = time.Minute
@@ -40,14 +43,16 @@ const (
 // Schedule periodically saves the state to files. It runs on every replica, since the machine with the
 // newest file may be the one that is lost.
 type Schedule struct {
-	settings        config.Snapshots
-	view            func() *fsm.View
-	save            func(context.Context, io.Writer) (fsm.SnapshotInfo, error)
-	logger          hclog.Logger
-	now             func() time.Time
-	upToDateAt      atomic.Pointer[time.Time] // when the newest file was last known to be current; nil or zero: no file
-	failures        atomic.Uint64
-	failing         atomic.Bool       // the last attempt has failed
+	settings   config.Snapshots
+	view       func() *fsm.View
+	save       func(context.Context, io.Writer) (fsm.SnapshotInfo, error)
+	logger     hclog.Logger
+	now        func() time.Time
+	upToDateAt atomic.Pointer[time.Time] // when the newest file was last known to be current; nil or zero: no file
+	failures   atomic.Uint64
+	failing    atomic.Bool // the last attempt has failed
+
+	// Only the work of inDirectory uses the fields below.
 	clusterIDByFile map[string]string // caches the cluster id of each file that was read
 
 	// lastSaved has the name of the file that this process saved last, and the hash of its content.
@@ -65,7 +70,10 @@ type Replica interface {
 
 // NewSchedule returns a schedule that has saved nothing.
 func NewSchedule(replica Replica, settings config.Snapshots, logger hclog.Logger) *Schedule {
-	return &Schedule{settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now, clusterIDByFile: map[string]string{}}
+	return &Schedule{
+		settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now,
+		clusterIDByFile: map[string]string{},
+	}
 }
 
 // Run saves snapshots at the configured interval until the context ends.
@@ -73,15 +81,19 @@ func (s *Schedule) Run(ctx context.Context) {
 	if s.settings.Interval <= 0 {
 		return
 	}
-	s.removeLeftovers()
-	newest, interval := s.newestFileTime(), s.settings.Interval
-	s.upToDateAt.Store(&newest)
+	interval := s.settings.Interval
+	_ = s.inDirectory(func() error { // If the directory hangs, the first snapshot reports that.
+		s.removeLeftovers()
+		s.upToDateAt.Store(new(s.newestFileTime()))
+		return nil
+	})
 	// The first interval counts from the newest file, so that restarts do not postpone the next snapshot.
+	newest := cmp.Or(s.upToDateAt.Load(), &time.Time{})
 	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); sleep.For(ctx, wait); wait = interval {
 		if s.view().ClusterID() == "" {
 			continue // There is nothing to save before the replica is a member.
 		}
-		err := s.saveIfChanged(ctx)
+		err := s.inDirectory(func() error { return s.saveIfChanged(ctx) })
 		s.failing.Store(err != nil && ctx.Err() == nil)
 		switch {
 		case ctx.Err() != nil:
@@ -95,6 +107,12 @@ func (s *Schedule) Run(ctx context.Context) {
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
 	}
+}
+
+// inDirectory runs work that uses the directory, and gives up on it if it hangs. The work goes on then,
+// and may still save its file. A short interval shortens the wait, so that a hang is reported as soon.
+func (s *Schedule) inDirectory(work func() error) error {
+	return filecall.Run(s, min(max(s.settings.Interval, filecall.Timeout), maxDirectoryWait), work)
 }
 
 // Status returns the state of the schedule, or nil if scheduled snapshots are off.

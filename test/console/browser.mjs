@@ -90,7 +90,7 @@ async function small() {
 
   await open("Cluster");
   await see(".figures", "Failure tolerance1");
-  await see(".figures", /Last snapshot\d+ seconds? agoCertificate expiresno TLS/);
+  await see(".figures", /Last snapshot\d+ seconds? agoLast uploadno bucketCertificate expiresno TLS/);
   cause("a replica cannot save its snapshots");
   await see(".figures", /seconds? agofails at cp-3/);
   await see(".figures .waiting", "ago");
@@ -438,9 +438,13 @@ async function traffic() {
   const cluster = { replicaId: "cp-1-bffb2f77", leaderId: "cp-1-bffb2f77", replicas: [replica("cp-1", 90), replica("cp-10", 90), replica("cp-2", 9, true)], notes: ["cp-2-bffb2f77: renew it"] };
   await page.route("**/api/cluster?*", (route) => route.fulfill({ json: cluster }));
   await open("Cluster");
-  await see(".figures", "Last snapshot9 hours agoCertificate expiresin 9 daysCN=cp-2, listener cluster of cp-2");
+  await see(".figures", "Last snapshot9 hours agoLast uploadno bucketCertificate expiresin 9 daysCN=cp-2, listener cluster of cp-2");
   await see("li", /^cp-2: renew it$/);
   assert.deepEqual(await colouredAsFaults(), ["in 9 days"]);
+  cluster.replicas[0].snapshots.upload = { url: "s3://backups/prod", ageMs: "180000", problem: "" };
+  await see(".figures", "Last upload3 minutes agoto s3://backups/prod");
+  cluster.replicas[2].snapshots.upload = { url: "s3://backups/prod", problem: "AccessDenied: <b>no</b>" };
+  await see(".figures", "Last upload3 minutes agofails at cp-2: AccessDenied: <b>no</b>");
   cluster.replicas[0].firstCertificate.notAfterUnixSeconds = "0";
   await see(".figures .bad", "not valid");
   assert.deepEqual(await page.locator("[data-label=Replica]").allInnerTexts(), ["cp-1", "cp-2", "cp-10"]);

@@ -69,6 +69,10 @@ type settings struct {
 	// topology is that section of the file, nodeTLS the southbound listener's, and more are further ones.
 	topology, nodeTLS, more string
 	keepsLog                bool // The replicas log everything to ensemble.logged.
+	// snapshots is that part of the section cluster.
+	snapshots string
+	// setsEnvironment is true for a test that sets variables, and so cannot run beside others.
+	setsEnvironment bool
 }
 
 func defaults() settings {
@@ -150,7 +154,9 @@ var names = []string{"a", "b", "c"}
 func startAll(t *testing.T, settings settings) *ensemble {
 	t.Helper()
 	suite.Slow(t)
-	t.Parallel() // an ensemble mostly waits
+	if !settings.setsEnvironment {
+		t.Parallel() // an ensemble mostly waits
+	}
 	e := &ensemble{
 		t: t, settings: settings, links: newLinks(), dirs: map[string]string{}, replicas: map[string]*replica{},
 		datapath: dataplane.NewNetwork(dataplane.NetworkOptions{}),
@@ -178,6 +184,7 @@ cluster:
   insecure: true
   raft: {heartbeat_timeout: %s, election_timeout: %s, leader_lease_timeout: %s}
   autopilot: {stabilization_time: 200ms, dead_server_cleanup: false}
+  snapshots: %s
 topology: %s
 reconciler: {reconcile_period: 5s}
 sessions:
@@ -191,7 +198,7 @@ sessions:
 %s`,
 		e.operators(name), e.links.open(e.t, name+nodePort), cmp.Or(e.nodeTLS, "{insecure: true}"),
 		name, filepath.Join(e.dirs[name], "data"), e.links.open(e.t, name+clusterPort), name+clusterPort,
-		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease), cmp.Or(e.topology, "{"+mesh+"}"),
+		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease), cmp.Or(e.snapshots, "{}"), cmp.Or(e.topology, "{"+mesh+"}"),
 		e.graces.GetFailoverMs(), e.graces.GetDepartureMs(), e.graces.GetReplicaMs(), e.graces.GetDetachedMs(),
 		e.graces.GetTombstoneMs(), e.graces.GetNodeRetentionMs(), e.more)
 }

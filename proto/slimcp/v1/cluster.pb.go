@@ -3123,7 +3123,8 @@ type SnapshotInfo struct {
 	Schema        uint32                 `protobuf:"varint,5,opt,name=schema,proto3" json:"schema,omitempty"`
 	TimeUnixNanos int64                  `protobuf:"varint,6,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"` // of the last command
 	Records       []*SnapshotRecords     `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
-	Warning       *string                `protobuf:"bytes,8,opt,name=warning,proto3,oneof" json:"warning,omitempty"` // why a restore of the file needs care
+	Warning       *string                `protobuf:"bytes,8,opt,name=warning,proto3,oneof" json:"warning,omitempty"`   // why a restore of the file needs care
+	Replaced      *ReplacedState         `protobuf:"bytes,9,opt,name=replaced,proto3,oneof" json:"replaced,omitempty"` // only in the answer to a restore, and not from 0.8.0 or earlier
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3214,6 +3215,82 @@ func (x *SnapshotInfo) GetWarning() string {
 	return ""
 }
 
+func (x *SnapshotInfo) GetReplaced() *ReplacedState {
+	if x != nil {
+		return x.Replaced
+	}
+	return nil
+}
+
+// ReplacedState says where the leader has saved the state that a restore has replaced.
+type ReplacedState struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Replica       string                 `protobuf:"bytes,1,opt,name=replica,proto3" json:"replica,omitempty"` // the leader's name
+	File          string                 `protobuf:"bytes,2,opt,name=file,proto3" json:"file,omitempty"`       // on that replica's machine; empty if there is a problem
+	Url           string                 `protobuf:"bytes,3,opt,name=url,proto3" json:"url,omitempty"`         // to which the state is being uploaded; empty without uploads
+	Problem       string                 `protobuf:"bytes,4,opt,name=problem,proto3" json:"problem,omitempty"` // why there is no file
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReplacedState) Reset() {
+	*x = ReplacedState{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReplacedState) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReplacedState) ProtoMessage() {}
+
+func (x *ReplacedState) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReplacedState.ProtoReflect.Descriptor instead.
+func (*ReplacedState) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ReplacedState) GetReplica() string {
+	if x != nil {
+		return x.Replica
+	}
+	return ""
+}
+
+func (x *ReplacedState) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *ReplacedState) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *ReplacedState) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // SnapshotRecords is the number of records of a kind.
 type SnapshotRecords struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3225,7 +3302,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3237,7 +3314,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3250,7 +3327,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -3277,7 +3354,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3366,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3379,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -3325,7 +3402,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3337,7 +3414,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3350,7 +3427,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -3407,7 +3484,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3496,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3509,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -3487,7 +3564,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3499,7 +3576,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3512,7 +3589,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -3531,7 +3608,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3620,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3633,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -3574,7 +3651,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3586,7 +3663,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3599,7 +3676,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 type ListChangesResponse struct {
@@ -3611,7 +3688,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3623,7 +3700,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3636,7 +3713,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -3882,7 +3959,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\x18\n" +
 	"\x16FinalizeUpgradeRequest\"1\n" +
 	"\x17FinalizeUpgradeResponse\x12\x16\n" +
-	"\x06schema\x18\x01 \x01(\rR\x06schema\"\x98\x02\n" +
+	"\x06schema\x18\x01 \x01(\rR\x06schema\"\xe0\x02\n" +
 	"\fSnapshotInfo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1e\n" +
@@ -3894,9 +3971,16 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06schema\x18\x05 \x01(\rR\x06schema\x12&\n" +
 	"\x0ftime_unix_nanos\x18\x06 \x01(\x03R\rtimeUnixNanos\x124\n" +
 	"\arecords\x18\a \x03(\v2\x1a.slimcp.v1.SnapshotRecordsR\arecords\x12\x1d\n" +
-	"\awarning\x18\b \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\awarning\x18\b \x01(\tH\x00R\awarning\x88\x01\x01\x129\n" +
+	"\breplaced\x18\t \x01(\v2\x18.slimcp.v1.ReplacedStateH\x01R\breplaced\x88\x01\x01B\n" +
 	"\n" +
-	"\b_warning\";\n" +
+	"\b_warningB\v\n" +
+	"\t_replaced\"i\n" +
+	"\rReplacedState\x12\x18\n" +
+	"\areplica\x18\x01 \x01(\tR\areplica\x12\x12\n" +
+	"\x04file\x18\x02 \x01(\tR\x04file\x12\x10\n" +
+	"\x03url\x18\x03 \x01(\tR\x03url\x12\x18\n" +
+	"\aproblem\x18\x04 \x01(\tR\aproblem\";\n" +
 	"\x0fSnapshotRecords\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"+\n" +
@@ -4030,7 +4114,7 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(SubjectKind)(0),                   // 1: slimcp.v1.SubjectKind
@@ -4078,21 +4162,22 @@ var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(*FinalizeUpgradeRequest)(nil),     // 43: slimcp.v1.FinalizeUpgradeRequest
 	(*FinalizeUpgradeResponse)(nil),    // 44: slimcp.v1.FinalizeUpgradeResponse
 	(*SnapshotInfo)(nil),               // 45: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 46: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 47: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 48: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 49: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 50: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 51: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 52: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 53: slimcp.v1.ListChangesResponse
-	(*SiblingFaults)(nil),              // 54: slimcp.v1.SiblingFaults
-	(*FleetConfig)(nil),                // 55: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 56: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 57: slimcp.v1.PortCounters
-	(*SnapshotSchedule)(nil),           // 58: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),          // 59: slimcp.v1.CertificateExpiry
-	(*ChangeRecord)(nil),               // 60: slimcp.v1.ChangeRecord
+	(*ReplacedState)(nil),              // 46: slimcp.v1.ReplacedState
+	(*SnapshotRecords)(nil),            // 47: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 48: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 49: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 50: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 51: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 52: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 53: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 54: slimcp.v1.ListChangesResponse
+	(*SiblingFaults)(nil),              // 55: slimcp.v1.SiblingFaults
+	(*FleetConfig)(nil),                // 56: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 57: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 58: slimcp.v1.PortCounters
+	(*SnapshotSchedule)(nil),           // 59: slimcp.v1.SnapshotSchedule
+	(*CertificateExpiry)(nil),          // 60: slimcp.v1.CertificateExpiry
+	(*ChangeRecord)(nil),               // 61: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
@@ -4108,7 +4193,7 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	12, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
 	2,  // 11: slimcp.v1.Finding.impact:type_name -> slimcp.v1.Impact
 	12, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
-	54, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	55, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
 	1,  // 14: slimcp.v1.Subject.kind:type_name -> slimcp.v1.SubjectKind
 	10, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
 	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
@@ -4116,68 +4201,69 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
 	10, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
 	10, // 20: slimcp.v1.ConvergenceResponse.failed_replicas:type_name -> slimcp.v1.Cause
-	55, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	56, // 21: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	18, // 22: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	55, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	56, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	55, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	56, // 23: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	57, // 24: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	56, // 25: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	18, // 26: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
 	25, // 27: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
 	3,  // 28: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	57, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	58, // 29: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
 	0,  // 30: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
 	26, // 31: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	58, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
-	59, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
+	59, // 32: slimcp.v1.ReplicaStatus.snapshots:type_name -> slimcp.v1.SnapshotSchedule
+	60, // 33: slimcp.v1.ReplicaStatus.first_certificate:type_name -> slimcp.v1.CertificateExpiry
 	3,  // 34: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	46, // 35: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	45, // 36: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	50, // 37: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	45, // 38: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	60, // 39: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 40: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 41: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 42: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 43: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 44: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 45: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 46: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	27, // 47: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	29, // 48: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	31, // 49: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	33, // 50: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	35, // 51: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	37, // 52: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	39, // 53: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	41, // 54: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	43, // 55: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	52, // 56: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	47, // 57: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	49, // 58: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 59: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 60: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 61: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 62: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 63: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 64: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 65: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	28, // 66: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	30, // 67: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	32, // 68: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	34, // 69: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	36, // 70: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	38, // 71: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	40, // 72: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	42, // 73: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	44, // 74: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	53, // 75: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	48, // 76: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	51, // 77: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	59, // [59:78] is the sub-list for method output_type
-	40, // [40:59] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	47, // 35: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	46, // 36: slimcp.v1.SnapshotInfo.replaced:type_name -> slimcp.v1.ReplacedState
+	45, // 37: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	51, // 38: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	45, // 39: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	61, // 40: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 41: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 42: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 43: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 44: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 45: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 46: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 47: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	27, // 48: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	29, // 49: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	31, // 50: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	33, // 51: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	35, // 52: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	37, // 53: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	39, // 54: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	41, // 55: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	43, // 56: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	53, // 57: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	48, // 58: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	50, // 59: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 60: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 61: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 62: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 63: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 64: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 65: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 66: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	28, // 67: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	30, // 68: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	32, // 69: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	34, // 70: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	36, // 71: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	38, // 72: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	40, // 73: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	42, // 74: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	44, // 75: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	54, // 76: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	49, // 77: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	52, // 78: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	60, // [60:79] is the sub-list for method output_type
+	41, // [41:60] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -4195,11 +4281,11 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_cluster_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[44].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[45].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[45].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[46].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -4209,7 +4295,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

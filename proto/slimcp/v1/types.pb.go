@@ -1917,8 +1917,9 @@ type SnapshotSchedule struct {
 	// Time since the replica last saved the state, or found its newest file up to date. Absent if it
 	// has no file.
 	AgeMs *int64 `protobuf:"varint,1,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`
-	// True if the last attempt to save a snapshot has failed.
-	Failing       bool `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
+	// True if the last attempt to save a snapshot has failed, or hangs.
+	Failing       bool            `protobuf:"varint,2,opt,name=failing,proto3" json:"failing,omitempty"`
+	Upload        *SnapshotUpload `protobuf:"bytes,3,opt,name=upload,proto3" json:"upload,omitempty"` // absent if the replica uploads nothing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1967,6 +1968,75 @@ func (x *SnapshotSchedule) GetFailing() bool {
 	return false
 }
 
+func (x *SnapshotSchedule) GetUpload() *SnapshotUpload {
+	if x != nil {
+		return x.Upload
+	}
+	return nil
+}
+
+// SnapshotUpload is the status of a replica's uploads to S3-compatible storage.
+type SnapshotUpload struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"` // s3://BUCKET/PATH
+	// Time since the last upload. Absent if there was none since the replica's start.
+	AgeMs         *int64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3,oneof" json:"age_ms,omitempty"`
+	Problem       string `protobuf:"bytes,3,opt,name=problem,proto3" json:"problem,omitempty"` // why the last attempt has failed, with the storage's reason; empty if it has not
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SnapshotUpload) Reset() {
+	*x = SnapshotUpload{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SnapshotUpload) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SnapshotUpload) ProtoMessage() {}
+
+func (x *SnapshotUpload) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SnapshotUpload.ProtoReflect.Descriptor instead.
+func (*SnapshotUpload) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *SnapshotUpload) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *SnapshotUpload) GetAgeMs() int64 {
+	if x != nil && x.AgeMs != nil {
+		return *x.AgeMs
+	}
+	return 0
+}
+
+func (x *SnapshotUpload) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
 // CertificateExpiry describes the certificate of a replica that expires first. That is a
 // certificate in a listener's chain, or the last CA of that listener's clients.
 type CertificateExpiry struct {
@@ -1983,7 +2053,7 @@ type CertificateExpiry struct {
 
 func (x *CertificateExpiry) Reset() {
 	*x = CertificateExpiry{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1995,7 +2065,7 @@ func (x *CertificateExpiry) String() string {
 func (*CertificateExpiry) ProtoMessage() {}
 
 func (x *CertificateExpiry) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2008,7 +2078,7 @@ func (x *CertificateExpiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CertificateExpiry.ProtoReflect.Descriptor instead.
 func (*CertificateExpiry) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *CertificateExpiry) GetListener() string {
@@ -2053,7 +2123,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2135,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2148,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -2131,7 +2201,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2213,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2226,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -2213,7 +2283,7 @@ type SiblingFaults struct {
 
 func (x *SiblingFaults) Reset() {
 	*x = SiblingFaults{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2225,7 +2295,7 @@ func (x *SiblingFaults) String() string {
 func (*SiblingFaults) ProtoMessage() {}
 
 func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2238,7 +2308,7 @@ func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiblingFaults.ProtoReflect.Descriptor instead.
 func (*SiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SiblingFaults) GetIndex() uint64 {
@@ -2274,7 +2344,7 @@ type FaultyRoutes struct {
 
 func (x *FaultyRoutes) Reset() {
 	*x = FaultyRoutes{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2286,7 +2356,7 @@ func (x *FaultyRoutes) String() string {
 func (*FaultyRoutes) ProtoMessage() {}
 
 func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2299,7 +2369,7 @@ func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultyRoutes.ProtoReflect.Descriptor instead.
 func (*FaultyRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *FaultyRoutes) GetCount() uint64 {
@@ -2336,7 +2406,7 @@ type RouteWait struct {
 
 func (x *RouteWait) Reset() {
 	*x = RouteWait{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2348,7 +2418,7 @@ func (x *RouteWait) String() string {
 func (*RouteWait) ProtoMessage() {}
 
 func (x *RouteWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2361,7 +2431,7 @@ func (x *RouteWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteWait.ProtoReflect.Descriptor instead.
 func (*RouteWait) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *RouteWait) GetReason() WaitReason {
@@ -2399,7 +2469,7 @@ type NameLimit struct {
 
 func (x *NameLimit) Reset() {
 	*x = NameLimit{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2481,7 @@ func (x *NameLimit) String() string {
 func (*NameLimit) ProtoMessage() {}
 
 func (x *NameLimit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2494,7 @@ func (x *NameLimit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameLimit.ProtoReflect.Descriptor instead.
 func (*NameLimit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *NameLimit) GetCapacity() uint64 {
@@ -2605,10 +2675,16 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x04data\x18\x02 \x01(\fR\x04data\"\x80\x01\n" +
 	"\fPortCounters\x123\n" +
 	"\x05nodes\x18\x01 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\x05nodes\x12;\n" +
-	"\toperators\x18\x02 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\toperators\"S\n" +
+	"\toperators\x18\x02 \x01(\v2\x1d.slimcp.v1.ConnectionCountersR\toperators\"\x86\x01\n" +
 	"\x10SnapshotSchedule\x12\x1a\n" +
 	"\x06age_ms\x18\x01 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x18\n" +
-	"\afailing\x18\x02 \x01(\bR\afailingB\t\n" +
+	"\afailing\x18\x02 \x01(\bR\afailing\x121\n" +
+	"\x06upload\x18\x03 \x01(\v2\x19.slimcp.v1.SnapshotUploadR\x06uploadB\t\n" +
+	"\a_age_ms\"c\n" +
+	"\x0eSnapshotUpload\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1a\n" +
+	"\x06age_ms\x18\x02 \x01(\x03H\x00R\x05ageMs\x88\x01\x01\x12\x18\n" +
+	"\aproblem\x18\x03 \x01(\tR\aproblemB\t\n" +
 	"\a_age_ms\"\xa3\x01\n" +
 	"\x11CertificateExpiry\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\x12\x18\n" +
@@ -2691,7 +2767,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 31)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 32)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -2721,13 +2797,14 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*Part)(nil),               // 25: slimcp.v1.Part
 	(*PortCounters)(nil),       // 26: slimcp.v1.PortCounters
 	(*SnapshotSchedule)(nil),   // 27: slimcp.v1.SnapshotSchedule
-	(*CertificateExpiry)(nil),  // 28: slimcp.v1.CertificateExpiry
-	(*Caller)(nil),             // 29: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 30: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 31: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 32: slimcp.v1.FaultyRoutes
-	(*RouteWait)(nil),          // 33: slimcp.v1.RouteWait
-	(*NameLimit)(nil),          // 34: slimcp.v1.NameLimit
+	(*SnapshotUpload)(nil),     // 28: slimcp.v1.SnapshotUpload
+	(*CertificateExpiry)(nil),  // 29: slimcp.v1.CertificateExpiry
+	(*Caller)(nil),             // 30: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 31: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 32: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 33: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 34: slimcp.v1.RouteWait
+	(*NameLimit)(nil),          // 35: slimcp.v1.NameLimit
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
@@ -2750,16 +2827,17 @@ var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	20, // 17: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
 	24, // 18: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
 	24, // 19: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	29, // 20: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	32, // 21: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	32, // 22: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
-	5,  // 23: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
-	2,  // 24: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
-	25, // [25:25] is the sub-list for method output_type
-	25, // [25:25] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	28, // 20: slimcp.v1.SnapshotSchedule.upload:type_name -> slimcp.v1.SnapshotUpload
+	30, // 21: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	33, // 22: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	33, // 23: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	5,  // 24: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
+	2,  // 25: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
+	26, // [26:26] is the sub-list for method output_type
+	26, // [26:26] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -2772,13 +2850,14 @@ func file_proto_slimcp_v1_types_proto_init() {
 	file_proto_slimcp_v1_types_proto_msgTypes[16].OneofWrappers = []any{}
 	file_proto_slimcp_v1_types_proto_msgTypes[19].OneofWrappers = []any{}
 	file_proto_slimcp_v1_types_proto_msgTypes[23].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[24].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   31,
+			NumMessages:   32,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

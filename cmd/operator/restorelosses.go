@@ -1,0 +1,114 @@
+package operator
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+)
+
+// maxNamedGroups bounds the groups that one warning names.
+const maxNamedGroups = 50
+
+// restoreLosses are the groups that a restore would cut off. The lists are sorted.
+type restoreLosses struct {
+	secret []string // have a secret, and the snapshot has none for them
+	links  []string // have a link, and the snapshot's topology gives them none
+	// connected are those of both lists that have a connected node.
+	connected []string
+}
+
+// runningGroups is what the running cluster has for its groups.
+type runningGroups struct {
+	statuses           map[string]groupStatus // of each group with a node
+	hasSecret, hasLink map[string]bool
+}
+
+func (t *commandTree) fetchRunningGroups(command *cobra.Command) (running runningGroups, err error) {
+	if running.hasSecret, _, err = t.secretGroups(command); err != nil {
+		return running, err
+	}
+	if running.statuses, err = t.fetchGroupStatuses(command); err != nil {
+		return running, err
+	}
+	fetched, err := t.fetchLinkList(command, &controlplanepb.LinkListRequest{})
+	running.hasLink = map[string]bool{}
+	for _, link := range fetched.links {
+		for _, nodeID := range []string{link.GetSourceNodeId(), link.GetDestNodeId()} {
+			if group, _, isNode := strings.Cut(nodeID, "/"); isNode && !link.GetDeleted() {
+				running.hasLink[group] = true
+			}
+		}
+	}
+	return running, err
+}
+
+// lossesOfRestore compares the running groups with a snapshot's state. A link that the snapshot merely
+// lacks is no loss, since its topology has it dialled again.
+func lossesOfRestore(running runningGroups, saved *fsm.View) (losses restoreLosses) {
+	for _, group := range slices.Sorted(maps.Keys(running.hasSecret)) {
+		if _, stays := saved.Secret(group); !stays {
+			losses.secret = append(losses.secret, group)
+		}
+	}
+	graph := saved.GraphOver(slices.Sorted(maps.Keys(running.statuses)))
+	for _, group := range slices.Sorted(maps.Keys(running.hasLink)) {
+		if len(graph.Neighbors(group)) == 0 {
+			losses.links = append(losses.links, group)
+		}
+	}
+	all := slices.Compact(slices.Sorted(slices.Values(slices.Concat(losses.secret, losses.links))))
+	losses.connected = filterSlice(all, func(group string) bool { return running.statuses[group].connected > 0 })
+	return losses
+}
+
+func (l restoreLosses) warnings() (warnings []string) {
+	if len(l.secret) > 0 {
+		warnings = append(warnings, "the restore takes the secrets from these groups: "+groupsText(l.secret))
+	}
+	if len(l.links) > 0 {
+		warnings = append(warnings, "the restore takes all links from these groups: "+groupsText(l.links))
+	}
+	return warnings
+}
+
+func groupsText(groups []string) string {
+	if more := len(groups) - maxNamedGroups; more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(groups[:maxNamedGroups], ", "), more)
+	}
+	return strings.Join(groups, ", ")
+}
+
+// lossWarnings returns warnings about the groups that a restore would cut off. If slim-cp has chosen the
+// snapshot, that is an error without force: the newest state may be the very mistake that is to be undone.
+// A snapshot that the operator has named is never refused.
+func (t *commandTree) lossWarnings(command *cobra.Command, file checkedSnapshot, force bool) ([]string, error) {
+	mayRefuse := file.isChosen && !force
+	saved := fsm.New()
+	running, err := t.fetchRunningGroups(command)
+	if err == nil {
+		err = saved.Restore(file.reader())
+	}
+	switch {
+	case err != nil && mayRefuse:
+		return nil, err
+	case status.Code(err) == codes.Unimplemented: // A replica of 0.1.0 does not list its secrets.
+		return nil, nil
+	case err != nil:
+		return []string{"groups may lose their secrets or their links (" + oneLine(err.Error()) + ")"}, nil
+	}
+	losses := lossesOfRestore(running, saved.View())
+	if mayRefuse && len(losses.connected) > 0 {
+		warn(command, losses.warnings()...)
+		return nil, fmt.Errorf(`the newest snapshot, %s, would cut off connected groups: %s; `+
+			`name an older one of "slim-cp snapshot list", or restore this one with --force`, file.source, groupsText(losses.connected))
+	}
+	return losses.warnings(), nil
+}

@@ -1,0 +1,41 @@
+package config_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+func parseSnapshots(section string) (*config.Config, error) {
+	return config.Parse("x.yaml", []byte(`cluster: {data_dir: d, endpoint: "127.0.0.1:1", insecure: true, snapshots: `+section+"}"))
+}
+
+func TestSettingsOfUploadsAreCheckedAndTheirKeyIsHidden(t *testing.T) {
+	const key = "access_key_id: the-id, secret_access_key: the-secret"
+	for section, want := range map[string]string{
+		"{s3: {" + key + "}}":                                                     "s3.url: missing",
+		"{s3: {url: 'https://backups', " + key + "}}":                             "s3://BUCKET/PATH",
+		"{s3: {url: 's3://backups/a/../b', " + key + "}}":                         "s3://BUCKET/PATH",
+		"{s3: {url: 's3://backups', endpoint: s3.example.org, " + key + "}}":      "https://HOST[:PORT]",
+		"{s3: {url: 's3://backups', endpiont: 'https://a.example', " + key + "}}": "endpiont",
+		"{s3: {url: 's3://backups', access_key_id: the-id}}":                      "secret_access_key: missing",
+		"{s3: {url: 's3://backups'}}":                                             "platform_identity: true",
+		"{s3: {url: 's3://backups', platform_identity: true, " + key + "}}":       "not both",
+		"{interval: 0s, s3: {url: 's3://backups', " + key + "}}":                  "would upload nothing",
+	} {
+		if _, err := parseSnapshots(section); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "the-") {
+			t.Errorf("%s: got %v, want %q", section, err, want)
+		}
+	}
+	parsed, err := parseSnapshots("{s3: {url: 's3://backups/a/b/', endpoint: 'http://[::1]:9000', region: auto, addressing: host, " + key + "}}")
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := config.S3{
+		URL: "s3://backups/a/b/", Endpoint: "http://[::1]:9000", Region: "auto", Addressing: "host", AccessKeyID: "the-id", SecretAccessKey: "the-secret",
+	}
+	if shown, err := parsed.Redacted(); parsed.Cluster.Snapshots.S3 != want || err != nil || strings.Contains(string(shown), "the-") {
+		t.Errorf("the settings are %s, %v", shown, err)
+	}
+}

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"context"
+	"io"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/snapshots"
+)
+
+// backups are the parts that save the state by themselves.
+type backups struct {
+	schedule *snapshots.Schedule
+	uploader *snapshots.Uploader
+	replaced *snapshots.ReplacedStates
+}
+
+func newBackups(replica snapshots.Replica, file *config.Config, logger hclog.Logger) backups {
+	settings := snapshotSettings(file)
+	uploader := snapshots.NewUploader(replica, settings, logger)
+	return backups{
+		schedule: snapshots.NewSchedule(replica, settings, logger),
+		uploader: uploader,
+		replaced: snapshots.NewReplacedStates(settings, uploader, logger),
+	}
+}
+
+// snapshotSettings returns the settings of scheduled snapshots. A lone replica has none.
+func snapshotSettings(file *config.Config) config.Snapshots {
+	if file.Cluster == nil {
+		return config.Snapshots{}
+	}
+	return file.Cluster.Snapshots
+}
+
+// status returns the state of the schedule and of the uploads, or nil if both are off.
+func (b backups) status() *slimcppb.SnapshotSchedule {
+	status := b.schedule.Status()
+	if status != nil {
+		status.Upload = b.uploader.Status()
+	}
+	return status
+}
+
+func (b backups) reload(file *config.Config) { b.uploader.Reload(snapshotSettings(file).S3) }
+
+// staleSettingsNotes returns a status note if the file has other settings for uploads than those in effect.
+func (b backups) staleSettingsNotes(file *config.Config) []string {
+	if snapshotSettings(file).S3 == b.uploader.Settings() {
+		return nil
+	}
+	return []string{"cluster.snapshots.s3 has changed in the configuration file: send SIGHUP"}
+}
+
+// restoreSnapshot restores a snapshot, and returns where the state before it is saved.
+func (s *Server) restoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
+	var replaced *slimcppb.ReplacedState
+	info, err := s.replica.ReplaceState(ctx, file, force, func(state *fsm.Snapshot) {
+		replaced = s.backups.replaced.Save(state)
+		replaced.Replica = fsm.ReplicaName(s.replica.ReplicaID())
+	})
+	return info, replaced, err
+}

@@ -1,0 +1,108 @@
+package snapshots
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/leftovers"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// replacedPrefix begins the name of a state that a restore has replaced. The schedule ignores such files.
+	replacedPrefix = "before-restore-"
+	// replacedWait is how long a restore waits for that file. The cluster takes no change meanwhile.
+	replacedWait = 3 * time.Second
+	// replacedRetention is the least time for which that file is kept.
+	replacedRetention = 30 * 24 * time.Hour
+)
+
+// ReplacedStates saves the state that a restore is about to replace, so that the restore can be undone.
+type ReplacedStates struct {
+	settings config.Snapshots
+	// queueUpload starts the upload of a state, and returns its URL, or "" if there will be none.
+	queueUpload func(content []byte, info fsm.SnapshotInfo) (url string)
+	logger      hclog.Logger
+}
+
+// NewReplacedStates returns a ReplacedStates that saves beside the scheduled snapshots, and uploads with them.
+func NewReplacedStates(settings config.Snapshots, uploader *Uploader, logger hclog.Logger) *ReplacedStates {
+	return &ReplacedStates{settings: settings, queueUpload: uploader.queueReplaced, logger: logger}
+}
+
+// Save saves a state and starts its upload. It returns where the state is, or why it is not saved. It waits
+// for the directory for at most replacedWait, and never for the storage.
+func (r *ReplacedStates) Save(state *fsm.Snapshot) *slimcppb.ReplacedState {
+	if r.settings.Interval <= 0 {
+		return &slimcppb.ReplacedState{Problem: "scheduled snapshots are off"}
+	}
+	content, info, err := encodeVerified(state.Write)
+	saved := &slimcppb.ReplacedState{}
+	if err == nil {
+		name := replacedPrefix + time.Now().UTC().Format(fileTimeLayout) + fileNameSuffix(info.Generation, info.Index)
+		path := absolute(filepath.Join(r.settings.Path, name))
+		saved.File, saved.Url = path, r.queueUpload(content, info)
+		err = filecall.Run(r, replacedWait, func() error { return r.write(path, content) })
+	}
+	if err != nil {
+		saved.File, saved.Problem = "", err.Error()
+		r.logger.Warn("the state before a restore is not saved", "path", r.settings.Path, "error", err)
+	}
+	return saved
+}
+
+// absolute returns a path that does not depend on the replica's working directory, for an operator.
+func absolute(path string) string {
+	if whole, err := filepath.Abs(path); err == nil {
+		return whole
+	}
+	return path
+}
+
+func (r *ReplacedStates) write(path string, content []byte) error {
+	if err := os.MkdirAll(r.settings.Path, 0o700); err != nil {
+		return err
+	}
+	r.prune()
+	_, err := snapshotfile.Write(path, func(w io.Writer) error {
+		_, err := w.Write(content)
+		return err
+	})
+	if err == nil {
+		r.logger.Info("saved the state before a restore", "file", path)
+	}
+	return err
+}
+
+// prune removes the files that are older than replacedRetention. It keeps as many as the schedule does
+// in any case, since a clock may be wrong. It ignores errors: such files only cost space.
+func (r *ReplacedStates) prune() {
+	_ = leftovers.Remove(r.settings.Path, replacedPrefix+"*.tmp")
+	entries, _ := os.ReadDir(r.settings.Path) // sorted by name, and so by time
+	entries = slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return replacedAt(entry.Name()).IsZero() })
+	for _, entry := range entries[:max(0, len(entries)-r.settings.Retain)] {
+		if time.Since(replacedAt(entry.Name())) > replacedRetention {
+			_ = os.Remove(filepath.Join(r.settings.Path, entry.Name()))
+		}
+	}
+}
+
+// replacedAt returns the time in the name of a replaced state's file, or the zero time for another file.
+func replacedAt(name string) time.Time {
+	rest, isReplaced := strings.CutPrefix(name, replacedPrefix)
+	if !isReplaced || !fileNamePattern.MatchString(snapshotPrefix+rest) {
+		return time.Time{}
+	}
+	at, _ := time.Parse(fileTimeLayout, rest[:len(fileTimeLayout)]) // zero if the digits are no valid time
+	return at
+}

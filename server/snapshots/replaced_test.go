@@ -1,0 +1,128 @@
+package snapshots
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/filecall"
+)
+
+func withReplacedStates(t *testing.T, settings config.Snapshots, test func(*testing.T, *uploads, *ReplacedStates)) {
+	t.Helper()
+	settings.Path = filepath.Join(t.TempDir(), "saved")
+	withUploads(t, settings, func(t *testing.T, u *uploads) {
+		test(t, u, NewReplacedStates(settings, u.Uploader, hclog.NewNullLogger()))
+	})
+}
+
+// hang starts a call that does not return until the result is called, and makes a key's calls wait for it.
+func hang(key any) (release func()) {
+	released := make(chan struct{})
+	go func() { _ = filecall.Run(key, time.Minute, func() error { <-released; return nil }) }()
+	synctest.Wait()
+	return func() { close(released); synctest.Wait() }
+}
+
+func TestAReplacedStateIsSavedAtOnceAndUploadedWhenTheStorageReturns(t *testing.T) {
+	withReplacedStates(t, hourly, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		u.failWith(refuse)
+		var urls []string
+		for range maxQueuedUploads + 1 {
+			saved := r.Save(u.cluster.View().Snapshot())
+			if info, err := snapshotfile.Inspect(saved.GetFile()); err != nil || info.ClusterID != "c" || saved.GetProblem() != "" {
+				t.Fatalf("%v: %v", saved, err)
+			}
+			urls = append(urls, saved.GetUrl())
+			u.after(t, time.Second, 0, "AccessDenied")
+		}
+		u.failWith(nil)
+		u.after(t, time.Minute, maxQueuedUploads+1, "")
+		if !slices.Equal(urls, append(u.stored[:maxQueuedUploads:maxQueuedUploads], "")) || !strings.HasSuffix(urls[0], ".before-restore.snapshot") {
+			t.Errorf("the answers name %q, and the bucket has %q", urls, u.stored)
+		}
+		u.after(t, time.Hour, maxQueuedUploads+2, "")
+	})
+}
+
+func TestARestoreWaitsOnlyBrieflyForADirectoryThatHangs(t *testing.T) {
+	withReplacedStates(t, hourly, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		release, began := hang(r), time.Now()
+		saved := r.Save(u.cluster.View().Snapshot())
+		if time.Since(began) != replacedWait || saved.GetFile() != "" || saved.GetProblem() != filecall.ErrHung.Error() {
+			t.Errorf("after %v: %v", time.Since(began), saved)
+		}
+		if synctest.Wait(); !slices.Contains(u.stored, saved.GetUrl()) {
+			t.Errorf("the bucket has %v, and not %s", u.stored, saved.GetUrl())
+		}
+		release()
+	})
+}
+
+func TestARestoreIsToldWhyNothingIsSaved(t *testing.T) {
+	withReplacedStates(t, config.Snapshots{}, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		if saved := r.Save(u.cluster.View().Snapshot()); saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "off") {
+			t.Errorf("without a schedule: %v", saved)
+		}
+	})
+	withReplacedStates(t, config.Snapshots{Interval: time.Hour}, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		if err := os.WriteFile(r.settings.Path, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if saved := r.Save(u.cluster.View().Snapshot()); saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "not a directory") {
+			t.Errorf("without a directory: %v", saved)
+		}
+	})
+}
+
+func TestReplacedStatesOutlastTheScheduleAndLaterRestoresForAMonth(t *testing.T) {
+	withReplacedStates(t, config.Snapshots{Interval: 24 * time.Hour, Retain: 2}, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		u.stop()
+		var files []string
+		restoreAfter := func(pause time.Duration, want ...bool) {
+			t.Helper()
+			<-time.After(pause)
+			files = append(files, r.Save(u.cluster.View().Snapshot()).GetFile())
+			for i, isKept := range want {
+				if _, err := os.Stat(files[i]); (err == nil) != isKept {
+					t.Errorf("after restore %d, the file of restore %d: %v", len(files), i+1, err)
+				}
+			}
+		}
+		for range 4 {
+			restoreAfter(time.Hour)
+		}
+		if count := u.cluster.run(t, r.settings.Path, 10*time.Hour); count != 4+3 {
+			t.Errorf("%d files after ten scheduled snapshots", count)
+		}
+		restoreAfter(29*24*time.Hour, true, true, true, true, true)
+		restoreAfter(2*24*time.Hour, false, false, false, true, true, true)
+	})
+}
+
+func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		s := NewSchedule(newBusyCluster("c"), config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger())
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		release := hang(s)
+		go s.Run(ctx)
+		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() != 1 {
+			t.Errorf("after a start with a directory that hangs: %v, %d failures", s.Status(), s.failures.Load())
+		}
+		release()
+		if <-time.After(time.Hour); s.Status().GetFailing() || s.Status().AgeMs == nil {
+			t.Errorf("after the directory has returned: %v", s.Status())
+		}
+	})
+}

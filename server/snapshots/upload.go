@@ -1,0 +1,245 @@
+package snapshots
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/bucket"
+	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// checkInterval is how often an Uploader checks whether an upload is due. It is also the time to the
+	// first one, so an operator learns at once of a wrong setting.
+	checkInterval = 5 * time.Second
+	// firstRetryDelay doubles with each failure, up to lastRetryDelay.
+	firstRetryDelay, lastRetryDelay = 10 * time.Second, 10 * time.Minute
+	// maxQueuedUploads bounds the replaced states that wait in memory for their upload.
+	maxQueuedUploads = 4
+	// maxProblemBytes bounds the reason of a failure in the status, which all replicas exchange.
+	maxProblemBytes = 400
+)
+
+// Uploader uploads the state to S3-compatible storage at each interval, from memory.
+//
+// It runs on every replica, so an election changes nothing, and each replica's key is proven. It uploads
+// an unchanged state too, or the bucket's lifecycle rule would expire the last copy of an idle cluster.
+type Uploader struct {
+	replica  Replica
+	interval time.Duration
+	logger   hclog.Logger
+	put      func(ctx context.Context, to config.S3, url string, content []byte) error
+	failures atomic.Uint64
+	// warnOfPlaintext warns once that secrets are uploaded without encryption.
+	warnOfPlaintext func()
+
+	mu       sync.Mutex
+	settings config.S3
+	// wakeUp makes the next upload due at once.
+	wakeUp     chan struct{}
+	queued     []upload  // the states that restores have replaced, the oldest first
+	uploadedAt time.Time // zero if there was no upload to the present URL
+	problem    string    // why the last attempt has failed
+}
+
+// upload is a verified snapshot, and its place in the storage.
+type upload struct {
+	url     string
+	content []byte
+}
+
+// NewUploader returns an uploader that has uploaded nothing.
+func NewUploader(replica Replica, settings config.Snapshots, logger hclog.Logger) *Uploader {
+	return &Uploader{
+		replica: replica, interval: settings.Interval, logger: logger, settings: settings.S3,
+		put: putInBucket, wakeUp: make(chan struct{}, 1),
+		warnOfPlaintext: sync.OnceFunc(func() {
+			logger.Warn("the uploaded snapshots have secrets that are not encrypted: set encryption.keys, or let nobody else read the bucket")
+		}),
+	}
+}
+
+func putInBucket(ctx context.Context, to config.S3, url string, content []byte) error {
+	storage, err := bucket.Open(ctx, bucket.FromConfig(to))
+	if err != nil {
+		return err
+	}
+	defer storage.Close()
+	return storage.Put(ctx, url, content)
+}
+
+// Settings returns the settings in effect.
+func (u *Uploader) Settings() config.S3 {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.settings
+}
+
+// Reload replaces the settings. If they differ or the last upload has failed, it uploads at once, which
+// shows whether they work.
+func (u *Uploader) Reload(settings config.S3) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if settings != u.settings || u.problem != "" {
+		sleep.Wake(u.wakeUp)
+	}
+	if settings.URL != u.settings.URL {
+		u.uploadedAt, u.problem, u.queued = time.Time{}, "", nil
+	}
+	u.settings = settings
+}
+
+func (u *Uploader) isOn(settings config.S3) bool { return u.interval > 0 && settings.URL != "" }
+
+// Run uploads at each interval until the context ends, and sooner after a failure. It also uploads after
+// a restore, so that the replaced state does not stay the newest in the bucket.
+func (u *Uploader) Run(ctx context.Context) {
+	if u.interval <= 0 {
+		return
+	}
+	var due time.Time
+	var generation uint64 // at the last attempt
+	retryDelay := firstRetryDelay
+	for ticks := time.Tick(min(checkInterval, u.interval)); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticks:
+		case <-u.wakeUp:
+			due, retryDelay = time.Time{}, firstRetryDelay
+		}
+		view, settings, began := u.replica.View(), u.Settings(), time.Now()
+		isDue := !began.Before(due) || view.Generation() != generation
+		if !isDue || !u.isOn(settings) || view.ClusterID() == "" {
+			continue
+		}
+		generation = view.Generation()
+		if u.attempt(ctx, settings) {
+			due, retryDelay = began.Add(u.interval), firstRetryDelay
+		} else {
+			due, retryDelay = time.Now().Add(min(retryDelay, u.interval)), min(2*retryDelay, lastRetryDelay)
+		}
+	}
+}
+
+// attempt uploads the queued states and the present one, and records the outcome. It reports whether all
+// have arrived. A short interval shortens its time, so that a storage that hangs is reported as soon.
+func (u *Uploader) attempt(ctx context.Context, settings config.S3) (succeeded bool) {
+	limit := min(max(u.interval, firstRetryDelay), bucket.LongestUpload)
+	working, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	// No context ends the read of a platform's token from a file that hangs.
+	err := filecall.Run(u, limit+filecall.Timeout, func() error { return u.uploadAll(working, settings) })
+	if ctx.Err() != nil {
+		return false
+	}
+	u.record(settings, err)
+	switch {
+	case errors.Is(err, cluster.ErrNoLeader): // only a warning, since the storage is not at fault
+		u.logger.Warn("no snapshot to upload", "url", settings.URL, "error", err)
+	case err != nil:
+		u.logger.Error("upload of a snapshot failed: check the storage and cluster.snapshots.s3", "url", settings.URL, "error", err)
+	}
+	return err == nil
+}
+
+func (u *Uploader) record(settings config.S3, err error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	switch {
+	case settings.URL != u.settings.URL: // The outcome says nothing of the new place.
+	case err != nil:
+		u.failures.Add(1)
+		u.problem = shorten.Text(err.Error(), maxProblemBytes, "...")
+	default:
+		u.uploadedAt, u.problem = time.Now(), ""
+	}
+}
+
+func (u *Uploader) uploadAll(ctx context.Context, settings config.S3) error {
+	u.mu.Lock()
+	queued := slices.Clone(u.queued)
+	u.mu.Unlock()
+	for _, next := range queued {
+		if err := u.send(ctx, settings, next); err != nil {
+			return err
+		}
+		u.mu.Lock()
+		u.queued = slices.DeleteFunc(u.queued, func(each upload) bool { return each.url == next.url })
+		u.mu.Unlock()
+	}
+	content, info, err := encodeVerified(func(w io.Writer) error {
+		_, err := u.replica.SaveSnapshot(ctx, w)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return u.send(ctx, settings, u.prepare(settings, content, info, false))
+}
+
+func (u *Uploader) prepare(settings config.S3, content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) upload {
+	if slices.ContainsFunc(info.Secrets, func(count fsm.RecordCount) bool { return count.Kind == fsm.PlaintextSecrets }) {
+		u.warnOfPlaintext()
+	}
+	return upload{url: bucket.ObjectURL(settings.URL, content, info, time.Now(), isBeforeRestore), content: content}
+}
+
+func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) error {
+	if err := u.put(ctx, settings, next.url, next.content); err != nil {
+		return err
+	}
+	u.logger.Info("uploaded a snapshot", "url", next.url)
+	return nil
+}
+
+// queueReplaced queues the upload of a state that a restore replaces, and returns its URL. It returns ""
+// if uploads are off. A full queue keeps its older states: of several restores in a row, the first has
+// replaced the state that matters.
+func (u *Uploader) queueReplaced(content []byte, info fsm.SnapshotInfo) (url string) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.isOn(u.settings) || len(u.queued) == maxQueuedUploads {
+		return ""
+	}
+	next := u.prepare(u.settings, content, info, true)
+	u.queued = append(u.queued, next)
+	sleep.Wake(u.wakeUp)
+	return next.url
+}
+
+// encodeVerified returns the snapshot that write produces, if a restore would accept it.
+func encodeVerified(write func(io.Writer) error) ([]byte, fsm.SnapshotInfo, error) {
+	var content bytes.Buffer
+	info, err := snapshotfile.WriteTo(&content, write)
+	return content.Bytes(), info, err
+}
+
+// Status returns the state of the uploads, or nil if they are off.
+func (u *Uploader) Status() *slimcppb.SnapshotUpload {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if !u.isOn(u.settings) {
+		return nil
+	}
+	status := &slimcppb.SnapshotUpload{Url: u.settings.URL, Problem: u.problem}
+	if !u.uploadedAt.IsZero() {
+		status.AgeMs = new(time.Since(u.uploadedAt).Milliseconds())
+	}
+	return status
+}

@@ -1,0 +1,210 @@
+package snapshots
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/scrape"
+)
+
+// uploads is a running Uploader with a storage in memory.
+type uploads struct {
+	*Uploader
+	cluster *savingCluster
+	stop    func()
+
+	mu       sync.Mutex
+	fault    func(context.Context, config.S3) error
+	stored   []string // URLs
+	attempts int
+	log      bytes.Buffer
+}
+
+// savingCluster is an idle replica, whose snapshots can be spoiled.
+type savingCluster struct {
+	busyCluster
+	isDamaged bool
+}
+
+func (c *savingCluster) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
+	var content bytes.Buffer
+	err := c.View().Snapshot().Write(&content)
+	if c.isDamaged {
+		content.Bytes()[content.Len()/2] ^= 1
+	}
+	_, _ = content.WriteTo(w)
+	return fsm.SnapshotInfo{}, err
+}
+
+var hourly = config.Snapshots{Interval: time.Hour, Retain: 2, S3: config.S3{URL: "s3://backups/prod"}}
+
+func withUploads(t *testing.T, settings config.Snapshots, test func(*testing.T, *uploads)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		u := &uploads{cluster: &savingCluster{busyCluster: newBusyCluster("c")}}
+		u.Uploader = NewUploader(u.cluster, settings, hclog.New(&hclog.LoggerOptions{Output: &u.log, Mutex: &u.mu}))
+		u.put = u.store
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { u.Run(ctx) })
+		u.stop = func() { cancel(); running.Wait() }
+		defer u.stop()
+		test(t, u)
+	})
+}
+
+func (u *uploads) store(ctx context.Context, to config.S3, url string, _ []byte) error {
+	u.mu.Lock()
+	u.attempts++
+	fault := u.fault
+	u.mu.Unlock()
+	if fault != nil {
+		if err := fault(ctx, to); err != nil {
+			return err
+		}
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.stored = append(u.stored, url)
+	return nil
+}
+
+func (u *uploads) failWith(fault func(context.Context, config.S3) error) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.fault = fault
+}
+
+func refuse(context.Context, config.S3) error { return errors.New("AccessDenied") }
+
+// after lets some time pass, and checks how many objects there are, and the problem in the status.
+func (u *uploads) after(t *testing.T, pause time.Duration, objects int, problem string) {
+	t.Helper()
+	<-time.After(pause)
+	synctest.Wait()
+	if got := u.Status().GetProblem(); len(u.stored) != objects || !strings.Contains(got, problem) || (got == "") != (problem == "") {
+		t.Fatalf("%d objects and the problem %q, want %d and %q", len(u.stored), got, objects, problem)
+	}
+}
+
+func TestAnUnchangedStateIsUploadedSoonAndThenAtEachInterval(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		before := scrape.Collect(t, u.Collectors()...)
+		if u.after(t, checkInterval-1, 0, ""); u.Status().AgeMs != nil {
+			t.Errorf("before the first upload the status is %v", u.Status())
+		}
+		u.after(t, 1, 1, "")
+		scrape.WantRise(t, "slimcp_snapshots_last_uploaded_timestamp_seconds", before, scrape.Collect(t, u.Collectors()...))
+		if u.after(t, 59*time.Minute, 1, ""); u.Status().GetAgeMs() != 59*60_000 {
+			t.Errorf("the status is %v", u.Status())
+		}
+		u.after(t, 23*time.Hour+time.Minute, 25, "")
+	})
+}
+
+func TestAFailedUploadIsReportedAndRepeatedEverMoreRarely(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.failWith(refuse)
+		before := scrape.Collect(t, u.Collectors()...)
+		u.after(t, checkInterval, 0, "AccessDenied")
+		scrape.WantRise(t, "slimcp_snapshots_upload_failures_total", before, scrape.Collect(t, u.Collectors()...))
+		if u.after(t, time.Hour, 0, "AccessDenied"); u.attempts != 11 { // after 0, 10, 30, 70, 150, 310 and 630 s, and then every 600 s
+			t.Errorf("%d attempts", u.attempts)
+		}
+		u.failWith(nil)
+		u.after(t, lastRetryDelay, 1, "")
+		u.failWith(refuse)
+		u.after(t, time.Hour-time.Duration(u.Status().GetAgeMs())*time.Millisecond, 1, "AccessDenied")
+		u.failWith(nil)
+		u.after(t, firstRetryDelay, 2, "") // A success has ended the back-off.
+	})
+}
+
+func TestADamagedSnapshotIsNotUploaded(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.cluster.isDamaged = true
+		u.after(t, time.Minute, 0, "snapshot")
+	})
+}
+
+func TestAnUploadThatHangsFailsAndDoesNotPileUp(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		released := make(chan struct{})
+		defer close(released)
+		u.failWith(func(context.Context, config.S3) error { <-released; return errors.New("too late") })
+		u.after(t, 11*time.Minute, 0, filecall.ErrHung.Error())
+		if u.after(t, 3*time.Hour, 0, filecall.ErrHung.Error()); u.attempts != 1 {
+			t.Errorf("%d calls hang", u.attempts)
+		}
+	})
+}
+
+func TestAReloadTurnsUploadsOnAndOffAndTriesANewKeyAtOnce(t *testing.T) {
+	withUploads(t, config.Snapshots{Interval: time.Hour}, func(t *testing.T, u *uploads) {
+		u.failWith(func(ctx context.Context, to config.S3) error {
+			if to.AccessKeyID != "new" {
+				return refuse(ctx, to)
+			}
+			return nil
+		})
+		if u.after(t, 2*time.Hour, 0, ""); u.Status() != nil {
+			t.Errorf("without a bucket the status is %v", u.Status())
+		}
+		off, settings := scrape.Collect(t, u.Collectors()...), hourly.S3
+		u.Reload(settings)
+		scrape.WantRise(t, "slimcp_snapshots_upload_interval_seconds", off, scrape.Collect(t, u.Collectors()...))
+		u.after(t, time.Hour, 0, "AccessDenied")
+		settings.AccessKeyID = "new"
+		u.Reload(settings)
+		u.after(t, 0, 1, "")
+		u.Reload(settings)
+		u.after(t, time.Minute, 1, "")
+		u.Reload(config.S3{})
+		u.after(t, 2*time.Hour, 1, "")
+	})
+}
+
+func TestEveryReplicaUploadsSoonAfterARestore(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.after(t, time.Minute, 1, "")
+		var saved, restored bytes.Buffer
+		err := u.cluster.View().Snapshot().Write(&saved)
+		if err == nil {
+			_, err = fsm.RewriteSnapshot(&restored, &saved, u.cluster.View(), fsm.RestoreOptions{Now: time.Now()})
+		}
+		if err = errors.Join(err, u.cluster.Restore(&restored)); err != nil {
+			t.Fatal(err)
+		}
+		if u.after(t, checkInterval, 2, ""); !strings.Contains(u.stored[1], "/c/000002-") {
+			t.Errorf("uploaded %v", u.stored)
+		}
+	})
+}
+
+func TestSecretsThatAreNotEncryptedAreWarnedOfOnce(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		for i, want := range []int{0, 1, 1} {
+			if u.after(t, time.Hour-checkInterval, i+1, ""); strings.Count(u.log.String(), "not encrypted") != want {
+				t.Fatalf("after upload %d the log is %s", i+1, u.log.String())
+			}
+			secret := &slimcppb.GroupSecret{Group: "berlin", Secret: bytes.Repeat([]byte("s"), 32)}
+			fleet := fleetdoc.Defaults()
+			fleet.RegistrationAuth, fleet.Secrets = fsm.SharedSecret, []*slimcppb.GroupSecret{secret}
+			u.cluster.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}})
+		}
+	})
+}

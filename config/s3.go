@@ -1,6 +1,9 @@
 package config
 
-import "regexp"
+import (
+	"regexp"
+	"strings"
+)
 
 // S3 is the place in S3-compatible storage to which a replica uploads snapshots, and how to reach it.
 type S3 struct {
@@ -28,11 +31,22 @@ func matches(pattern string) func(string) bool {
 	return func(text string) bool { return regexp.MustCompile(pattern).MatchString(text) }
 }
 
+// s3Address decodes a URL. Its error does not quote one of the form ID:SECRET@HOST, which other tools accept.
+func s3Address(to *string, pattern, accepted string) decodeFunc {
+	return func(v value) {
+		if text, _ := v.text(); strings.Contains(text, "@") {
+			v.rejectValue(accepted+"; a key goes into access_key_id and secret_access_key", false)
+			return
+		}
+		validStr(to, matches(pattern), accepted)(v)
+	}
+}
+
 // decode takes an unknown key for an error: a misspelled endpoint would send the state to Amazon.
 func (s *S3) decode(v value) {
 	found := v.decodeStrictMap(fields{
-		"url":               validStr(&s.URL, matches(s3URLPattern), acceptedS3URL),
-		"endpoint":          validStr(&s.Endpoint, matches(s3EndpointPattern), "https://HOST[:PORT] or http://HOST[:PORT]"),
+		"url":               s3Address(&s.URL, s3URLPattern, acceptedS3URL),
+		"endpoint":          s3Address(&s.Endpoint, s3EndpointPattern, "https://HOST[:PORT] or http://HOST[:PORT]"),
 		"region":            validStr(&s.Region, matches(`^[\w-]+$`), "the name of a region, such as eu-west-1"),
 		"addressing":        choice(&s.Addressing, map[string]string{"path": "path", "host": "host"}),
 		"ca_file":           filePath(&s.CAFile, "the path of a file"),

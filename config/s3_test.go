@@ -14,15 +14,17 @@ func parseSnapshots(section string) (*config.Config, error) {
 func TestSettingsOfUploadsAreCheckedAndTheirKeyIsHidden(t *testing.T) {
 	const key = "access_key_id: the-id, secret_access_key: the-secret"
 	for section, want := range map[string]string{
-		"{s3: {" + key + "}}":                                                     "s3.url: missing",
-		"{s3: {url: 'https://backups', " + key + "}}":                             "s3://BUCKET/PATH",
-		"{s3: {url: 's3://backups/a/../b', " + key + "}}":                         "s3://BUCKET/PATH",
-		"{s3: {url: 's3://backups', endpoint: s3.example.org, " + key + "}}":      "https://HOST[:PORT]",
-		"{s3: {url: 's3://backups', endpiont: 'https://a.example', " + key + "}}": "endpiont",
-		"{s3: {url: 's3://backups', access_key_id: the-id}}":                      "secret_access_key: missing",
-		"{s3: {url: 's3://backups'}}":                                             "platform_identity: true",
-		"{s3: {url: 's3://backups', platform_identity: true, " + key + "}}":       "not both",
-		"{interval: 0s, s3: {url: 's3://backups', " + key + "}}":                  "would upload nothing",
+		"{s3: {" + key + "}}":                                                          "s3.url: missing",
+		"{s3: {url: 'https://backups', " + key + "}}":                                  "s3://BUCKET/PATH",
+		"{s3: {url: 's3://backups/a/../b', " + key + "}}":                              "s3://BUCKET/PATH",
+		"{s3: {url: 's3://backups', endpoint: s3.example.org, " + key + "}}":           "https://HOST[:PORT]",
+		"{s3: {url: 's3://backups', endpiont: 'https://a.example', " + key + "}}":      "endpiont",
+		"{s3: {url: 's3://backups', access_key_id: the-id}}":                           "secret_access_key: missing",
+		"{s3: {url: 's3://the-id:the-secret@backups'}}":                                "s3://BUCKET/PATH",
+		"{s3: {url: 's3://backups', endpoint: 'https://the-id:the-secret@a.example'}}": "https://HOST[:PORT]",
+		"{s3: {url: 's3://backups'}}":                                                  "platform_identity: true",
+		"{s3: {url: 's3://backups', platform_identity: true, " + key + "}}":            "not both",
+		"{interval: 0s, s3: {url: 's3://backups', " + key + "}}":                       "would upload nothing",
 	} {
 		if _, err := parseSnapshots(section); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "the-") {
 			t.Errorf("%s: got %v, want %q", section, err, want)

@@ -7,11 +7,10 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxNamedGroups bounds the groups that one warning names.
@@ -31,10 +30,8 @@ type runningGroups struct {
 	hasSecret, hasLink map[string]bool
 }
 
-func (t *commandTree) fetchRunningGroups(command *cobra.Command) (running runningGroups, err error) {
-	if running.hasSecret, _, err = t.secretGroups(command); err != nil {
-		return running, err
-	}
+func (t *commandTree) fetchRunningGroups(command *cobra.Command, fleet *slimcppb.GetFleetConfigResponse) (running runningGroups, err error) {
+	running.hasSecret = groupsWithSecret(fleet)
 	if running.statuses, err = t.fetchGroupStatuses(command); err != nil {
 		return running, err
 	}
@@ -84,31 +81,4 @@ func groupsText(groups []string) string {
 		return fmt.Sprintf("%s and %d more", strings.Join(groups[:maxNamedGroups], ", "), more)
 	}
 	return strings.Join(groups, ", ")
-}
-
-// lossWarnings returns warnings about the groups that a restore would cut off. If slim-cp has chosen the
-// snapshot, that is an error without force: the newest state may be the very mistake that is to be undone.
-// A snapshot that the operator has named is never refused.
-func (t *commandTree) lossWarnings(command *cobra.Command, file checkedSnapshot, force bool) ([]string, error) {
-	mayRefuse := file.isChosen && !force
-	saved := fsm.New()
-	running, err := t.fetchRunningGroups(command)
-	if err == nil {
-		err = saved.Restore(file.reader())
-	}
-	switch {
-	case err != nil && mayRefuse:
-		return nil, err
-	case status.Code(err) == codes.Unimplemented: // A replica of 0.1.0 does not list its secrets.
-		return nil, nil
-	case err != nil:
-		return []string{"groups may lose their secrets or their links (" + oneLine(err.Error()) + ")"}, nil
-	}
-	losses := lossesOfRestore(running, saved.View())
-	if mayRefuse && len(losses.connected) > 0 {
-		warn(command, losses.warnings()...)
-		return nil, fmt.Errorf(`the newest snapshot, %s, would cut off connected groups: %s; `+
-			`name an older one of "slim-cp snapshot list", or restore this one with --force`, file.source, groupsText(losses.connected))
-	}
-	return losses.warnings(), nil
 }

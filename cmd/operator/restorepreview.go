@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -56,12 +58,41 @@ func schemaRemedy(now *slimcppb.ClusterStatusResponse, schema uint32) string {
 }
 
 // restoreWarnings returns the warnings about what a restore changes, or an error if it must not begin.
+// The client compares the states, since a dry run sends no file. It stops at the first question that
+// fails, since each may cost a whole timeout.
+//
+// If slim-cp has chosen the snapshot, cutting off a connected group needs force: the newest state may be
+// the very mistake that is to be undone. A snapshot that the operator has named is never refused.
 func (t *commandTree) restoreWarnings(command *cobra.Command, file checkedSnapshot, force bool) ([]string, error) {
-	losses, err := t.lossWarnings(command, file, force)
-	if err != nil {
-		return nil, err
+	mayRefuse := file.isChosen && !force
+	saved := fsm.New()
+	var groups runningGroups
+	var access []string
+	fleet, err := fetch(t, command, "read the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+	if err == nil {
+		err = saved.Restore(file.reader())
 	}
-	return append(losses, t.accessWarnings(command, file)...), nil
+	if err == nil {
+		access = accessWarnings(fleet, saved.View())
+		groups, err = t.fetchRunningGroups(command, fleet)
+	} else if status.Code(err) != codes.Unimplemented { // A replica of 0.1.0 has neither rules nor a guard.
+		access = []string{"the guard, the rules and the segments may differ from the snapshot's; " + accessRemedy}
+	}
+	switch {
+	case err != nil && mayRefuse:
+		return nil, fmt.Errorf("%w; so the newest snapshot, %s, might cut off connected groups: name it, or use --force", err, file.source)
+	case status.Code(err) == codes.Unimplemented:
+		return access, nil
+	case err != nil:
+		return append([]string{"groups may lose their secrets or their links (" + oneLine(err.Error()) + ")"}, access...), nil
+	}
+	losses := lossesOfRestore(groups, saved.View())
+	if mayRefuse && len(losses.connected) > 0 {
+		warn(command, losses.warnings()...)
+		return nil, fmt.Errorf(`the newest snapshot, %s, would cut off connected groups: %s; `+
+			`name an older one of "slim-cp snapshot list", or restore this one with --force`, file.source, groupsText(losses.connected))
+	}
+	return append(losses.warnings(), access...), nil
 }
 
 // checkSecrets returns an error if a restore would fail because of a group's secret in the snapshot
@@ -104,10 +135,7 @@ func (t *commandTree) secretGroups(command *cobra.Command) (present, dropped map
 	if err != nil {
 		return nil, nil, err
 	}
-	present, dropped = map[string]bool{}, map[string]bool{}
-	for _, group := range append(mapSlice(fleet.GetConfig().GetSecrets(), (*slimcppb.GroupSecret).GetGroup), fleet.GetCommandSecrets()...) {
-		present[group] = true
-	}
+	present, dropped = groupsWithSecret(fleet), map[string]bool{}
 	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
 	for _, eviction := range evictions {
 		if eviction.GetNodeId() == "" && !present[eviction.GetGroup()] {
@@ -115,6 +143,14 @@ func (t *commandTree) secretGroups(command *cobra.Command) (present, dropped map
 		}
 	}
 	return present, dropped, err
+}
+
+func groupsWithSecret(fleet *slimcppb.GetFleetConfigResponse) map[string]bool {
+	groups := map[string]bool{}
+	for _, group := range append(mapSlice(fleet.GetConfig().GetSecrets(), (*slimcppb.GroupSecret).GetGroup), fleet.GetCommandSecrets()...) {
+		groups[group] = true
+	}
+	return groups
 }
 
 // checkEncryptionKey checks that the replicas have an encryption key that a snapshot needs. The leader

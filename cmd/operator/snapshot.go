@@ -230,7 +230,11 @@ func (t *commandTree) restoreSnapshot(command *cobra.Command, file checkedSnapsh
 		}
 		return err
 	}
-	return t.printSnapshot(command, path, "Restored "+path+", the state is now", withWarnings(answer.GetInfo(), access))
+	info := answer.GetInfo()
+	if info != nil && info.GetReplaced() == nil {
+		info.Replaced = &slimcppb.ReplacedState{Problem: "the leader is older than 0.9.0"}
+	}
+	return t.printSnapshot(command, path, "Restored "+path+", the state is now", withWarnings(info, access))
 }
 
 func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {

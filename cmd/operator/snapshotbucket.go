@@ -78,7 +78,14 @@ func objectListing(objects []bucket.Object) listing {
 func (t *commandTree) withStorage(command *cobra.Command, url string, use func(context.Context, *bucket.Storage) error) error {
 	ctx, cancel := t.snapshotReadContext(command)
 	defer cancel()
-	storage, err := bucket.Open(ctx, bucket.FromEnvironment())
+	var storage *bucket.Storage
+	err := runOrAbandon(ctx, func() (err error) { // No context ends the read of a profile, or its credential_process.
+		storage, err = bucket.Open(ctx, bucket.FromEnvironment())
+		return err
+	})
+	if errors.Is(err, errBlocked) {
+		err = errors.New("no credentials: the profile's file or its credential_process has not answered in time")
+	}
 	if err == nil {
 		defer storage.Close()
 		err = use(ctx, storage)

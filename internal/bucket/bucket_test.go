@@ -201,3 +201,21 @@ func TestACommandTakesTheKeyOfAProfile(t *testing.T) {
 		}
 	}
 }
+
+func TestAnErrorDoesNotQuoteALineOfTheProfiles(t *testing.T) {
+	stub, _ := started(t)
+	stub.SetEnvironment(t)
+	file := filepath.Join(t.TempDir(), "credentials")
+	for name, value := range map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""} {
+		t.Setenv(name, value)
+	}
+	for _, line := range []string{"aws_secret_access_key %s", "= %s", "[%s", `"aws_secret_access_key = %s`, `aws_secret_access_key = """%s`} {
+		if err := os.WriteFile(file, fmt.Appendf(nil, "[default]\n"+line+"\n", s3stub.Secret), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		_, err := bucket.Open(t.Context(), bucket.FromEnvironment())
+		if err == nil || strings.Contains(err.Error(), s3stub.Secret) || !strings.Contains(err.Error(), "malformed line") {
+			t.Errorf("the line %q gives %v", line, err)
+		}
+	}
+}

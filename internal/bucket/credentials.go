@@ -62,7 +62,17 @@ func (a Access) key(ctx context.Context, transport http.RoundTripper) (credentia
 		err = errors.New("a key needs an id and a secret")
 	}
 	if err != nil {
-		return key, fmt.Errorf("no credentials (%w): %s", err, a.hint)
+		return key, fmt.Errorf("no credentials (%w): %s", withoutQuotedLine(err), a.hint)
 	}
 	return key, nil
+}
+
+// withoutQuotedLine replaces the errors in which the parser of profiles quotes a line, which may have a key.
+func withoutQuotedLine(err error) error {
+	for _, start := range []string{"key-value delimiter not found", "empty key name", "unclosed section", "missing closing key quote"} {
+		if strings.HasPrefix(err.Error(), start) {
+			return errors.New("a file of AWS profiles has a malformed line: " + start)
+		}
+	}
+	return err
 }

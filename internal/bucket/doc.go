@@ -1,6 +1,6 @@
 // Package bucket keeps snapshots in S3-compatible storage, and finds the newest of them.
 //
-// It never deletes or replaces an object, so a replica's key needs only the right to write. The name of an
+// It never deletes or changes an object, so a replica's key needs only the right to write. The name of an
 // object says what it holds:
 //
 //	PATH/CLUSTER/GENERATION-INDEX-TIME-HASH.snapshot

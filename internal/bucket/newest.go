@@ -11,6 +11,10 @@ import (
 // after a newer one, but by no more than this.
 const LongestUpload = 10 * time.Minute
 
+// usualUpload is by how much the order of two uploads may be off without any trouble, as when all
+// replicas upload at once. No cluster is recovered from a disk so fast.
+const usualUpload = 5 * time.Second
+
 // compareStates orders two objects of one history by the age of their states.
 func compareStates(a, b Object) int {
 	return cmp.Or(cmp.Compare(a.Generation, b.Generation), cmp.Compare(a.Index, b.Index))
@@ -63,7 +67,7 @@ func firstHistory(objects []Object) (newest Object, later []Object) {
 		switch {
 		case newer == len(rising):
 			rising = append(rising, object)
-		case !isLateUpload(object, rising[newer], rising[len(rising)-1].Generation, objects[i+1:]):
+		case !isLateUpload(object, rising[newer], rising[len(rising)-1], objects[i+1:]):
 			return rising[len(rising)-1], objects[i:]
 		}
 	}
@@ -71,13 +75,14 @@ func firstHistory(objects []Object) (newest Object, later []Object) {
 }
 
 // isLateUpload reports whether an object was merely overtaken on its way. overtaker is the first object
-// with a newer state, generation the highest so far, and following has the objects that were stored later.
+// with a newer state, newest has the newest state so far, and following are those that were stored later.
 //
-// A replica whose upload a restore has overtaken uploads the restored state right afterwards. So an
-// older generation at the end of the list is not late, but the start of another history.
-func isLateUpload(object, overtaker Object, generation uint64, following []Object) bool {
+// A replica whose upload was overtaken brings a state that is new enough the next time. Until then its
+// object looks like the first upload after a recovery, and counts as one unless it has only just lost a race.
+func isLateUpload(object, overtaker, newest Object, following []Object) bool {
 	if object.Stored.Sub(overtaker.Stored) > LongestUpload {
 		return false
 	}
-	return object.Generation == generation || slices.ContainsFunc(following, func(next Object) bool { return next.Generation >= generation })
+	hasLostARace := object.Generation == newest.Generation && object.Stored.Sub(newest.Stored) <= usualUpload
+	return hasLostARace || slices.ContainsFunc(following, func(next Object) bool { return compareStates(next, newest) >= 0 })
 }

@@ -95,3 +95,23 @@ func TestALowerGenerationAtTheEndIsAnotherHistoryAtOnce(t *testing.T) {
 		t.Errorf("after the late replica's next upload: %v", got)
 	}
 }
+
+// An operator restores the wrong file, and minutes later recovers from yesterday's disk. Both make generation 2.
+func TestALowerIndexAtTheEndIsAnotherHistoryUnlessItHasJustLostARace(t *testing.T) {
+	at := func(after time.Duration, index uint64) Object {
+		return Object{ClusterID: "c", Generation: 2, Index: index, Stored: time.Unix(0, 0).Add(after)}
+	}
+	first, last := at(0, 900), at(time.Minute, 950)
+	raced, recovered := at(time.Minute+5*time.Second, 940), at(3*time.Minute, 410)
+	for name, c := range map[string]struct{ objects, want []Object }{
+		"two replicas upload at once":  {[]Object{first, last, raced}, []Object{last}},
+		"a recovery":                   {[]Object{first, last, recovered}, []Object{last, recovered}},
+		"a slow upload, and the next":  {[]Object{first, last, recovered, at(time.Hour, 950)}, []Object{at(time.Hour, 950)}},
+		"a recovery that has gone on":  {[]Object{first, last, recovered, at(4*time.Minute, 420)}, []Object{last, at(4*time.Minute, 420)}},
+		"a recovery that has got past": {[]Object{first, last, at(11*time.Minute, 410), at(time.Hour, 990)}, []Object{last, at(time.Hour, 990)}},
+	} {
+		if got := NewestOfEachHistory(c.objects); !slices.Equal(got, c.want) {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
+	}
+}

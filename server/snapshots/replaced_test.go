@@ -2,6 +2,7 @@ package snapshots
 
 import (
 	"context"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -12,8 +13,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/filecall"
 )
 
@@ -123,6 +126,59 @@ func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
 		release()
 		if <-time.After(time.Hour); s.Status().GetFailing() || s.Status().AgeMs == nil {
 			t.Errorf("after the directory has returned: %v", s.Status())
+		}
+	})
+}
+
+// A key that may not overwrite is refused for ever if the answer to its first attempt was lost.
+func TestAReplacedStateThatIsRefusedDoesNotHoldBackThePresentOne(t *testing.T) {
+	withReplacedStates(t, hourly, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		synctest.Wait()
+		u.put = func(ctx context.Context, to config.S3, url string, content []byte) error {
+			if strings.Contains(url, "before-restore") {
+				return refuse(ctx, to)
+			}
+			return u.store(ctx, to, url, content)
+		}
+		r.Save(u.cluster.View().Snapshot())
+		u.after(t, 0, 1, "AccessDenied")
+	})
+}
+
+func TestAReplacedStateFollowsACorrectedURL(t *testing.T) {
+	withReplacedStates(t, hourly, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		u.failWith(refuse)
+		saved := r.Save(u.cluster.View().Snapshot())
+		u.after(t, time.Second, 0, "AccessDenied")
+		u.failWith(nil)
+		u.Reload(config.S3{URL: "s3://corrected/"})
+		if u.after(t, 0, 2, ""); u.stored[0] != strings.Replace(saved.GetUrl(), "backups/prod", "corrected", 1) {
+			t.Errorf("the answer names %s, and the bucket has %q", saved.GetUrl(), u.stored)
+		}
+	})
+}
+
+// leaderlessCluster waits for a leader as long as a replica does.
+type leaderlessCluster struct{ busyCluster }
+
+func (leaderlessCluster) SaveSnapshot(ctx context.Context, _ io.Writer) (fsm.SnapshotInfo, error) {
+	wait := 5*time.Second + time.Millisecond
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)*4/5)
+	}
+	<-time.After(wait)
+	return fsm.SnapshotInfo{}, cluster.ErrNoLeader
+}
+
+func TestAShortScheduleDoesNotBlameTheDirectoryForAMissingLeader(t *testing.T) {
+	settings := config.Snapshots{Path: t.TempDir(), Interval: time.Second, Retain: 3}
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		NewSchedule(leaderlessCluster{newBusyCluster("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx)
+		if <-time.After(time.Minute); strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "no scheduled snapshot") {
+			t.Errorf("the log is %.400s", log.String())
 		}
 	})
 }

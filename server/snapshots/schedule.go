@@ -28,8 +28,6 @@ import (
 )
 
 const (
-	// snapshotTimeout is the timeout of one scheduled snapshot.
-	snapshotTimeout = 10 * time.Minute
 	// maxDirectoryWait is the longest time after which a snapshot that is not saved yet counts as failed.
 	maxDirectoryWait = 2 * time.Minute
 	// startDelay is the minimum wait before the first snapshot, which gives a replica that has just
@@ -110,9 +108,14 @@ func (s *Schedule) Run(ctx context.Context) {
 }
 
 // inDirectory runs work that uses the directory, and gives up on it if it hangs. The work goes on then,
-// and may still save its file. A short interval shortens the wait, so that a hang is reported as soon.
+// and may still save its file.
 func (s *Schedule) inDirectory(work func() error) error {
-	return filecall.Run(s, min(max(s.settings.Interval, filecall.Timeout), maxDirectoryWait), work)
+	return filecall.Run(s, s.timeout(), work)
+}
+
+// timeout returns the time for one snapshot. A short interval shortens it, so that a hang is reported as soon.
+func (s *Schedule) timeout() time.Duration {
+	return min(max(s.settings.Interval, filecall.Timeout), maxDirectoryWait)
 }
 
 // Status returns the state of the schedule, or nil if scheduled snapshots are off.
@@ -131,7 +134,7 @@ func (s *Schedule) Status() *slimcppb.SnapshotSchedule {
 // the files beyond the retention. It compares hashes and not log indexes, since the leader's periodic
 // health checks advance the index in an idle cluster.
 func (s *Schedule) saveIfChanged(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, snapshotTimeout)
+	ctx, cancel := context.WithTimeout(ctx, s.timeout()) // so that the wait for a leader ends before it counts as a hang
 	defer cancel()
 	if err := os.MkdirAll(s.settings.Path, 0o700); err != nil {
 		return err

@@ -2,10 +2,12 @@ package snapshots
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -51,23 +53,27 @@ type Uploader struct {
 	mu       sync.Mutex
 	settings config.S3
 	// wakeUp makes the next upload due at once.
-	wakeUp     chan struct{}
+	wakeUp chan struct{}
+	// endAttempt cancels the last attempt.
+	endAttempt func()
 	queued     []upload  // the states that restores have replaced, the oldest first
 	uploadedAt time.Time // zero if there was no upload to the present URL
 	problem    string    // why the last attempt has failed
 }
 
-// upload is a verified snapshot, and its place in the storage.
+// upload is a verified snapshot, and its name below the URL of the settings.
 type upload struct {
-	url     string
+	name    string // begins with a slash
 	content []byte
 }
+
+func (u upload) url(settings config.S3) string { return strings.TrimRight(settings.URL, "/") + u.name }
 
 // NewUploader returns an uploader that has uploaded nothing.
 func NewUploader(replica Replica, settings config.Snapshots, logger hclog.Logger) *Uploader {
 	return &Uploader{
 		replica: replica, interval: settings.Interval, logger: logger, settings: settings.S3,
-		put: putInBucket, wakeUp: make(chan struct{}, 1),
+		put: putInBucket, wakeUp: make(chan struct{}, 1), endAttempt: func() {},
 		warnOfPlaintext: sync.OnceFunc(func() {
 			logger.Warn("the uploaded snapshots have secrets that are not encrypted: set encryption.keys, or let nobody else read the bucket")
 		}),
@@ -91,15 +97,18 @@ func (u *Uploader) Settings() config.S3 {
 }
 
 // Reload replaces the settings. If they differ or the last upload has failed, it uploads at once, which
-// shows whether they work.
+// shows whether they work. An attempt with the old settings ends, since its storage may hang.
 func (u *Uploader) Reload(settings config.S3) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if settings != u.settings || u.problem != "" {
 		sleep.Wake(u.wakeUp)
 	}
+	if settings != u.settings {
+		u.endAttempt()
+	}
 	if settings.URL != u.settings.URL {
-		u.uploadedAt, u.problem, u.queued = time.Time{}, "", nil
+		u.uploadedAt, u.problem = time.Time{}, ""
 	}
 	u.settings = settings
 }
@@ -114,8 +123,8 @@ func (u *Uploader) Run(ctx context.Context) {
 	}
 	var due time.Time
 	var generation uint64 // at the last attempt
-	retryDelay := firstRetryDelay
-	for ticks := time.Tick(min(checkInterval, u.interval)); ; {
+	retryDelay, tick := firstRetryDelay, min(checkInterval, u.interval)
+	for ticks := time.Tick(tick); ; {
 		select {
 		case <-ctx.Done():
 			return
@@ -123,14 +132,14 @@ func (u *Uploader) Run(ctx context.Context) {
 		case <-u.wakeUp:
 			due, retryDelay = time.Time{}, firstRetryDelay
 		}
-		view, settings, began := u.replica.View(), u.Settings(), time.Now()
+		view, began := u.replica.View(), time.Now()
 		isDue := !began.Before(due) || view.Generation() != generation
-		if !isDue || !u.isOn(settings) || view.ClusterID() == "" {
+		if !isDue || view.ClusterID() == "" {
 			continue
 		}
 		generation = view.Generation()
-		if u.attempt(ctx, settings) {
-			due, retryDelay = began.Add(u.interval), firstRetryDelay
+		if u.attempt(ctx) {
+			due, retryDelay = began.Add(u.interval-tick/2), firstRetryDelay // at the nearest tick, since none is exact
 		} else {
 			due, retryDelay = time.Now().Add(min(retryDelay, u.interval)), min(2*retryDelay, lastRetryDelay)
 		}
@@ -139,16 +148,22 @@ func (u *Uploader) Run(ctx context.Context) {
 
 // attempt uploads the queued states and the present one, and records the outcome. It reports whether all
 // have arrived. A short interval shortens its time, so that a storage that hangs is reported as soon.
-func (u *Uploader) attempt(ctx context.Context, settings config.S3) (succeeded bool) {
+func (u *Uploader) attempt(ctx context.Context) (succeeded bool) {
 	limit := min(max(u.interval, firstRetryDelay), bucket.LongestUpload)
 	working, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	u.mu.Lock()
+	settings := u.settings
+	u.endAttempt = cancel
+	u.mu.Unlock()
+	if !u.isOn(settings) {
+		return true
+	}
 	// No context ends the read of a platform's token from a file that hangs.
 	err := filecall.Run(u, limit+filecall.Timeout, func() error { return u.uploadAll(working, settings) })
-	if ctx.Err() != nil {
+	if ctx.Err() != nil || !u.record(settings, err) {
 		return false
 	}
-	u.record(settings, err)
 	switch {
 	case errors.Is(err, cluster.ErrNoLeader): // only a warning, since the storage is not at fault
 		u.logger.Warn("no snapshot to upload", "url", settings.URL, "error", err)
@@ -158,20 +173,28 @@ func (u *Uploader) attempt(ctx context.Context, settings config.S3) (succeeded b
 	return err == nil
 }
 
-func (u *Uploader) record(settings config.S3, err error) {
+// record records the outcome of an attempt. It returns false if a reload has made that meaningless.
+func (u *Uploader) record(settings config.S3, err error) (isRecorded bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	switch {
-	case settings.URL != u.settings.URL: // The outcome says nothing of the new place.
+	case settings != u.settings:
+		return false
 	case err != nil:
 		u.failures.Add(1)
 		u.problem = shorten.Text(err.Error(), maxProblemBytes, "...")
 	default:
 		u.uploadedAt, u.problem = time.Now(), ""
 	}
+	return true
 }
 
+// uploadAll uploads the present state even if a queued one fails, since the storage may refuse that for ever.
 func (u *Uploader) uploadAll(ctx context.Context, settings config.S3) error {
+	return cmp.Or(u.uploadQueued(ctx, settings), u.uploadPresent(ctx, settings))
+}
+
+func (u *Uploader) uploadQueued(ctx context.Context, settings config.S3) error {
 	u.mu.Lock()
 	queued := slices.Clone(u.queued)
 	u.mu.Unlock()
@@ -180,9 +203,13 @@ func (u *Uploader) uploadAll(ctx context.Context, settings config.S3) error {
 			return err
 		}
 		u.mu.Lock()
-		u.queued = slices.DeleteFunc(u.queued, func(each upload) bool { return each.url == next.url })
+		u.queued = slices.DeleteFunc(u.queued, func(each upload) bool { return each.name == next.name })
 		u.mu.Unlock()
 	}
+	return nil
+}
+
+func (u *Uploader) uploadPresent(ctx context.Context, settings config.S3) error {
 	content, info, err := encodeVerified(func(w io.Writer) error {
 		_, err := u.replica.SaveSnapshot(ctx, w)
 		return err
@@ -190,21 +217,21 @@ func (u *Uploader) uploadAll(ctx context.Context, settings config.S3) error {
 	if err != nil {
 		return err
 	}
-	return u.send(ctx, settings, u.prepare(settings, content, info, false))
+	return u.send(ctx, settings, u.prepare(content, info, false))
 }
 
-func (u *Uploader) prepare(settings config.S3, content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) upload {
+func (u *Uploader) prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) upload {
 	if slices.ContainsFunc(info.Secrets, func(count fsm.RecordCount) bool { return count.Kind == fsm.PlaintextSecrets }) {
 		u.warnOfPlaintext()
 	}
-	return upload{url: bucket.ObjectURL(settings.URL, content, info, time.Now(), isBeforeRestore), content: content}
+	return upload{name: bucket.ObjectURL("", content, info, time.Now(), isBeforeRestore), content: content}
 }
 
 func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) error {
-	if err := u.put(ctx, settings, next.url, next.content); err != nil {
+	if err := u.put(ctx, settings, next.url(settings), next.content); err != nil {
 		return err
 	}
-	u.logger.Info("uploaded a snapshot", "url", next.url)
+	u.logger.Info("uploaded a snapshot", "url", next.url(settings))
 	return nil
 }
 
@@ -217,10 +244,10 @@ func (u *Uploader) queueReplaced(content []byte, info fsm.SnapshotInfo) (url str
 	if !u.isOn(u.settings) || len(u.queued) == maxQueuedUploads {
 		return ""
 	}
-	next := u.prepare(u.settings, content, info, true)
+	next := u.prepare(content, info, true)
 	u.queued = append(u.queued, next)
 	sleep.Wake(u.wakeUp)
-	return next.url
+	return next.url(u.settings)
 }
 
 // encodeVerified returns the snapshot that write produces, if a restore would accept it.

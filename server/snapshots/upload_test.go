@@ -208,3 +208,29 @@ func TestSecretsThatAreNotEncryptedAreWarnedOfOnce(t *testing.T) {
 		}
 	})
 }
+
+func TestAReloadDoesNotWaitForTheStorageOfTheOldSettings(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.failWith(func(ctx context.Context, to config.S3) error {
+			if to.Endpoint == "" {
+				<-ctx.Done()
+			}
+			return ctx.Err()
+		})
+		u.after(t, time.Minute, 0, "")
+		settings := hourly.S3
+		settings.Endpoint = "http://127.0.0.1"
+		u.Reload(settings)
+		if u.after(t, 0, 1, ""); u.failures.Load() != 0 || strings.Contains(u.log.String(), "ERROR") {
+			t.Errorf("%d failures, and the log is %s", u.failures.Load(), u.log.String())
+		}
+	})
+}
+
+func TestAnUploadThatBeginsAMomentLateDoesNotDoubleTheInterval(t *testing.T) {
+	withUploads(t, config.Snapshots{Interval: checkInterval}, func(t *testing.T, u *uploads) {
+		<-time.After(time.Millisecond)
+		u.Reload(hourly.S3)
+		u.after(t, checkInterval, 2, "")
+	})
+}

@@ -34,7 +34,8 @@ func TestDocumentedDefaults(t *testing.T) {
 			base = "tracing.opentelemetry.enabled: true\n"
 		}
 		if strings.HasPrefix(key, "cluster.snapshots.s3.") {
-			base += "cluster.snapshots.s3.url: s3://backups\ncluster.snapshots.s3.access_key_id: i\ncluster.snapshots.s3.secret_access_key: s\n"
+			base += "cluster.snapshots.s3.url: s3://backups\n" +
+				"cluster.snapshots.s3.access_key_id: i\ncluster.snapshots.s3.secret_access_key: s\n"
 		}
 		if strings.Contains(base, key+":") {
 			continue // a default that needs another file

@@ -30,12 +30,14 @@ func TestSettingsOfUploadsAreCheckedAndTheirKeyIsHidden(t *testing.T) {
 			t.Errorf("%s: got %v, want %q", section, err, want)
 		}
 	}
-	parsed, err := parseSnapshots("{s3: {url: 's3://backups/a/b/', endpoint: 'http://[::1]:9000', region: auto, addressing: host, " + key + "}}")
+	parsed, err := parseSnapshots("{s3: {url: 's3://backups/a/b/', endpoint: 'http://[::1]:9000', " +
+		"region: auto, addressing: host, " + key + "}}")
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := config.S3{
-		URL: "s3://backups/a/b/", Endpoint: "http://[::1]:9000", Region: "auto", Addressing: "host", AccessKeyID: "the-id", SecretAccessKey: "the-secret",
+		URL: "s3://backups/a/b/", Endpoint: "http://[::1]:9000", Region: "auto", Addressing: "host",
+		AccessKeyID: "the-id", SecretAccessKey: "the-secret",
 	}
 	if shown, err := parsed.Redacted(); parsed.Cluster.Snapshots.S3 != want || err != nil || strings.Contains(string(shown), "the-") {
 		t.Errorf("the settings are %s, %v", shown, err)

@@ -30,13 +30,13 @@ type runningGroups struct {
 	hasSecret, hasLink map[string]bool
 }
 
-func (t *commandTree) fetchRunningGroups(command *cobra.Command, fleet *slimcppb.GetFleetConfigResponse) (running runningGroups, err error) {
-	running.hasSecret = groupsWithSecret(fleet)
-	if running.statuses, err = t.fetchGroupStatuses(command); err != nil {
-		return running, err
+func (t *commandTree) fetchRunningGroups(command *cobra.Command, fleet *slimcppb.GetFleetConfigResponse) (runningGroups, error) {
+	statuses, err := t.fetchGroupStatuses(command)
+	if err != nil {
+		return runningGroups{}, err
 	}
 	fetched, err := t.fetchLinkList(command, &controlplanepb.LinkListRequest{})
-	running.hasLink = map[string]bool{}
+	running := runningGroups{statuses: statuses, hasSecret: groupsWithSecret(fleet), hasLink: map[string]bool{}}
 	for _, link := range fetched.links {
 		for _, nodeID := range []string{link.GetSourceNodeId(), link.GetDestNodeId()} {
 			if group, _, isNode := strings.Cut(nodeID, "/"); isNode && !link.GetDeleted() {

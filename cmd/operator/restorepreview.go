@@ -43,7 +43,8 @@ func (t *commandTree) previewRestore(command *cobra.Command, file checkedSnapsho
 		return err
 	}
 	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
-	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, withWarnings(snapshotInfoProto(info), warnings))
+	heading := "Nothing was changed. Would replace the state" + at + " by " + path
+	return t.printSnapshot(command, path, heading, withWarnings(snapshotInfoProto(info), warnings))
 }
 
 // schemaRemedy says how a cluster gets to a newer schema. Finalizing helps only if all replicas know it.

@@ -31,7 +31,8 @@ const snapshotChunkBytes = 256 << 10
 const mainRecordKinds = "nodes links names segments secrets"
 
 // sourceHelp says in the help of a command where it can read a snapshot from.
-const sourceHelp = "FILE may be a pipe, \"-\" for standard input, or a URL. s3://BUCKET/PATH is the newest snapshot that a replica has uploaded there; " +
+const sourceHelp = "FILE may be a pipe, \"-\" for standard input, or a URL. " +
+	"s3://BUCKET/PATH is the newest snapshot that a replica has uploaded there; " +
 	"if that path has several clusters or histories, name one object. " + bucketHelp
 
 func (t *commandTree) snapshotCommand() *cobra.Command {

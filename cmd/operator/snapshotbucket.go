@@ -140,7 +140,8 @@ func chooseObject(ctx context.Context, command *cobra.Command, storage *bucket.S
 		fmt.Fprint(command.ErrOrStderr(), indented(object.URL, facts))
 	}
 	if len(clusters) < len(newest) {
-		return "", fmt.Errorf("it has %d histories, as after a recovery from an old disk: name one of the snapshots above, the newest of each", len(newest))
+		return "", fmt.Errorf("it has %d histories, as after a recovery from an old disk: "+
+			"name one of the snapshots above, the newest of each", len(newest))
 	}
 	return "", fmt.Errorf("it has %d clusters: name one of the snapshots above, the newest of each", len(newest))
 }

@@ -73,7 +73,8 @@ func Open(ctx context.Context, access Access) (*Storage, error) {
 
 func parseEndpoint(text string) (*url.URL, error) {
 	endpoint, err := url.Parse(strings.TrimSuffix(text, "/"))
-	if err != nil || !slices.Contains([]string{"http", "https"}, endpoint.Scheme) || *endpoint != (url.URL{Scheme: endpoint.Scheme, Host: endpoint.Host}) {
+	isHTTP := err == nil && (endpoint.Scheme == "http" || endpoint.Scheme == "https")
+	if !isHTTP || *endpoint != (url.URL{Scheme: endpoint.Scheme, Host: endpoint.Host}) {
 		return nil, errors.New("the endpoint must be https://HOST[:PORT] or http://HOST[:PORT]")
 	}
 	return endpoint, nil

@@ -54,7 +54,9 @@ func TestAListHasOnlyTheUploadsBelowItsPath(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, other := range []string{urlOf("s3://backups/prod-2", "", 9), "s3://backups/prod/by-hand/state.snapshot", "s3://backups/prod/raft.snap"} {
+	for _, other := range []string{
+		urlOf("s3://backups/prod-2", "", 9), "s3://backups/prod/by-hand/state.snapshot", "s3://backups/prod/raft.snap",
+	} {
 		stub.Store(other, []byte("other"), time.Now())
 	}
 	objects, err := storage.List(t.Context(), "s3://backups/prod")
@@ -136,14 +138,16 @@ func TestTheStorageNeedsACertificateOfTheNamedCA(t *testing.T) {
 	stub := s3stub.New(t)
 	stub.StartTLS()
 	settings := accessTo(stub)
-	if _, err := open(t, bucket.FromConfig(settings)).List(t.Context(), "s3://backups"); err == nil || !strings.Contains(err.Error(), "certificate") {
+	_, err := open(t, bucket.FromConfig(settings)).List(t.Context(), "s3://backups")
+	if err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("without the CA: %v", err)
 	}
 	settings.CAFile = filepath.Join(t.TempDir(), "ca.pem")
 	if _, err := bucket.Open(t.Context(), bucket.FromConfig(settings)); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("without the CA's file: %v", err)
 	}
-	if err := os.WriteFile(settings.CAFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: stub.Certificate().Raw}), 0o600); err != nil {
+	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: stub.Certificate().Raw})
+	if err := os.WriteFile(settings.CAFile, authority, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := open(t, bucket.FromConfig(settings)).List(t.Context(), "s3://backups"); err != nil {
@@ -209,7 +213,9 @@ func TestAnErrorDoesNotQuoteALineOfTheProfiles(t *testing.T) {
 	for name, value := range map[string]string{"AWS_SHARED_CREDENTIALS_FILE": file, "AWS_ACCESS_KEY_ID": "", "AWS_SECRET_ACCESS_KEY": ""} {
 		t.Setenv(name, value)
 	}
-	for _, line := range []string{"aws_secret_access_key %s", "= %s", "[%s", `"aws_secret_access_key = %s`, `aws_secret_access_key = """%s`} {
+	for _, line := range []string{
+		"aws_secret_access_key %s", "= %s", "[%s", `"aws_secret_access_key = %s`, `aws_secret_access_key = """%s`,
+	} {
 		if err := os.WriteFile(file, fmt.Appendf(nil, "[default]\n"+line+"\n", s3stub.Secret), 0o600); err != nil {
 			t.Fatal(err)
 		}
@@ -217,5 +223,25 @@ func TestAnErrorDoesNotQuoteALineOfTheProfiles(t *testing.T) {
 		if err == nil || strings.Contains(err.Error(), s3stub.Secret) || !strings.Contains(err.Error(), "malformed line") {
 			t.Errorf("the line %q gives %v", line, err)
 		}
+	}
+}
+
+func TestAListIsInTheOrderOfStoring(t *testing.T) {
+	stub, storage := started(t)
+	first, second := urlOf("s3://backups", "", 2), urlOf("s3://backups", "", 1)
+	stub.Store(first, nil, time.Now().Add(-time.Hour))
+	stub.Store(second, nil, time.Now())
+	if objects, err := storage.List(t.Context(), "s3://backups"); err != nil || len(objects) != 2 || objects[0].URL != first {
+		t.Errorf("listed %+v, %v", objects, err)
+	}
+}
+
+func TestACommandTakesItsKeyFromTheEnvironmentAndDownloadsALargeObject(t *testing.T) {
+	stub, _ := started(t)
+	stub.SetEnvironment(t)
+	const url, size = "s3://backups/large.snapshot", 17 << 20 // more than any other answer may have
+	stub.Store(url, make([]byte, size), time.Now())
+	if content, err := open(t, bucket.FromEnvironment()).Get(t.Context(), url); err != nil || len(content) != size {
+		t.Errorf("got %d bytes, %v", len(content), err)
 	}
 }

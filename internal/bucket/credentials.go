@@ -29,7 +29,8 @@ func FromConfig(settings config.S3) Access {
 	if settings.PlatformIdentity {
 		return Access{settings: settings, source: credentials.NewIAM(""), hint: "check the identity of the pod or the machine"}
 	}
-	return Access{settings: settings, source: staticKey(settings.AccessKeyID.Reveal(), settings.SecretAccessKey.Reveal(), ""), hint: "check the key"}
+	key := staticKey(settings.AccessKeyID.Reveal(), settings.SecretAccessKey.Reveal(), "")
+	return Access{settings: settings, source: key, hint: "check the key"}
 }
 
 // FromEnvironment returns the access of a command, from the variables and the profiles of Amazon's

@@ -67,7 +67,8 @@ func TestTheNewestStateOfEachHistoryIsFound(t *testing.T) {
 			l.now = l.now.Add(LongestUpload + time.Second)
 			switch rapid.IntRange(0, 2).Draw(t, "disaster") {
 			case 0: // The cluster is rebuilt.
-				l.state = fsm.SnapshotInfo{ClusterID: fmt.Sprint(rapid.SampledFrom([]string{"a", "z"}).Draw(t, "id"), history), Generation: 5, Index: 1e6}
+				id := fmt.Sprint(rapid.SampledFrom([]string{"a", "z"}).Draw(t, "id"), history)
+				l.state = fsm.SnapshotInfo{ClusterID: id, Generation: 5, Index: 1e6}
 			case 1: // All replicas start from old images.
 				l.state.Index = first.Index - 1
 			default: // It is recovered from a disk that has missed some restores.
@@ -76,7 +77,8 @@ func TestTheNewestStateOfEachHistoryIsFound(t *testing.T) {
 		}
 		got := NewestOfEachHistory(rapid.Permutation(l.objects).Draw(t, "order"))
 		if !slices.EqualFunc(got, l.newest, func(object Object, want fsm.SnapshotInfo) bool {
-			return object.ClusterID == want.ClusterID && object.Generation == want.Generation && object.Index == want.Index && !object.BeforeRestore
+			hasState := object.Generation == want.Generation && object.Index == want.Index
+			return object.ClusterID == want.ClusterID && hasState && !object.BeforeRestore
 		}) {
 			t.Fatalf("got %+v, want %+v", got, l.newest)
 		}
@@ -104,11 +106,13 @@ func TestALowerIndexAtTheEndIsAnotherHistoryUnlessItHasJustLostARace(t *testing.
 	first, last := at(0, 900), at(time.Minute, 950)
 	raced, recovered := at(time.Minute+5*time.Second, 940), at(3*time.Minute, 410)
 	for name, c := range map[string]struct{ objects, want []Object }{
-		"two replicas upload at once":  {[]Object{first, last, raced}, []Object{last}},
-		"a recovery":                   {[]Object{first, last, recovered}, []Object{last, recovered}},
-		"a slow upload, and the next":  {[]Object{first, last, recovered, at(time.Hour, 950)}, []Object{at(time.Hour, 950)}},
-		"a recovery that has gone on":  {[]Object{first, last, recovered, at(4*time.Minute, 420)}, []Object{last, at(4*time.Minute, 420)}},
-		"a recovery that has got past": {[]Object{first, last, at(11*time.Minute, 410), at(time.Hour, 990)}, []Object{last, at(time.Hour, 990)}},
+		"two replicas upload at once": {[]Object{first, last, raced}, []Object{last}},
+		"a recovery":                  {[]Object{first, last, recovered}, []Object{last, recovered}},
+		"a slow upload, and the next": {[]Object{first, last, recovered, at(time.Hour, 950)}, []Object{at(time.Hour, 950)}},
+		"a recovery that has gone on": {[]Object{first, last, recovered, at(4*time.Minute, 420)}, []Object{last, at(4*time.Minute, 420)}},
+		"a recovery that has got past": {
+			[]Object{first, last, at(11*time.Minute, 410), at(time.Hour, 990)}, []Object{last, at(time.Hour, 990)},
+		},
 	} {
 		if got := NewestOfEachHistory(c.objects); !slices.Equal(got, c.want) {
 			t.Errorf("%s: got %v, want %v", name, got, c.want)

@@ -50,7 +50,8 @@ func TestAReplacedStateIsSavedAtOnceAndUploadedWhenTheStorageReturns(t *testing.
 		}
 		u.failWith(nil)
 		u.after(t, time.Minute, maxQueuedUploads+1, "")
-		if !slices.Equal(urls, append(u.stored[:maxQueuedUploads:maxQueuedUploads], "")) || !strings.HasSuffix(urls[0], ".before-restore.snapshot") {
+		want := append(slices.Clone(u.stored[:maxQueuedUploads]), "")
+		if !slices.Equal(urls, want) || !strings.HasSuffix(urls[0], ".before-restore.snapshot") {
 			t.Errorf("the answers name %q, and the bucket has %q", urls, u.stored)
 		}
 		u.after(t, time.Hour, maxQueuedUploads+2, "")
@@ -73,7 +74,8 @@ func TestARestoreWaitsOnlyBrieflyForADirectoryThatHangs(t *testing.T) {
 
 func TestARestoreIsToldWhyNothingIsSaved(t *testing.T) {
 	withReplacedStates(t, config.Snapshots{}, func(t *testing.T, u *uploads, r *ReplacedStates) {
-		if saved := r.Save(u.cluster.View().Snapshot()); saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "off") {
+		saved := r.Save(u.cluster.View().Snapshot())
+		if saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "off") {
 			t.Errorf("without a schedule: %v", saved)
 		}
 	})
@@ -81,7 +83,8 @@ func TestARestoreIsToldWhyNothingIsSaved(t *testing.T) {
 		if err := os.WriteFile(r.settings.Path, nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if saved := r.Save(u.cluster.View().Snapshot()); saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "not a directory") {
+		saved := r.Save(u.cluster.View().Snapshot())
+		if saved.GetFile()+saved.GetUrl() != "" || !strings.Contains(saved.GetProblem(), "not a directory") {
 			t.Errorf("without a directory: %v", saved)
 		}
 	})
@@ -179,6 +182,28 @@ func TestAShortScheduleDoesNotBlameTheDirectoryForAMissingLeader(t *testing.T) {
 		NewSchedule(leaderlessCluster{newBusyCluster("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx)
 		if <-time.After(time.Minute); strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "no scheduled snapshot") {
 			t.Errorf("the log is %.400s", log.String())
+		}
+	})
+}
+
+func TestARestoreRemovesLeftoversButNoFileOfAnOperator(t *testing.T) {
+	withReplacedStates(t, config.Snapshots{Interval: time.Hour, Retain: 1}, func(t *testing.T, u *uploads, r *ReplacedStates) {
+		first := r.Save(u.cluster.View().Snapshot()).GetFile()
+		isKept := map[string]bool{
+			first + ".123.tmp": false,
+			filepath.Join(r.settings.Path, replacedPrefix+"19990101T000000Z-mine.snapshot"): true,
+			filepath.Join(r.settings.Path, replacedPrefix+"notes"):                          true,
+		}
+		for path := range isKept {
+			if err := os.WriteFile(path, nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		r.Save(u.cluster.View().Snapshot())
+		for path, want := range isKept {
+			if _, err := os.Stat(path); (err == nil) != want {
+				t.Errorf("%s: %v", path, err)
+			}
 		}
 	})
 }

@@ -75,7 +75,8 @@ func NewUploader(replica Replica, settings config.Snapshots, logger hclog.Logger
 		replica: replica, interval: settings.Interval, logger: logger, settings: settings.S3,
 		put: putInBucket, wakeUp: make(chan struct{}, 1), endAttempt: func() {},
 		warnOfPlaintext: sync.OnceFunc(func() {
-			logger.Warn("the uploaded snapshots have secrets that are not encrypted: set encryption.keys, or let nobody else read the bucket")
+			logger.Warn("the uploaded snapshots have secrets that are not encrypted: " +
+				"set encryption.keys, or let nobody else read the bucket")
 		}),
 	}
 }

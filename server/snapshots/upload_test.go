@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/filecall"
@@ -204,7 +205,8 @@ func TestSecretsThatAreNotEncryptedAreWarnedOfOnce(t *testing.T) {
 			secret := &slimcppb.GroupSecret{Group: "berlin", Secret: bytes.Repeat([]byte("s"), 32)}
 			fleet := fleetdoc.Defaults()
 			fleet.RegistrationAuth, fleet.Secrets = fsm.SharedSecret, []*slimcppb.GroupSecret{secret}
-			u.cluster.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}})
+			set := &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}
+			u.cluster.apply(&slimcppb.Command{Payload: set})
 		}
 	})
 }
@@ -232,5 +234,44 @@ func TestAnUploadThatBeginsAMomentLateDoesNotDoubleTheInterval(t *testing.T) {
 		<-time.After(time.Millisecond)
 		u.Reload(hourly.S3)
 		u.after(t, checkInterval, 2, "")
+	})
+}
+
+func TestAReloadRepeatsAFailedUploadAndANewURLBeginsWithoutAnAge(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.failWith(refuse)
+		u.after(t, time.Hour, 0, "AccessDenied")
+		u.failWith(nil)
+		u.Reload(hourly.S3)
+		u.after(t, 0, 1, "")
+		u.failWith(refuse)
+		u.Reload(config.S3{URL: "s3://other"})
+		if u.after(t, 0, 1, "AccessDenied"); u.Status().AgeMs != nil {
+			t.Errorf("the status of the new URL is %v", u.Status())
+		}
+	})
+}
+
+func TestNeitherAMissingLeaderNorAStopIsAnErrorOfTheStorage(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		u.failWith(func(context.Context, config.S3) error { return cluster.ErrNoLeader })
+		u.after(t, checkInterval, 0, cluster.ErrNoLeader.Error())
+		u.failWith(func(ctx context.Context, _ config.S3) error { <-ctx.Done(); return ctx.Err() })
+		u.after(t, time.Minute, 0, cluster.ErrNoLeader.Error())
+		if u.stop(); strings.Contains(u.log.String(), "ERROR") {
+			t.Errorf("the log is %s", u.log.String())
+		}
+	})
+}
+
+func TestAReplicaThatIsNoMemberUploadsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		u := NewUploader(&savingCluster{busyCluster: busyCluster{fsm.New()}}, hourly, hclog.NewNullLogger())
+		u.put = func(context.Context, config.S3, string, []byte) error { return nil }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if u.Run(ctx); u.Status().AgeMs != nil || u.Status().GetProblem() != "" {
+			t.Errorf("the status is %v", u.Status())
+		}
 	})
 }

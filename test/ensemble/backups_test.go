@@ -53,18 +53,21 @@ func TestARestoreOfTheWrongFileIsWarnedOfAndCanBeUndone(t *testing.T) {
 	e.operate("b", "snapshot", "save", empty)
 	e.addLinkedSites()
 	e.says([]string{"snapshot", "restore", "--dry-run", empty},
-		"takes the secrets from these groups: berlin, hub", "takes all links from these groups: berlin, hub", "Nothing was changed", "!To undo")
+		"takes the secrets from these groups: berlin, hub", "takes all links from these groups: berlin, hub",
+		"Nothing was changed", "!To undo")
 	for _, place := range []string{"file", "url"} {
 		e.operate("b", "segment", "add", "made-just-before-"+place)
 		var answer struct{ Replaced map[string]string }
-		if err := json.Unmarshal([]byte(e.operate(e.followers()[0].name, "snapshot", "restore", empty, "-o", "json")), &answer); err != nil {
+		printed := e.operate(e.followers()[0].name, "snapshot", "restore", empty, "-o", "json")
+		if err := json.Unmarshal([]byte(printed), &answer); err != nil {
 			t.Fatal(err)
 		}
 		if e.shows("snapshot inspect "+backups, "secrets: 0"); answer.Replaced["replica"] != e.leader().name {
 			t.Errorf("the answer is %v", answer)
 		}
 		e.shows("snapshot inspect "+answer.Replaced[place], "links: 1", "secrets: 2")
-		e.says([]string{"snapshot", "restore", "--force", answer.Replaced[place]}, "secrets: 2", "To undo this, restore", "once it is uploaded", "!takes")
+		e.says([]string{"snapshot", "restore", "--force", answer.Replaced[place]},
+			"secrets: 2", "To undo this, restore", "once it is uploaded", "!takes")
 		e.shows("segment list", "made-just-before-"+place)
 	}
 	e.shows("snapshot list "+backups, "before a restore", "newest")
@@ -109,7 +112,8 @@ func TestTheStatusHasTheReasonOfAFailedUploadButNoKey(t *testing.T) {
 	e.shows("cluster status", "a cannot upload snapshots: AccessDenied", "b cannot upload", "c cannot upload", "!\x1b")
 	e.operate("b", "segment", "add", "changes-go-on")
 	shown := e.operate("b", "cluster", "status", "-o", "json") + e.logged.String()
-	if strings.Contains(shown, s3stub.Secret) || strings.Contains(shown, s3stub.KeyID) || !strings.Contains(shown, "upload of a snapshot failed") {
+	hasKey := strings.Contains(shown, s3stub.Secret) || strings.Contains(shown, s3stub.KeyID)
+	if hasKey || !strings.Contains(shown, "upload of a snapshot failed") {
 		t.Errorf("the status and the log: %s", shown)
 	}
 	storage.Override(nil)

@@ -198,7 +198,8 @@ sessions:
 %s`,
 		e.operators(name), e.links.open(e.t, name+nodePort), cmp.Or(e.nodeTLS, "{insecure: true}"),
 		name, filepath.Join(e.dirs[name], "data"), e.links.open(e.t, name+clusterPort), name+clusterPort,
-		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease), cmp.Or(e.snapshots, "{}"), cmp.Or(e.topology, "{"+mesh+"}"),
+		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease),
+		cmp.Or(e.snapshots, "{}"), cmp.Or(e.topology, "{"+mesh+"}"),
 		e.graces.GetFailoverMs(), e.graces.GetDepartureMs(), e.graces.GetReplicaMs(), e.graces.GetDetachedMs(),
 		e.graces.GetTombstoneMs(), e.graces.GetNodeRetentionMs(), e.more)
 }

@@ -48,7 +48,8 @@ func New(tb testing.TB) *Storage {
 		tb.Fatal(err)
 	}
 	s := &Storage{objects: map[string]object{}}
-	s.Server = &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}}
+	server := &http.Server{Handler: http.HandlerFunc(s.serve), ReadHeaderTimeout: time.Minute}
+	s.Server = &httptest.Server{Listener: listener, Config: server}
 	tb.Cleanup(func() {
 		s.CloseClientConnections()
 		s.Close()

@@ -50,10 +50,12 @@ func TestAReplacedStateIsSavedAtOnceAndUploadedWhenTheStorageReturns(t *testing.
 		}
 		u.failWith(nil)
 		u.after(t, time.Minute, maxQueuedUploads+1, "")
+		u.mu.Lock()
 		want := append(slices.Clone(u.stored[:maxQueuedUploads]), "")
 		if !slices.Equal(urls, want) || !strings.HasSuffix(urls[0], ".before-restore.snapshot") {
 			t.Errorf("the answers name %q, and the bucket has %q", urls, u.stored)
 		}
+		u.mu.Unlock()
 		u.after(t, time.Hour, maxQueuedUploads+2, "")
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -38,13 +39,13 @@ type uploads struct {
 // savingCluster is an idle replica, whose snapshots can be spoiled.
 type savingCluster struct {
 	busyCluster
-	isDamaged bool
+	isDamaged atomic.Bool
 }
 
 func (c *savingCluster) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
 	var content bytes.Buffer
 	err := c.View().Snapshot().Write(&content)
-	if c.isDamaged {
+	if c.isDamaged.Load() {
 		content.Bytes()[content.Len()/2] ^= 1
 	}
 	_, _ = content.WriteTo(w)
@@ -97,6 +98,8 @@ func (u *uploads) after(t *testing.T, pause time.Duration, objects int, problem 
 	t.Helper()
 	<-time.After(pause)
 	synctest.Wait()
+	u.mu.Lock() // The passing of time does not order this read before the next upload.
+	defer u.mu.Unlock()
 	if got := u.Status().GetProblem(); len(u.stored) != objects || !strings.Contains(got, problem) || (got == "") != (problem == "") {
 		t.Fatalf("%d objects and the problem %q, want %d and %q", len(u.stored), got, objects, problem)
 	}
@@ -137,7 +140,7 @@ func TestAFailedUploadIsReportedAndRepeatedEverMoreRarely(t *testing.T) {
 
 func TestADamagedSnapshotIsNotUploaded(t *testing.T) {
 	withUploads(t, hourly, func(t *testing.T, u *uploads) {
-		u.cluster.isDamaged = true
+		u.cluster.isDamaged.Store(true)
 		u.after(t, time.Minute, 0, "snapshot")
 	})
 }

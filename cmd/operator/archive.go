@@ -18,6 +18,7 @@ func archiveCommand() *cobra.Command {
 		Use:   "archive DIRECTORY",
 		Short: "Write the scheduled snapshots of a directory to standard output, as a tar archive",
 		Long: "Write the scheduled snapshots of a directory to standard output, as a tar archive. " +
+			"The states that restores have replaced are among them. " +
 			"It asks no control plane. It gets the files out of a container, whose image has no tar.",
 		Args: namedArgs("DIRECTORY"),
 		RunE: func(command *cobra.Command, args []string) error {

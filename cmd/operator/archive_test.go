@@ -18,7 +18,7 @@ func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 	wantOutcome(t, run(t, Options{}, "snapshot", "archive", folder), ExitFailed, "has no *.snapshot file")
 
 	writeFile(t, filepath.Join(folder, "a.snapshot"), "first")
-	writeFile(t, filepath.Join(folder, "b.snapshot"), "second")
+	writeFile(t, filepath.Join(folder, "before-restore-b.snapshot"), "second")
 	if err := syscall.Mkfifo(filepath.Join(folder, "pipe.snapshot"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -31,7 +31,7 @@ func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 		}
 		files += header.FileInfo().Mode().String() + " " + header.Name + " " + string(content) + "\n"
 	}
-	if want := "-rw------- a.snapshot first\n-rw------- b.snapshot second\n"; got.code != ExitDone || files != want {
+	if want := "-rw------- a.snapshot first\n-rw------- before-restore-b.snapshot second\n"; got.code != ExitDone || files != want {
 		t.Errorf("exit code %d and\n%swant\n%s", got.code, files, want)
 	}
 }

@@ -38,6 +38,7 @@ func (d *directory) updateChartFiles(ctx context.Context, settings *yaml.Node, f
 	if err := d.refuseChartKeys(from.shared, settings); err != nil {
 		return err
 	}
+	d.warnOfLiteralSecrets(from.shared)
 	if !d.has(OwnValuesFile) {
 		if err := d.addSource(OwnValuesFile); err != nil {
 			return err

@@ -19,6 +19,9 @@ var driftingKeys = slices.Concat(perReplicaKeys, []string{"cluster.join", "encry
 // siteAddressKey is missing in files from version 0.4.0, so its absence does not count as a deletion by the user.
 const siteAddressKey = "cluster.site_address"
 
+// uploadsKey has the settings of uploads, all of which SIGHUP reloads.
+const uploadsKey = "cluster.snapshots.s3"
+
 // editedSettings returns the parsed settings of each replica's file that the user has edited and that
 // can be parsed.
 func (d *directory) editedSettings(ctx context.Context) (all []*yaml.Node, err error) {
@@ -135,7 +138,7 @@ func needsRestart(before, after *yaml.Node) bool {
 		maps.DeleteFunc(values, func(key string, _ []string) bool {
 			reloaded := key == "tracing.log_level" || key == siteAddressKey || strings.HasPrefix(key, "northbound") && strings.HasSuffix(sectionOf(key), ".roles")
 			onlyToJoin := key == "cluster.join" || key == "cluster.bootstrap_expect"
-			return reloaded || onlyToJoin
+			return reloaded || onlyToJoin || strings.HasPrefix(key, uploadsKey+".")
 		})
 		return values
 	}

@@ -292,7 +292,7 @@ image: ## a container image: IMAGE=slim-cp ARCH=amd64
 deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
 	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^Test(Release|Backup)' ./test/deploy
 
-backup-test: ## the recipes of docs/backup.md upload to a real S3 server, and a replica is restored from there
+backup-test: ## docs/backup.md and deploy/backup against a real S3 server, through failures up to the loss of all disks
 	$(call with_tools,test backup) go test -count=1 -timeout 15m -tags deploy -run '^TestBackup' ./test/deploy
 
 kube-test: venv ## the guide and both charts under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /guide"

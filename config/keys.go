@@ -68,7 +68,7 @@ func Keys() []Key {
 		{"cluster.snapshots.interval", "`1h`", "how often each replica saves the state, if it has changed; `0s`: never"},
 		{"cluster.snapshots.retain", "`24`", "the number of files that are kept"},
 		{"cluster.snapshots.path", "`saved` in `data_dir`", "the directory of the saved files"},
-		{"cluster.snapshots.s3.url", "no uploads", "`s3://BUCKET/PATH`, to which each replica [uploads the state](backup.md#copy-snapshots-to-s3-object-storage) at each interval. SIGHUP reads all keys of `s3` again"},
+		{"cluster.snapshots.s3.url", "no uploads", "`s3://BUCKET/PATH`, to which each replica [uploads the state](backup.md#upload-snapshots-to-s3-storage) at each interval. SIGHUP reads all keys of `s3` again"},
 		{"cluster.snapshots.s3.endpoint", "Amazon's", "`https://HOST[:PORT]` or `http://HOST[:PORT]` of the storage"},
 		{"cluster.snapshots.s3.region", "us-east-1", "the region of the bucket"},
 		{"cluster.snapshots.s3.addressing", "`host` at Amazon, Google and Alibaba, else `path`", "whether the bucket's name is in a request's `host` or `path`"},

@@ -24,7 +24,7 @@ func installManual(t *testing.T) string {
 // An operator who has installed slim-cp has no checkout.
 func TestInstalledManualHasTheFilesThatItNames(t *testing.T) {
 	manual := installManual(t)
-	pages := pagesLike(t, manual+"/*.md", manual+"/docs/*.md", manual+"/docs/*/*.md")
+	pages := pagesLike(t, manual+"/*.md", manual+"/docs/*.md", manual+"/docs/*/*.md", manual+"/deploy/*/*.md")
 	wantLiveLinks(t, pages)
 
 	for _, name := range []string{"alerts.yml", "dashboard.json", "prometheus.yml"} {

@@ -46,7 +46,7 @@ func pagesLike(t *testing.T, patterns ...string) (pages []string) {
 }
 
 func TestLinksLeadSomewhere(t *testing.T) {
-	wantLiveLinks(t, pagesLike(t, "../*.md", "*.md", "*/*.md", "../test/*.md"))
+	wantLiveLinks(t, pagesLike(t, "../*.md", "*.md", "*/*.md", "../test/*.md", "../deploy/*/*.md"))
 }
 
 // wantLiveLinks checks that each relative link of the pages leads to a file, and to a part that it has.

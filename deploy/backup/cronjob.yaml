@@ -1,4 +1,4 @@
-# Saves a snapshot each hour, and copies it to object storage. docs/backup.md has the steps.
+# Saves a snapshot each hour, and copies it to object storage. deploy/backup/README.md has the steps.
 # It asks the cluster for a new snapshot, since the replicas' volumes are bound to their machines.
 apiVersion: batch/v1
 kind: CronJob
@@ -11,7 +11,10 @@ spec:
     spec:
       activeDeadlineSeconds: 1800
       template:
+        metadata:
+          labels: {app.kubernetes.io/name: slim-cp-backup} # for a NetworkPolicy
         spec:
+          imagePullSecrets: [] # those of your replicas, such as [{name: SECRET}]
           restartPolicy: Never
           automountServiceAccountToken: false
           securityContext:
@@ -41,11 +44,13 @@ spec:
                 - {name: credentials, mountPath: /credentials}
           containers:
             - name: upload
-              image: rclone/rclone:1.73.3
+              image: docker.io/rclone/rclone:1.73.3
               command:
                 - sh
                 - -c
-                - rclone copyto --config /credentials/rclone.conf /scratch/state.snapshot "backup:kubernetes/slim-cp-$(date -u +%Y%m%dT%H%M%SZ).snapshot"
+                - >-
+                  rclone copyto --config /credentials/rclone.conf --ignore-existing /scratch/state.snapshot
+                  "backup:kubernetes/slim-cp-$(date -u +%Y%m%dT%H%M%SZ).snapshot"
               securityContext: *restricted
               volumeMounts:
                 - {name: scratch, mountPath: /scratch}

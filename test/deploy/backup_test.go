@@ -15,14 +15,18 @@ import (
 	"github.com/slim-cp/slim-cp/test/page"
 )
 
+// rclonePage has the steps for the files in deploy/backup. Its path begins in docs.
+const rclonePage = "../deploy/backup/README.md"
+
 // The unit's command runs as a plain process, and folders stand in for the machine's paths.
 func TestBackupWithSystemd(t *testing.T) {
 	folder := backupWorkstation(t)
 	unit := read(t, root, "deploy/backup/slim-cp-backup.service")
 	command := regexp.MustCompile(`(?m)^ExecStart=(.*)$`).FindStringSubmatch(unit)[1]
-	standIns := `
+	environment := regexp.MustCompile(`(?m)^Environment=(.*)$`).FindStringSubmatch(unit)[1]
+	standIns := environment + `
 mkdir -p /etc/slim-cp /etc/systemd/system
-cp ~/.config/rclone/rclone.conf /etc/slim-cp
+cp ~/.config/rclone/slim-cp.conf /etc/slim-cp/rclone.conf
 chown() { :; }
 systemctl() {
   # systemd looks for programs only in the system's folders.
@@ -32,31 +36,20 @@ systemctl() {
 }
 `
 	paths := strings.NewReplacer("/etc/", "./etc/", "/var/", "./var/", "/usr/share/doc/slim-cp", "..", "%H", "cp-1")
-	wantRestoreFromS3(t, folder, paths.Replace(standIns+backupStep(t, "Upload with systemd")))
+	const uploadAfterDamage = "damage_snapshots\nsystemctl start slim-cp-backup.service\n"
+	wantRestoreFromS3(t, folder, paths.Replace(standIns+backupStep(t, "Upload with systemd")+uploadAfterDamage))
 }
 
 // A real API server takes the page's commands. It has no kubelet, so the Job's containers run as plain processes.
 func TestBackupInKubernetes(t *testing.T) {
-	folder, api := backupWorkstation(t), startAPIServer(t)
-	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
-	shell := func(script string) string {
-		kubectl := fmt.Sprintf("kubectl() { command kubectl --kubeconfig %q --warnings-as-errors \"$@\"; }\n", api.kubeconfig)
-		return run(t, "bash", "-euo", "pipefail", "-c", enter(folder)+kubectl+script)
-	}
-	for _, block := range page.Section(t, "backup.md", "Upload in Kubernetes") {
+	folder := backupWorkstation(t)
+	api, shell := startKubernetesFor(t, folder)
+	for _, block := range page.Section(t, rclonePage, "Upload in Kubernetes") {
 		shell(block.Text)
 	}
 
 	pod := at(parseObjects(t, shell("kubectl get job first-backup --namespace slim -o yaml")), "Job/first-backup spec template spec")
-	secret, err := api.ask(http.MethodGet, "/api/v1/namespaces/slim/secrets/"+field(pod, "volumes credentials secret secretName"), "")
-	check(t, err)
-	credentials := t.TempDir()
-	files, _ := at(secret, "data").(map[string]any)
-	for name, encoded := range files {
-		content, err := base64.StdEncoding.DecodeString(fmt.Sprint(encoded))
-		check(t, err)
-		write(t, credentials, name, string(content))
-	}
+	credentials := secretFiles(t, api, field(pod, "volumes credentials secret secretName"))
 
 	mounts := strings.NewReplacer(
 		field(pod, "initContainers save volumeMounts credentials mountPath"), credentials,
@@ -72,7 +65,31 @@ func TestBackupInKubernetes(t *testing.T) {
 	wantRestoreFromS3(t, folder, mounts.Replace(job.String()))
 }
 
-// backupWorkstation returns a generated directory in a checkout. It is also the home, with the page's rclone.conf.
+// startKubernetesFor starts an API server with the namespace slim. shell runs a script against it, in a generated directory.
+func startKubernetesFor(t *testing.T, folder string) (api apiServer, shell func(script string) string) {
+	t.Helper()
+	api = startAPIServer(t)
+	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
+	kubectl := fmt.Sprintf("export KUBECONFIG=%q\nkubectl() { command kubectl --warnings-as-errors \"$@\"; }\n", api.kubeconfig)
+	return api, func(script string) string { return run(t, "bash", "-euo", "pipefail", "-c", enter(folder)+kubectl+script) }
+}
+
+// secretFiles returns a folder with the files of a Secret in the namespace slim, as a kubelet would mount them.
+func secretFiles(t *testing.T, api apiServer, name string) (folder string) {
+	t.Helper()
+	secret, err := api.ask(http.MethodGet, "/api/v1/namespaces/slim/secrets/"+name, "")
+	check(t, err)
+	folder = t.TempDir()
+	files, _ := at(secret, "data").(map[string]any)
+	for file, encoded := range files {
+		content, err := base64.StdEncoding.DecodeString(fmt.Sprint(encoded))
+		check(t, err)
+		write(t, folder, file, string(content))
+	}
+	return folder
+}
+
+// backupWorkstation returns a generated directory in a checkout. It is also the home, with the page's file for rclone.
 func backupWorkstation(t *testing.T) string {
 	t.Helper()
 	checkout := t.TempDir()
@@ -80,7 +97,7 @@ func backupWorkstation(t *testing.T) string {
 	folder := filepath.Join(checkout, "slim-cluster")
 	run(t, binaries.Path("slim-cp"), "config", "generate", "--kubernetes", "--image", "slim-cp:1", "--dir", folder)
 	check(t, os.MkdirAll(folder+"/.config/rclone", 0o700))
-	write(t, folder, ".config/rclone/rclone.conf", backupStep(t, "Copy snapshots to S3 object storage"))
+	write(t, folder, ".config/rclone/slim-cp.conf", backupStep(t, "Configure rclone"))
 	return folder
 }
 
@@ -91,26 +108,42 @@ func enter(folder string) string {
 
 func backupStep(t *testing.T, heading string) string {
 	t.Helper()
-	return page.Section(t, "backup.md", heading)[0].Text
+	return page.Section(t, rclonePage, heading)[0].Text
+}
+
+func bash(script string) page.Block { return page.Block{Language: "bash", Text: script + "\n"} }
+
+// startStorage returns the first block of a test with a real S3 server, in a generated directory.
+//
+// Such tests must not run in parallel. SeaweedFS names its Unix sockets in /tmp after its ports, so two
+// servers would reach each other's parts although each has a network namespace of its own.
+func startStorage(t *testing.T, folder string) page.Block {
+	t.Helper()
+	return bash(enter(folder) + read(t, "testdata/backup-storage.sh"))
+}
+
+// rehearsal returns the blocks that restore a snapshot with some secrets into a scratch replica.
+func rehearsal(t *testing.T, snapshot string, secrets int) []page.Block {
+	t.Helper()
+	blocks := page.Section(t, "backup.md", "Rehearse a restore")
+	return []page.Block{
+		blocks[0],
+		bash("(" + blocks[1].Text + ") > rehearsal.log 2>&1 & disown"),
+		bash(strings.ReplaceAll(blocks[2].Text, "state.snapshot", snapshot)),
+		{Heading: "The rehearsal", Language: "text", Text: fmt.Sprintf("Restored %s…\n…secrets: %d\n…berlin…\n", snapshot, secrets)},
+	}
 }
 
 // wantRestoreFromS3 runs the upload beside a replica and a real S3 server. Then the replica loses its disk,
 // and the page's commands must bring its state back from the bucket.
-//
-// Its callers must not run in parallel. SeaweedFS names its Unix sockets in /tmp after its ports, so two
-// servers would reach each other's parts although each has a network namespace of its own.
 func wantRestoreFromS3(t *testing.T, folder, upload string) {
 	t.Helper()
-	bash := func(script string) page.Block { return page.Block{Language: "bash", Text: script + "\n"} }
-	rehearsal := page.Section(t, "backup.md", "Rehearse a restore")
-	page.Paste(t, "", []page.Block{
-		bash(enter(folder) + read(t, "testdata/backup-machine.sh")),
+	page.Paste(t, "", append([]page.Block{
+		startStorage(t, folder),
+		bash(read(t, "testdata/backup-machine.sh")),
 		bash(upload),
 		bash("lose_replica"),
 		bash(backupStep(t, "Download a snapshot")),
-		rehearsal[0],
-		bash("(" + rehearsal[1].Text + ") > rehearsal.log 2>&1 & disown"),
-		rehearsal[2],
-		{Heading: "The restore", Language: "text", Text: "Restored state.snapshot…\n…secrets: 1\n…berlin…\n"},
-	})
+		bash("prints 600 stat -c %a state.snapshot"),
+	}, rehearsal(t, "state.snapshot", 1)...))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 	"github.com/slim-cp/slim-cp/internal/sidecar/guard"
 	"github.com/slim-cp/slim-cp/internal/sidecar/pacing"
+	"github.com/slim-cp/slim-cp/internal/sidecar/quickack"
 	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -170,6 +171,7 @@ func (g *Gate) serve(conn net.Conn) {
 		return
 	}
 	defer node.Close()
+	node = quickack.Wrap(node)
 	g.options.Logger.Debug("accepted a connection", "group", group, "remote", conn.RemoteAddr())
 	pacing.LimitUnsent(conn)
 	remote, end := g.meter.Track(secured, conn, group)
@@ -189,7 +191,7 @@ func (g *Gate) handshake(conn net.Conn) (_ net.Conn, group string, err error) {
 	if g.nodeProber.isHung() { // Refuse the handshake, or probes and test dials would conclude that the hung node is alive.
 		return nil, "", errNodeHangs
 	}
-	under := &bufferedSocket{Conn: withoutProxyHeader(conn)}
+	under := &bufferedSocket{Conn: withoutProxyHeader(quickack.Wrap(conn))}
 	secured := tls.Server(under, g.tlsConfig())
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // If SetDeadline fails, the handshake fails too.
 	if err = secured.Handshake(); err == nil {

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/quickack"
 )
 
 const (
@@ -61,7 +63,7 @@ func (d *Dials) serveTunnel(node net.Conn, address string) {
 	defer cancel()
 	// The node sends nothing before it has the response to CONNECT, so until then a read returns only
 	// if the node gives up.
-	received := bufio.NewReader(node)
+	received := bufio.NewReader(quickack.Wrap(node))
 	spoke := make(chan struct{})
 	go func() {
 		defer close(spoke)
@@ -82,7 +84,7 @@ func (d *Dials) serveTunnel(node net.Conn, address string) {
 		return
 	}
 	go func() { <-spoke; _, _ = io.Copy(deadlineWriter{far}, peekedConn{node, received}); cancel() }()
-	go func() { _, _ = io.Copy(deadlineWriter{node}, far); cancel() }()
+	go func() { _, _ = io.Copy(deadlineWriter{node}, quickack.Wrap(far)); cancel() }()
 	<-ctx.Done() // The link ends when either side does, and the nodes report that.
 }
 

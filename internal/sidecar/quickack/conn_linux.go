@@ -1,0 +1,63 @@
+package quickack
+
+import (
+	"net"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// A connection carries a bulk transfer once it has delivered more than bulkBytes within one bulkPeriod.
+// Its reads are then left to the kernel, which acknowledges every second full segment anyway. Further
+// acknowledgements would cost a system call and a packet each, and let the node send smaller segments.
+const (
+	bulkBytes  = 32 << 10
+	bulkPeriod = 10 * time.Millisecond
+)
+
+// Wrap returns a connection that acknowledges each read at once, except during a bulk transfer. The result
+// has only the methods of net.Conn, and one goroutine at a time may read it. If conn is not TCP, Wrap returns conn.
+func Wrap(conn net.Conn) net.Conn {
+	socket, ok := conn.(*net.TCPConn)
+	if !ok {
+		return conn
+	}
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return conn
+	}
+	return &promptConn{Conn: conn, raw: raw}
+}
+
+// promptConn is a TCP connection that acknowledges what it reads.
+type promptConn struct {
+	net.Conn
+	raw    syscall.RawConn
+	recent recentReads
+}
+
+func (c *promptConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 && c.recent.add(n, time.Now()) <= bulkBytes {
+		// The option sends the pending acknowledgement, and lasts only until the kernel sees another
+		// exchange of request and answer. Errors are ignored, since the connection works without it.
+		_ = c.raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 1) })
+	}
+	return n, err
+}
+
+// recentReads counts the bytes that were read in the current bulkPeriod.
+type recentReads struct {
+	since time.Time
+	bytes int
+}
+
+// add counts a read of n bytes, and returns the period's total. The first read after a period begins the next.
+func (r *recentReads) add(n int, now time.Time) int {
+	if now.Sub(r.since) >= bulkPeriod {
+		*r = recentReads{since: now}
+	}
+	r.bytes += n
+	return r.bytes
+}

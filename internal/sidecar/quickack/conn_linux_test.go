@@ -1,0 +1,81 @@
+package quickack
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestEachShortReadIsAcknowledged(t *testing.T) {
+	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
+	check(t, err)
+	defer listener.Close()
+	socket, err := net.Dial("tcp", listener.Addr().String())
+	check(t, err)
+	defer socket.Close()
+	node, err := listener.Accept()
+	check(t, err)
+	defer node.Close()
+	raw, err := socket.(*net.TCPConn).SyscallConn()
+	check(t, err)
+
+	sidecar := Wrap(socket)
+	for read := range 3 {
+		// An exchange of request and answer leaves the socket in this mode, in which it delays acknowledgements.
+		check(t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) }))
+		check(t, err)
+		_, err = io.WriteString(node, "receipt")
+		check(t, err)
+		_, err = io.ReadFull(sidecar, make([]byte, len("receipt")))
+		check(t, err)
+		var quick int
+		check(t, raw.Control(func(fd uintptr) { quick, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK) }))
+		check(t, err)
+		if quick != 1 {
+			t.Errorf("after read %d the socket still delays its acknowledgements", read)
+		}
+	}
+}
+
+func TestOnlyABulkTransferIsLeftToTheKernel(t *testing.T) {
+	var recent recentReads
+	now := time.Now()
+	for _, read := range []struct {
+		what  string
+		after time.Duration
+		bytes int
+		bulk  bool
+	}{
+		{"a receipt", 0, 200, false},
+		{"its reply", time.Millisecond, 1000, false},
+		{"a full buffer", time.Millisecond, 64 << 10, true},
+		{"the rest of that transfer", time.Millisecond, 200, true},
+		{"a receipt after it", bulkPeriod, 200, false},
+		{"a full buffer after a pause", time.Second, 64 << 10, true},
+	} {
+		now = now.Add(read.after)
+		if bulk := recent.add(read.bytes, now) > bulkBytes; bulk != read.bulk {
+			t.Errorf("%s counts as bulk: %t, want %t", read.what, bulk, read.bulk)
+		}
+	}
+}
+
+func TestOtherConnectionsStayAsTheyAre(t *testing.T) {
+	conn, _ := net.Pipe()
+	defer conn.Close()
+	if Wrap(conn) != conn {
+		t.Error("a pipe is wrapped")
+	}
+}

@@ -59,6 +59,7 @@ func TestRemedyOfAFailedDialToASidecar(t *testing.T) {
 		{fsm.LinkKeySchema, dialfailure.ProxyFails, "the proxy of node b/1"},
 		{fsm.LinkKeySchema, dialfailure.NoProxyIgnored, "NO_PROXY"},
 		{fsm.LinkKeySchema, dialfailure.ProxyUnset, "give the sidecar of node b/1 HTTPS_PROXY"},
+		{fsm.LinkKeySchema, dialfailure.Lookup + ": " + dialfailure.TunnelWithoutProxy, "of node a/1; if node b/1 needs a proxy"},
 		{fsm.LinkKeySchema, dialfailure.OnlyNodeFails, "proxy variables"},
 		{fsm.LinkKeySchema - 1, dialfailure.Lookup, "name servers"},
 		{fsm.LinkKeySchema - 1, dialfailure.Closed, "finalize-upgrade"},

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -39,6 +40,9 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 	case reason == slimcppb.Reason_REASON_LINK_FAILED:
 		f = failedDialFinding(link, state)
 		c.adviseOnSidecarDial(f, link)
+		if strings.Contains(link.StatusMessage, dialfailure.TunnelWithoutProxy) {
+			f.Remedy += fmt.Sprintf("; if node %s needs a proxy, give its sidecar HTTPS_PROXY", link.SourceNode)
+		}
 	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
 		f = linkFinding(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
 			link.SourceNode, shortenValue(link.Endpoint), link.DestGroup).

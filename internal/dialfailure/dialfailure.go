@@ -31,6 +31,11 @@ const (
 	OnlyNodeFails  Kind = "the node cannot connect, although its sidecar can"
 )
 
+// TunnelWithoutProxy is part of a failure's detail if the sidecar dials for its node, and has no proxy.
+// Sidecars of 0.8.0 and earlier report the kind ProxyUnset for every such failure. Like the text of a
+// Kind, it is stored in the state.
+const TunnelWithoutProxy = "its tunnel uses no proxy"
+
 // kinds lists the kinds in the order in which a message is searched for their texts. If the text of one
 // kind contains that of another, the longer text comes first.
 var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused}

@@ -170,7 +170,7 @@ func (d *Dials) startProbe(dialled *linkDial) {
 		ctx, cancel := context.WithTimeout(d.ctx, max(dialled.timeout, probeTimeout))
 		defer cancel()
 		began := time.Now()
-		failure := d.classifyUnsetProxy(d.probe(ctx, dialled.endpoint), dialled.endpoint)
+		failure := d.noteUnsetProxy(d.probe(ctx, dialled.endpoint), dialled.endpoint)
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		isNew := failure != nil && (diagnosis.lastResult == nil || diagnosis.lastResult.failure == nil || diagnosis.lastResult.failure.Kind != failure.Kind)

@@ -230,17 +230,17 @@ func TestTunnelLeadsOnlyToTheNodesLinks(t *testing.T) {
 	}
 }
 
-// A site has a tunnel because it has a proxy. If only its node was given the variables, the sidecar dials
-// directly, and meets a firewall or a name server that is not at fault.
+// A tunnel needs no proxy, so a failure keeps its cause. But if only the node was given a proxy's variables,
+// the sidecar dials directly, and meets a firewall or a name server that is not at fault.
 func TestTunnelWithoutAProxyIsNamed(t *testing.T) {
 	closed := process.Loopback(process.FreePort(t))
 	for name, c := range map[string]struct {
-		tunnel                  bool
+		tunnel, noted           bool
 		proxy, noProxy, address string
 		want                    dialfailure.Kind
 	}{
-		"a closed port":         {tunnel: true, address: closed, want: dialfailure.ProxyUnset},
-		"an unknown name":       {tunnel: true, address: hub, want: dialfailure.ProxyUnset},
+		"a closed port":         {tunnel: true, address: closed, want: dialfailure.Closed, noted: true},
+		"an unknown name":       {tunnel: true, address: hub, want: dialfailure.Lookup, noted: true},
 		"a host that is exempt": {tunnel: true, proxy: closed, noProxy: "*.test", address: hub, want: dialfailure.Lookup},
 		"a port without TLS":    {tunnel: true, address: serve(t, func(conn net.Conn) { _ = conn.Close() }), want: dialfailure.Handshake},
 		"no tunnel":             {address: closed, want: dialfailure.Closed},
@@ -252,6 +252,9 @@ func TestTunnelWithoutAProxyIsNamed(t *testing.T) {
 			message := dialfailure.LinkMessage(d.dialled(dialOf("https://"+c.address, false), unreachable), dialfailure.NoAnswer)
 			if dialfailure.KindIn(message) != c.want {
 				t.Errorf("the link's message is %q, want %q", message, c.want)
+			}
+			if noted := strings.Contains(message, dialfailure.TunnelWithoutProxy); noted != c.noted {
+				t.Errorf("the link's message %q notes the missing proxy: %t, want %t", message, noted, c.noted)
 			}
 		})
 	}

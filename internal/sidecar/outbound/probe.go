@@ -80,15 +80,17 @@ func (d *Dials) connect(ctx context.Context, endpoint *url.URL) (net.Conn, *dial
 	return conn, nil
 }
 
-// classifyUnsetProxy reclassifies a failed connection as ProxyUnset if the sidecar tunnels the node's
-// dials, but its environment sets no proxy. A site uses the tunnel because it has a proxy, so most
-// likely the proxy variables were set only for the node.
-func (d *Dials) classifyUnsetProxy(failure *dialfailure.Failure, endpoint *url.URL) *dialfailure.Failure {
+// noteUnsetProxy adds dialfailure.TunnelWithoutProxy to a failed connection if the sidecar tunnels the
+// node's dials, but its environment sets no proxy. The proxy variables may have been set only for the
+// node. But a site that has the tunnel for its latency needs none, so the failure keeps its kind.
+func (d *Dials) noteUnsetProxy(failure *dialfailure.Failure, endpoint *url.URL) *dialfailure.Failure {
 	gotNoConnection := failure != nil && failure.Kind != dialfailure.Handshake
 	if !gotNoConnection || !d.options.TunnelsDials || dial.HasProxyEnv(endpoint.Scheme) {
 		return failure
 	}
-	return &dialfailure.Failure{Kind: dialfailure.ProxyUnset, Detail: failure.Detail, Cause: failure.Cause}
+	noted := *failure
+	noted.Detail += ", and " + dialfailure.TunnelWithoutProxy
+	return &noted
 }
 
 // proxyFailure classifies a failed dial through the proxy used. intended is the proxy that the

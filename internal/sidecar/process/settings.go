@@ -108,9 +108,6 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 	if own := netip.MustParseAddrPort(f.Listen).Addr(); dial.NodeWouldUseProxy(own) {
 		logger.Info("the environment names a proxy: the node reaches its sidecar only if its NO_PROXY has " + own.String())
 	}
-	if f.Tunnel && !dial.HasProxyEnv("https") {
-		logger.Warn("tunnel is on, and the sidecar's environment names no proxy: the node's links go directly")
-	}
 	flags.Dir = f.Dir // The directory is chosen once, so that no later connection touches it, and waits if it hangs.
 	return &Settings{flags: flags, configText: text, configAtStart: f, logger: logger, tokens: credential.NewTokenCache(logger)}, nil
 }

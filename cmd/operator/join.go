@@ -35,7 +35,9 @@ type groupJoin struct {
 	// response is the cluster's answer to the redemption of the invitation.
 	response *slimcppb.RedeemResponse
 	// dialRoute describes how the cluster was reached: directly or through a proxy.
-	dialRoute       string
+	dialRoute string
+	// keptEdits is true if edited files were kept, so that the flags have had no effect.
+	keptEdits       bool
 	warnings, notes []string
 }
 
@@ -80,6 +82,8 @@ func (t *commandTree) joinGroupCommand() *cobra.Command {
 	flags.StringVar(&j.KeyFile, "key-file", "", "`file` with the key of that certificate")
 	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
 	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
+	flags.BoolVar(&j.LowLatency, "low-latency", false,
+		"let the sidecar dial the links, and give applications a Unix socket; calls get faster, but a sidecar that hangs cuts the site off")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
 	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
@@ -218,7 +222,7 @@ func (j *groupJoin) writeSiteFiles() error {
 	if err != nil {
 		return err
 	}
-	if len(outcome.Edited) > 0 {
+	if j.keptEdits = len(outcome.Edited) > 0; j.keptEdits {
 		j.warnf("the settings stay as they are, since these files are from an older version or were edited: %s; --force replaces them",
 			strings.Join(outcome.Edited, ", "))
 	}
@@ -234,7 +238,7 @@ func (j *groupJoin) writeSiteFiles() error {
 	if j.Service == nil {
 		return process.PrepareCertificates(filepath.Join(j.Dir, site.SidecarDir), listen)
 	}
-	if len(outcome.Edited) > 0 { // Edited files may name another state directory, so create no certificates in the default one.
+	if j.keptEdits { // Edited files may name another state directory, so create no certificates in the default one.
 		return nil
 	}
 	if err := process.PrepareForSystemdUnit(site.StateDir, listen, j.Service.UID, j.Service.GID); err != nil {

@@ -30,6 +30,10 @@ func (j *groupJoin) print(command *cobra.Command) error {
 		heading = "Start its node, as root:"
 	}
 	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}
+	if j.LowLatency && !j.keptEdits {
+		text += j.socketHint()
+		document["socket"] = j.SocketEndpoint()
+	}
 	if j.FitsChart() { // Print the commands for the chart slim-site. The JSON key "commands" keeps those for upstream's chart, since scripts run them.
 		heading, commands = j.chartCommands()
 		document["chart_commands"] = commands
@@ -44,6 +48,15 @@ func (j *groupJoin) chartCommands() (heading string, commands []string) {
 	path := func(name string) string { return filepath.Join(j.Dir, name) }
 	return strings.TrimSpace(missing + " Start its pods:"),
 		installCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
+}
+
+// socketHint says where applications get the low latency, and whose applications can connect there.
+func (j *groupJoin) socketHint() string {
+	whose := "Your own applications"
+	if j.Service != nil {
+		whose = "Applications on this machine"
+	}
+	return fmt.Sprintf("%s get the low latency at %s.\n", whose, printable(j.SocketEndpoint()))
 }
 
 // serviceHint explains how to run the site under systemd. It returns "" if the site is already set up

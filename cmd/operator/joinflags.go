@@ -55,6 +55,11 @@ func (j *groupJoin) checkFlags() error {
 		return usageErrorf("--via: accepted is HOST:PORT, with an IPv6 address in brackets")
 	case j.MTLSOnly && (j.noSidecar || j.linkCAFile != "" || j.HasOldLayout()):
 		return usageErrorf("--mtls-only needs a sidecar of 0.4.0 or later, and excludes --link-ca-file")
+	case j.LowLatency && j.noSidecar:
+		return usageErrorf("--low-latency needs a sidecar, which dials the links")
+	case j.LowLatency && j.Kubernetes:
+		return usageErrorf("--low-latency does not apply to --kubernetes, since other pods cannot reach a Unix socket: " +
+			"for the tunnel alone, set links.tunnel in the chart slim-site")
 	}
 	if j.noSidecar {
 		j.Sidecar, sidecar = "", netip.AddrPort{}

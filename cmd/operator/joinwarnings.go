@@ -31,7 +31,11 @@ func (j *groupJoin) warnOfObstacles() {
 	if searchPath := j.MissingNodeProgramPath(); searchPath != "" {
 		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked %s", and install it in /usr/local/bin.`, searchPath, site.NodeCrate)
 	}
-	if j.Tunnel {
+	if j.LowLatency && !j.keptEdits {
+		j.notef("The sidecar dials the links. If the site needs a proxy, give the sidecar HTTPS_PROXY and NO_PROXY, " +
+			"as in /etc/default/slim-cp-sidecar: those of the node do not count for links.")
+	}
+	if j.Tunnel && !j.LowLatency {
 		j.notef("A node would misread the login in HTTPS_PROXY or an entry of NO_PROXY, so its sidecar dials the links. " +
 			"Give the sidecar these variables, as in /etc/default/slim-cp-sidecar: those of the node no longer count for links.")
 	}

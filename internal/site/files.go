@@ -42,8 +42,11 @@ type Site struct {
 	LinkListen string
 	// DualStack is true if an IPv6 listener on this machine also accepts IPv4.
 	DualStack bool
-	// Tunnel is true if the node dials its links through its sidecar, because the node itself would
-	// misread this machine's environment variables for an HTTP proxy.
+	// LowLatency is true if the site avoids the TCP connections on which Nagle's algorithm would delay a
+	// reply. It then has a Tunnel, and a Unix socket for applications.
+	LowLatency bool
+	// Tunnel is true if the node dials its links through its sidecar: for LowLatency, or because the node
+	// itself would misread this machine's environment variables for an HTTP proxy.
 	Tunnel bool
 	// Service is the system account of the packaged systemd units if they will run the site, and otherwise nil.
 	Service *Account
@@ -134,6 +137,9 @@ func (s Site) Files() (Files, error) {
 	}
 	if s.Kubernetes {
 		return s.manifests()
+	}
+	if err := s.checkSocket(); err != nil {
+		return nil, err
 	}
 	l := layout{Site: s, NodeDir: s.Dir, SettingsDir: s.Dir, SidecarDir: s.Dir + "/" + SidecarDir}
 	files := Files{secretFile: []byte(s.Secret)}

@@ -36,7 +36,7 @@ func (s *Site) FitToMachine() {
 	}
 	only, _ := os.ReadFile("/proc/sys/net/ipv6/bindv6only") // A kernel without IPv6 lacks the file.
 	s.DualStack = string(only) == "0\n"
-	s.Tunnel = s.Sidecar != "" && dial.NodeMisreadsProxy()
+	s.Tunnel = s.Sidecar != "" && (s.LowLatency || dial.NodeMisreadsProxy())
 	if s.Dir != ServiceDir || s.Sidecar == "" || os.Geteuid() != 0 {
 		return
 	}

@@ -95,8 +95,11 @@ func testJoinedSite(t *testing.T, deb string) {
 
 	// A site that was started by hand moves under the units, as its join has said.
 	shell("systemctl stop slim-cp-node slim-cp-sidecar berlin-node berlin-sidecar && rm -r /etc/slim && mv /slim-site /etc/slim")
-	startPrinted(shell(joinBerlin + " --dir /etc/slim --node-id moved"))
+	startPrinted(shell(joinBerlin + " --dir /etc/slim --node-id moved --low-latency"))
 	waitOutput(t, "berlin/moved", "docker", "exec", "machine", "slim-cp", "node", "list")
+	// To connect to a Unix socket, a user must be allowed to write to it.
+	const asAnotherUser = "setpriv --reuid slim-cp --regid slim-cp --clear-groups"
+	shell("timeout 60 sh -c 'until " + asAnotherUser + " test -w /run/slim-cp-node/node.sock; do sleep 1; done'")
 
 	shell("dpkg --purge slim-cp && ! pgrep -x 'slim-cp|python3' && test -s /etc/slim/secret")
 }

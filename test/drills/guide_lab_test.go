@@ -21,7 +21,7 @@ import (
 
 // installation gives a computer its disk, with the users that the package adds.
 // It also moves the ports of clients out of the way of the guides' ports.
-const installation = `mkdir -p "$0"/{etc/ssl,lib,home} && cd "$0"
+const installation = `mkdir -p "$0"/{etc/ssl,lib,run,home} && cd "$0"
 touch etc/hosts session
 echo 'hosts: files' > etc/nsswitch.conf
 printf '%s::/:/bin/sh\n' root:x:0:0 slim-cp:x:901:901 slim-cp-sidecar:x:902:902 > etc/passwd
@@ -36,6 +36,7 @@ echo 55000 60999 > /proc/sys/net/ipv4/ip_local_port_range
 const login = `mount --bind "$0/etc" /etc
 mount --bind "$0/../hosts" /etc/hosts
 mount --bind "$0/lib" /var/lib
+mount --bind "$0/run" /run
 hostname node-1
 export HOME="$0/home"
 cd
@@ -58,11 +59,13 @@ var (
 	systemctlCall = regexp.MustCompile(`(?m)^\+ systemctl (enable --now|\S+) (.*)$`)
 	execStart     = regexp.MustCompile(`(?m)^ExecStart=\S*/(.*)$`)
 	execStop      = regexp.MustCompile(`(?m)^ExecStop=-?\S*/(.*)$`)
+	runtimeDir    = regexp.MustCompile(`(?m)^RuntimeDirectory=(.*)$`)
+	unitUmask     = regexp.MustCompile(`(?m)^UMask=(.*)$`)
 )
 
 // guideLab runs the blocks of the guides as they are written, with their hosts, ports and paths.
 type guideLab struct {
-	t       *testing.T
+	t       testing.TB
 	lab     *lab
 	desk    *computer // This is the operator's workstation.
 	cluster []*computer
@@ -74,7 +77,7 @@ type guideLab struct {
 	clock *clock
 }
 
-// computer is a host with an /etc, a /var/lib and a home of its own.
+// computer is a host with an /etc, a /var/lib, a /run and a home of its own.
 type computer struct {
 	*host
 	name, disk string
@@ -84,7 +87,7 @@ type computer struct {
 	nodeEnv []string
 }
 
-func newGuideLab(t *testing.T) *guideLab {
+func newGuideLab(t testing.TB) *guideLab {
 	g := &guideLab{t: t, lab: newLab(t, variant{})}
 	g.lab.installNode()
 	g.lab.write("hosts", "127.0.0.1 localhost\n")
@@ -203,6 +206,12 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 	check(g.t, err)
 	defer notices.Close()
 	script := fmt.Sprintf("export STATE_DIRECTORY=/var/lib/%s\nmkdir -p -m 700 $STATE_DIRECTORY\n", unit)
+	if dir := runtimeDir.FindStringSubmatch(file); dir != nil {
+		script += fmt.Sprintf("mkdir -p -m 755 /run/%s\n", dir[1])
+	}
+	if mask := unitUmask.FindStringSubmatch(file); mask != nil {
+		script += fmt.Sprintf("umask %s\n", mask[1])
+	}
 	awaited := unit == "slim-cp-sidecar" // The node needs its files.
 	if awaited {
 		script += fmt.Sprintf("export NOTIFY_SOCKET=%q\n", socket)

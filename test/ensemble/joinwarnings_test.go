@@ -85,3 +85,42 @@ func TestJoinThatDoesNotTrustTheClusterAsksForANewInvitation(t *testing.T) {
 		e.says(joinAt(t.TempDir(), e.operate("b", invite...)), want, "ask for a new invitation", "!can be run again")
 	}
 }
+
+func TestJoinHasLowLatencyOnlyWhileItIsAskedFor(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("berlin")
+	dir, err := os.MkdirTemp("", "site") //nolint:usetesting // The path of a socket must be short.
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer os.RemoveAll(dir)
+	socket := "unix://" + filepath.Join(dir, "node.sock")
+	expectFiles := func(when string, want bool) {
+		t.Helper()
+		hasSocket := strings.Contains(read(t, dir, "node.yaml"), socket)
+		hasTunnel := strings.Contains(read(t, dir, "sidecar.yaml"), "tunnel: true")
+		if hasSocket != want || hasTunnel != want {
+			t.Errorf("%s: the socket is there: %t, and the tunnel: %t; want %t", when, hasSocket, hasTunnel, want)
+		}
+	}
+
+	// Bad flags do not use the invitation up.
+	for _, flags := range []string{"--no-sidecar", "--kubernetes --image slim-cp"} {
+		e.says(joinAt(dir, line, strings.Fields("--low-latency "+flags)...), "--low-latency", "!has joined")
+	}
+	e.says(joinAt(filepath.Join(dir, strings.Repeat("d", 100)), line, "--low-latency"), "shorter directory", "!has joined")
+
+	for range 2 {
+		e.says(joinAt(dir, line), "has joined", "!unix://", "!replaced")
+		expectFiles("by default", false)
+	}
+	e.says(joinAt(dir, line, "--low-latency"), "has joined", socket, "HTTPS_PROXY", "replaced", "!misread")
+	expectFiles("with the flag", true)
+	e.says(joinAt(dir, line, "--low-latency", "-o", "json"), `"socket"`, socket, "!replaced")
+	e.says(joinAt(dir, line), "has joined", "replaced", "!unix://")
+	expectFiles("without the flag again", false)
+
+	save(t, dir, "node.yaml", read(t, dir, "node.yaml")+"# edited\n")
+	e.says(joinAt(dir, line, "--low-latency"), "the settings stay as they are", "!unix://")
+	expectFiles("after an edit", false)
+}

@@ -14,6 +14,12 @@ services:
         - endpoint: {{quote .Listen}}
           tls: {insecure: true}
           keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
+{{- if .LowLatency}}
+        # Applications on this machine connect here, where no reply waits for an acknowledgement of TCP.
+        - endpoint: {{quote .SocketEndpoint}}
+          tls: {insecure: true}
+          keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
+{{- end}}
 {{- if .LinkListen}}
         # The sidecar checks the keys of other groups, and passes their links on to this listener.
         - endpoint: {{quote .LinkListen}}
@@ -56,7 +62,11 @@ services:
           tls: {{trust .LinkAuthorities .NodeDir "link-ca.pem"}}
 {{- end}}
 {{- if .Tunnel}}
+{{- if .LowLatency}}
+          # The sidecar dials for the node, which would delay a reply by a round trip to the hub.
+{{- else}}
           # The sidecar dials for the node, which knows neither a login in HTTPS_PROXY nor *.x in NO_PROXY.
+{{- end}}
           proxy: {url: {{printf "http://%s" .Sidecar | quote}}}
 {{- end}}
           connect_timeout: 2s

@@ -1,0 +1,65 @@
+package site_test
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/site"
+)
+
+func TestOnlyLowLatencyGivesATunnelAndASocket(t *testing.T) {
+	for _, name := range []string{"HTTPS_PROXY", "https_proxy", "ALL_PROXY", "all_proxy"} {
+		t.Setenv(name, "")
+	}
+	for _, wanted := range []bool{false, true} {
+		s := example()
+		s.Dir, s.LowLatency = "/home/ada/a site", wanted
+		s.FitToMachine()
+		files, err := s.Files()
+		if err != nil {
+			t.Fatal(err)
+		}
+		node := string(files["node.yaml"])
+		for what, has := range map[string]bool{
+			"the sidecar's tunnel": at(t, files["sidecar.yaml"], "tunnel") == true,
+			"the node's proxy":     at(t, files["node.yaml"], "services", "slim/0", "controller", "outbound_clients", "proxy", "url") != nil,
+			"the socket":           strings.Contains(node, `- endpoint: "unix:///home/ada/a site/node.sock"`),
+		} {
+			if has != wanted {
+				t.Errorf("with LowLatency %t, %s is there: %t", wanted, what, has)
+			}
+		}
+		if !strings.Contains(node, s.Listen) {
+			t.Errorf("with LowLatency %t, the TCP port is missing:\n%s", wanted, node)
+		}
+	}
+}
+
+func TestSocketUnderTheUnitsIsInTheNodesRuntimeDirectory(t *testing.T) {
+	unit, err := os.ReadFile("../../deploy/systemd/slim-cp-node.service")
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := regexp.MustCompile(`(?m)^RuntimeDirectory=(.*)$`).FindSubmatch(unit)
+	if dir == nil {
+		t.Fatal("the unit has no RuntimeDirectory")
+	}
+	s := site.Site{Dir: site.ServiceDir, Service: &site.Account{}, LowLatency: true}
+	if got, want := s.SocketEndpoint(), "unix:///run/"+string(dir[1])+"/node.sock"; got != want {
+		t.Errorf("the socket is %s, want %s", got, want)
+	}
+}
+
+func TestPathThatIsTooLongForASocketIsRefused(t *testing.T) {
+	s := example()
+	s.Dir = "/" + strings.Repeat("d", 100)
+	if _, err := s.Files(); err != nil {
+		t.Errorf("without a socket: %v", err)
+	}
+	s.LowLatency = true
+	if _, err := s.Files(); err == nil || !strings.Contains(err.Error(), "shorter directory") {
+		t.Errorf("with a socket: got %v", err)
+	}
+}

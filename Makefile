@@ -161,7 +161,7 @@ drills: venv venv2 ## what faults, patch day and an upgrade cost the messages be
 	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test($(not_drills))' ./test/drills -args $(DRILLS)
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain,held-accepting-sidecar-killed/mtls
-drills-ci: not_drills = Nemesis|Traffic|SDK|PatchDay|UpgradeGuide|Guard
+drills-ci: not_drills = Nemesis|Traffic|SDK|PatchDay|LowLatency|UpgradeGuide|Guard
 drills-ci: drills ## five of the worst faults, three with sidecars, and a fleet whose clocks are set ahead
 
 long-run: venv ## the fleet of the guides in real time, with agents that come and go and with maintenance; as root: TIME=130m DRILLS="-drills.slim PATH"
@@ -238,13 +238,16 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-first bench-slow-disks bench-upstream bench-long soak
+.PHONY: bench bench-scale bench-calls bench-links bench-channels bench-clients bench-first bench-slow-disks bench-upstream bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
 
 bench-scale: ## what fleets of up to 10,000 nodes cost, and churn: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
+
+bench-calls: venv $(venv_sdk)/.installed ## the time of a real application's call to another site, beside that of its path; as root: DRILLS="-before DIR_WITH_BINARIES -calls.cells low-latency/50ms/session"
+	go test -run '^$$' -bench 'BenchmarkCalls$$' -benchtime 1x -timeout 30m -tags drills ./test/drills -args $(DRILLS)
 
 bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS, one with the guard, and one with single threads: SCALE="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale -args $(SCALE)

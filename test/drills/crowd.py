@@ -13,6 +13,7 @@ import contextlib
 import itertools
 import sys
 import time
+from collections.abc import Awaitable, Callable
 from datetime import timedelta
 
 import slim_bindings as slim
@@ -63,6 +64,23 @@ def report(*words: str) -> None:
     # The library logs to the same pipe, so a line must be a single write.
     sys.stdout.write(" ".join(words) + "\n")
     sys.stdout.flush()
+
+
+async def time_calls(
+    call: Callable[[], Awaitable[object]], calls: str, seconds: str, pause: str, tidy: Callable[[], Awaitable[object]] | None = None
+) -> str:
+    """Makes at least so many calls for at least so many seconds, and returns the seconds of each. tidy follows each call."""
+    took: list[float] = []
+    end = time.monotonic() + float(seconds)
+    while len(took) < int(calls) or time.monotonic() < end:
+        if took:
+            await asyncio.sleep(float(pause))
+        began = time.monotonic()
+        await call()
+        took.append(time.monotonic() - began)
+        if tidy:
+            await tidy()
+    return " ".join(f"{one:.6f}" for one in took)
 
 
 class RollCall(slim.UnaryUnaryHandler):
@@ -168,14 +186,42 @@ class Application:
         began = time.monotonic()
         await self.start()
         await self.app.set_route_async(full_name(host), self.connection)
+        await self._open_with_retries(host)
+        await self._ask()
+        took = time.monotonic() - began
+        await self.close()
+        return f"{took:.3f}"
+
+    async def time_session_calls(self, host: str, calls: str, seconds: str, pause: str) -> str:
+        await self.app.set_route_async(full_name(host), self.connection)
+        await self._open_with_retries(host)
+        took = await time_calls(self._ask, calls, seconds, pause)
+        await self.close()
+        return took
+
+    async def time_new_sessions(self, host: str, calls: str, seconds: str, pause: str) -> str:
+        async def open_and_ask() -> None:
+            await self._open_with_retries(host)
+            await self._ask()
+
+        await self.app.set_route_async(full_name(host), self.connection)
+        return await time_calls(open_and_ask, calls, seconds, pause, tidy=self.close)
+
+    async def time_rpc_calls(self, server: str, calls: str, seconds: str, pause: str) -> str:
+        channel = slim.Channel.new_with_connection(self.app, full_name(server), self.connection)
+        took = await time_calls(lambda: channel.call_unary_async("drills", "roll", b"?", CALL_TIMEOUT, None), calls, seconds, pause)
+        await channel.close_async(CALL_TIMEOUT)
+        return took
+
+    async def _open_with_retries(self, host: str) -> None:
         session = await open_session(self.app, host, ORDER_TIMEOUT, repeat=timedelta(seconds=1), retries=10)
         if session is None:
             raise RuntimeError("no session")
-        await post(session, QUESTIONS[0])
-        await session.get_message_async(None)
-        took = time.monotonic() - began
-        await self.app.delete_session_and_wait_async(session)
-        return f"{took:.3f}"
+        self.session = session
+
+    async def _ask(self) -> None:
+        await post(self.session, QUESTIONS[0])
+        await self.session.get_message_async(None)
 
     async def flood(self, server: str, seconds: str) -> None:
         channel = slim.Channel.new_with_connection(self.app, full_name(server), self.connection)

@@ -50,6 +50,9 @@ type host struct {
 	// The following fields are guarded by network.mu. A line is nil unless the host has a narrow one.
 	up, down *line
 	sent     map[*host]int // bytes of IP packets, by their receiver
+	// delayed is nil unless setRoundTrip was called. Each packet from or to the host then waits in it for oneWay.
+	delayed chan packet
+	oneWay  time.Duration
 }
 
 // connection is one direction of a TCP connection.
@@ -196,6 +199,13 @@ func (n *network) forward(from *host, data []byte) {
 		narrow.carry(data, to)
 		return
 	}
+	if delay := from.oneWay + to.oneWay; delay > 0 {
+		select {
+		case cmp.Or(from.delayed, to.delayed) <- packet{data, to, time.Now().Add(delay)}:
+		default:
+		}
+		return
+	}
 	if from.site == to.site {
 		_, _ = to.device.Write(data) // a network may lose packets
 		return
@@ -211,6 +221,16 @@ func (n *network) forward(from *host, data []byte) {
 	case n.queues[class] <- packet{data, to, time.Now().Add(delays[class])}:
 	default:
 	}
+}
+
+// setRoundTrip gives a host a line with this round trip to the other hosts of its site.
+func (n *network) setRoundTrip(h *host, roundTrip time.Duration) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if h.delayed == nil {
+		h.delayed = n.newQueue()
+	}
+	h.oneWay = roundTrip / 2
 }
 
 // block drops all packets between two hosts, or with nil all of one host.

@@ -16,7 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-var older = flag.String("before", "", "absolute path of a folder with an older slim-cp, which the benchmarks of new clients also measure")
+var older = flag.String("before", "", "absolute path of a folder with an older slim-cp, which the benchmarks also measure")
 
 const (
 	// newClientsFor outlasts the 13 s in which gRPC's pings find a silent replica.

@@ -49,11 +49,13 @@ class Call(TypedDict):
     agents: list[str]
     topic: str
     limit: float
+    pause: float
 
 
 class App(TypedDict):
     name: str
     namespace: str
+    endpoint: str
     calls: list[Call] | None
 
 
@@ -117,6 +119,8 @@ async def make(transport: BaseTransport, call: Call, text: str) -> None:
 
 async def make_in_turn(transport: BaseTransport, name: str, calls: list[Call]) -> None:
     for number, call in enumerate(calls):
+        if number and call["pause"]:
+            await asyncio.sleep(call["pause"])
         began = time.monotonic()
         # A cancelled call goes on to close its session, for which asyncio.timeout would wait.
         task = asyncio.create_task(make(transport, call, f"{name} {number}"))
@@ -132,7 +136,8 @@ async def make_in_turn(transport: BaseTransport, name: str, calls: list[Call]) -
 
 
 async def live(app: App) -> None:
-    transport = factory.create_transport("SLIM", endpoint=ENDPOINT, name=app["name"], shared_secret_identity=SECRET)
+    endpoint = app["endpoint"] or ENDPOINT
+    transport = factory.create_transport("SLIM", endpoint=endpoint, name=app["name"], shared_secret_identity=SECRET)
     if app["calls"]:
         await make_in_turn(transport, app["name"], app["calls"])
     else:

@@ -43,6 +43,8 @@ type sdkApp struct {
 	Name      string    `json:"name"`
 	Namespace string    `json:"namespace"`
 	Calls     []sdkCall `json:"calls"`
+	// Endpoint is empty if the application connects to that of the driver.
+	Endpoint string `json:"endpoint"`
 }
 
 type sdkCall struct {
@@ -50,6 +52,7 @@ type sdkCall struct {
 	Agents       []string `json:"agents"`
 	Topic        string   `json:"topic"`
 	LimitSeconds float64  `json:"limit"`
+	PauseSeconds float64  `json:"pause"`
 }
 
 type sdkResult struct {
@@ -109,12 +112,15 @@ func (l *lab) awaitRoutes(names int) {
 }
 
 func (l *sdkLab) startDriver() {
+	l.startDriverOn(l.nodes[0].host, fmt.Sprint("http://127.0.0.1:", localPort))
+}
+
+func (l *sdkLab) startDriverOn(h *host, endpoint string) {
 	if _, err := os.Stat(sdkPython); err != nil {
 		l.t.Fatalf("%v: run \"make sdk\", which installs it", err)
 	}
 	// In a namespace of processes, all forks end with the driver.
-	l.driver = l.spawn("sdk", l.nodes[0].command(
-		"unshare", "--pid", "--kill-child", sdkPython, "-I", "sdk.py", fmt.Sprint("http://127.0.0.1:", localPort)))
+	l.driver = l.spawn("sdk", h.command("unshare", "--pid", "--kill-child", sdkPython, "-I", "sdk.py", endpoint))
 }
 
 func startSDKLab(t *testing.T) *sdkLab {

@@ -30,6 +30,9 @@ const (
 	// Both control planes read this topology.
 	starOfGroups = "topology: {links: [{domain: group-1, neighbors: ['*']}]}\n"
 	fleetLimit   = 10 * time.Minute
+	// coldStartLimit is many times what a cold start takes. Upstream often stalls in that of the larger fleet,
+	// and gets coldStartAttempts, each with a new process.
+	coldStartLimit, coldStartAttempts = 20 * time.Second, 8
 	// idleCores is more than a control plane needs for its keepalives.
 	idleCores = 0.2
 )
@@ -45,6 +48,8 @@ type contender struct {
 	sidecars bool
 	// mayNotRecover says that a restart after which no messages arrive is a result, and no failure of the benchmark.
 	mayNotRecover bool
+	// mayStall says that a cold start which does not end is repeated, and no failure of the benchmark.
+	mayStall bool
 	// backoff is that of the real nodes, or empty for their default.
 	backoff string
 }
@@ -83,7 +88,7 @@ func startUpstream(b *testing.B, database string) contender {
 	}
 	start()
 	return contender{
-		southbound: []string{south}, observer: observer.Dial(b, north), mayNotRecover: true,
+		southbound: []string{south}, observer: observer.Dial(b, north), mayNotRecover: true, mayStall: true,
 		processes: func() []*process.Process { return []*process.Process{running} },
 		restart: func() {
 			running.Terminate(b, time.Minute)
@@ -147,9 +152,7 @@ func BenchmarkUpstream(b *testing.B) {
 func compare(b *testing.B, name string, measure func(*testing.B, contender) []measurement, entrants ...entrant) {
 	figures := make([][]measurement, len(entrants))
 	for turn, e := range entrants {
-		if !b.Run(name+"/"+e.name, func(b *testing.B) { figures[turn] = measure(b, e.start(b)) }) {
-			fmt.Printf("  no result: %s has failed, for the reason above\n", e.name)
-		}
+		figures[turn] = e.run(b, name, measure)
 		for i, figure := range figures[turn] {
 			switch {
 			case turn == 0:
@@ -161,6 +164,27 @@ func compare(b *testing.B, name string, measure func(*testing.B, contender) []me
 			}
 		}
 	}
+}
+
+// run measures the entrant, and starts it again if measure returns no figures. It returns nil if the entrant has
+// failed, or if -bench leaves it out.
+func (e entrant) run(b *testing.B, name string, measure func(*testing.B, contender) []measurement) (figures []measurement) {
+	for attempt := range coldStartAttempts {
+		stalled := false
+		passed := b.Run(name+"/"+e.name, func(b *testing.B) {
+			figures = measure(b, e.start(b))
+			stalled = figures == nil
+		})
+		if !passed {
+			fmt.Printf("  no result: %s has failed, for the reason above\n", e.name)
+		}
+		if !passed || !stalled {
+			return figures
+		}
+		fmt.Printf("  %s has stalled in attempt %d of %d\n", e.name, attempt+1, coldStartAttempts)
+	}
+	b.Errorf("no result: %s has stalled in each attempt", e.name)
+	return nil
 }
 
 // measureRestarts has two real applications talk through a hub. It ends with the first restart from which the fleet
@@ -215,6 +239,7 @@ func (c contender) startRealNode(b *testing.B, group string) *node {
 }
 
 // measureFleet starts simulated nodes without sidecars, leaves them idle, and then gives them one new name after the other.
+// It returns nil if a contender that may stall has done so.
 func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	ctx, cancel := context.WithTimeout(b.Context(), fleetLimit+*idleTime)
 	defer cancel()
@@ -249,11 +274,21 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	if err := fleet.Start(); err != nil {
 		b.Fatal(err)
 	}
-	poll("routed", 20*time.Millisecond, func() bool { return set.Load() >= int64(names*(groups-1)) })
+	wanted := int64(names * (groups - 1))
+	isLate := func() bool { return time.Since(began) > coldStartLimit }
+	poll("routed", 20*time.Millisecond, func() bool { return isLate() || set.Load() >= wanted })
 	poll("complete", time.Second, func() bool {
-		return len(fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything)) == 0
+		return isLate() || len(fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything)) == 0
 	})
 	took := time.Since(began)
+	if took > coldStartLimit {
+		stall := fmt.Sprintf("the cold start has not ended after %v, with %d of %d routes set", coldStartLimit, set.Load(), wanted)
+		if !c.mayStall {
+			b.Fatal(stall)
+		}
+		fmt.Println(" ", stall)
+		return nil
+	}
 	// Work that outlasts the last route belongs to its cause, and must not delay the next route.
 	awaitQuiet := func(period time.Duration) {
 		used := math.Inf(-1)

@@ -238,7 +238,7 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-calls bench-links bench-channels bench-clients bench-first bench-slow-disks bench-upstream bench-long soak
+.PHONY: bench bench-scale bench-calls bench-links bench-channels bench-clients bench-first bench-idle bench-followers bench-slow-disks bench-upstream bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
@@ -260,6 +260,12 @@ bench-clients: venv ## how long new real clients wait when the leader goes; as r
 
 bench-first: venv ## a new real client's time to its first answer, with replicas 80 ms away; as root: DRILLS="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench FirstAnswer -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
+
+bench-idle: ## the CPU time and bytes of three idle replicas, beside etcd; as root, with nft: IDLE="-idle.time 5m -before DIR_WITH_BINARIES"
+	$(call with_tools,etcd) go test -run '^$$' -bench 'Idle$$' -benchtime 1x -timeout 0 -tags e2e -exec "unshare -n sh -c 'ip link set lo up && exec \"\$$@\"' -" ./test/load -args -etcd etcd $(IDLE)
+
+bench-followers: ## how soon a follower is ready after 20 s away, and has a change: FOLLOWERS="-before DIR_WITH_BINARIES"
+	go test -run '^$$' -bench Follower -benchtime 1x -timeout 30m ./test/load -args $(FOLLOWERS)
 
 bench-slow-disks: ## the time until a change succeeds after the leader is killed, with slow syncs, beside etcd: SLOW="-slow.rounds 24" CASE=all-250ms
 	$(call with_tools,etcd) go test -run '^$$' -bench 'SlowDisks/$(CASE)' -benchtime 1x -timeout 0 ./test/load -args -etcd etcd $(SLOW)

@@ -116,7 +116,7 @@ func (c *Connections) add(conn net.Conn, proxies Proxies) *Conn {
 	c.updateFull()
 	if !c.idleScanScheduled {
 		c.idleScanScheduled = true
-		time.AfterFunc(idleScanPeriod, c.closeIdleConns)
+		time.AfterFunc(sleep.Aligned(idleScanPeriod), c.closeIdleConns)
 	}
 	return added
 }
@@ -165,7 +165,7 @@ func (c *Connections) closeIdleConns() {
 	c.counters.Idle += uint64(len(idle))
 	c.idleScanScheduled = len(c.open) > 0
 	if c.idleScanScheduled {
-		time.AfterFunc(idleScanPeriod, c.closeIdleConns)
+		time.AfterFunc(sleep.Aligned(idleScanPeriod), c.closeIdleConns)
 	}
 	c.mu.Unlock()
 	for _, conn := range idle {

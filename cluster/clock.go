@@ -14,7 +14,7 @@ import (
 // any command, back if it is ahead of most voters' clocks (protocol D6).
 func (r *Replica) runClockCorrection(ctx context.Context, _ uint64) {
 	mended := false // An earlier leader may have corrected only some of the state's timestamps.
-	sleep.Every(ctx, probePeriod, func() {
+	sleep.EveryAligned(ctx, probePeriod, func() {
 		ahead := r.stateClockAheadBy() > fsm.ClockTolerance
 		if mended && !ahead || r.store.View().ActiveSchema() < fsm.WitnessSchema {
 			return

@@ -88,7 +88,7 @@ func (o electionPeers) VoterAgrees(ctx context.Context, voter string, request *s
 // keepVotersConnected keeps a gRPC connection open to each other voter. Followers rarely call each
 // other until their leader dies, and a new connection would then cost five round trips.
 func keepVotersConnected(ctx context.Context, library consensus, network *rpcnet.Network, store *fsm.Store) {
-	sleep.Every(ctx, probePeriod, func() {
+	sleep.EveryAligned(ctx, probePeriod, func() {
 		network.CloseConnsExcept(func(id string) bool { return !store.View().ReplicaRemoved(id) })
 		for _, member := range library.otherMembers() {
 			if !member.Voter {

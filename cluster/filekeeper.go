@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // fileCheckPeriod is how often a running replica checks the files of its data directory.
@@ -27,7 +28,7 @@ type fileKeeper struct {
 }
 
 func (k *fileKeeper) run(ctx context.Context) {
-	for ticks := time.Tick(fileCheckPeriod); ; {
+	for ticks := sleep.AlignedTicks(fileCheckPeriod); ; {
 		select {
 		case <-ticks:
 		case <-k.dir.SnapshotDue():

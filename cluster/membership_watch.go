@@ -29,7 +29,7 @@ const (
 func (m *membership) watchMembership(ctx context.Context, recorder *recordUpdater, adoptCluster func()) {
 	automaticBootstrap := &automaticBootstrap{membership: m, waitLogger: logging.Limit(m.logger, hclog.Info), joinObstacles: m.lastJoinObstacles}
 	var retaken time.Time
-	sleep.Every(ctx, membershipInterval, func() {
+	sleep.EveryAligned(ctx, membershipInterval, func() {
 		adoptCluster()
 		m.trust.Port.Cut(m.store.View().ReplicaRemoved)
 		if m.raft.hasNoCluster() {

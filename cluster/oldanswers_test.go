@@ -59,6 +59,7 @@ func readsAfterAPause(t *testing.T, without bool) (stale bool) {
 	defer answers.deliver(true)
 	if without { // so that both answer one more heartbeat
 		a.Raft().VerifyLeader()
+		pass(time.Second / 4) // A heartbeat to an idle follower waits for its turn.
 	}
 	synctest.Wait()
 	answers.elect()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -60,7 +61,7 @@ type prober struct {
 func (h *healthMonitor) runProbes(ctx context.Context, term uint64, peers probePeers) {
 	p := &prober{healthMonitor: h, peers: peers, term: term, stallTimer: newStallTimer(h.store.View().Index())}
 	defer h.setProblem("")
-	for ticks := time.Tick(probeTick); ; {
+	for ticks := sleep.AlignedTicks(probeTick); ; {
 		select {
 		case <-ticks:
 			p.tick(ctx)

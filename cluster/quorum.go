@@ -126,7 +126,7 @@ func (q *quorumWatch) whileQuorum(ctx context.Context) (context.Context, context
 
 // watch polls the other voters while this replica has no leader.
 func (q *quorumWatch) watch(ctx context.Context) {
-	sleep.Every(ctx, quorumInterval, func() {
+	sleep.EveryAligned(ctx, quorumInterval, func() {
 		// While there is a leader, wait for a change instead of polling. Get the channel before reading
 		// the leader, so that no change is missed.
 		changed, led := q.leaderWatch.changedCh(), q.raft.leaderID() != ""

@@ -25,6 +25,8 @@ type replicaService struct {
 	dir        *datadir.Dir
 	life       *lifetime
 	describe   func() *slimcppb.ReplicaDescription
+	// doubtVoters has this replica dial the voters that a caller misses.
+	doubtVoters func(ids []string)
 }
 
 func (s replicaService) Propose(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
@@ -46,7 +48,8 @@ func (s replicaService) Confirm(context.Context, *slimcppb.ConfirmRequest) (*sli
 	return &slimcppb.ConfirmResponse{ReplicaId: s.raft.ownID, Term: s.raft.CurrentTerm()}, nil
 }
 
-func (s replicaService) Describe(context.Context, *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
+func (s replicaService) Describe(_ context.Context, request *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
+	s.doubtVoters(request.GetMissedReplicaIds())
 	return s.describe(), nil
 }
 

@@ -197,7 +197,7 @@ func TestALeaderStaysOnSlowDisks(t *testing.T) {
 	}
 	t.Run("with heartbeats that wait for the disk", func(t *testing.T) {
 		suite.LibraryFault(t)
-		if terms, _ := run(t, 250*time.Millisecond, func(o *cluster.Options) { *o = o.Without(cluster.WithoutAnswersWhileBusy) }); terms == 0 {
+		if terms, _ := run(t, 900*time.Millisecond, func(o *cluster.Options) { *o = o.Without(cluster.WithoutAnswersWhileBusy) }); terms == 0 {
 			t.Error("the library no longer has the fault: the remedy can go")
 		}
 	})

@@ -200,7 +200,7 @@ func defaultCluster() *Cluster {
 		Raft: RaftTimes{
 			HeartbeatTimeout:   500 * time.Millisecond,
 			ElectionTimeout:    500 * time.Millisecond,
-			LeaderLeaseTimeout: 400 * time.Millisecond,
+			LeaderLeaseTimeout: 500 * time.Millisecond,
 			SnapshotThreshold:  8192,
 			MaxLogBytes:        256 << 20,
 		},

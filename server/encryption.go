@@ -23,7 +23,7 @@ func (s *Server) newKeyring(settings *config.Config) keyring.Keyring {
 
 // rotateSecrets keeps all secrets encrypted with the preferred key, for one leadership.
 func (s *Server) rotateSecrets(ctx context.Context, term uint64) {
-	sleep.Every(ctx, rotationInterval, func() {
+	sleep.EveryAligned(ctx, rotationInterval, func() {
 		command := s.keyring.Rotation(s.store.View())
 		if command == nil {
 			return

@@ -99,7 +99,7 @@ func (g *gate) update() error {
 
 // run calls update every gateInterval, and whenever reasonChanged is signalled, until the context ends.
 func (g *gate) run(ctx context.Context) {
-	sleep.EveryOrOnWake(ctx, gateInterval, g.reasonChanged, func() {
+	sleep.OnEach(ctx, sleep.AlignedTicks(gateInterval), g.reasonChanged, func() {
 		if err := g.update(); err != nil {
 			g.logger.Error("cannot pause or resume the southbound listeners: check their endpoints", "error", err)
 		}

@@ -35,7 +35,7 @@ func (s *Server) reportToSystemd(ctx context.Context) {
 		sent = message
 	}
 	began := time.Now()
-	sleep.Every(ctx, gateInterval, func() {
+	sleep.EveryAligned(ctx, gateInterval, func() {
 		status, ready := s.systemdStatus()
 		message := "STATUS=" + status
 		if ready || !s.isMember() || time.Since(began) > readyTimeout {

@@ -84,7 +84,7 @@ func (st *stream) handleReport(report *slimcppb.SidecarReport) {
 // sidecar forget a new member.
 func (s *Service) sendReplicaLists(ctx context.Context) {
 	link := s.roster
-	sleep.Every(ctx, replicaListInterval, func() {
+	sleep.EveryAligned(ctx, replicaListInterval, func() {
 		view := s.store.View() // Read the view before the list of replicas, so that the list is at least as new as the view.
 		list, sendPending := link.Replicas(), link.sendPending.Swap(false)
 		if !proto.Equal(list, link.replicaList) {

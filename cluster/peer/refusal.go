@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"syscall"
+	"time"
 )
 
 // Refuses reports whether nothing listens at a replica's addresses: at least one refuses the
@@ -32,4 +33,20 @@ func (p *Port) Refuses(ctx context.Context, id string, addresses []string) bool 
 		refused = refused || errors.Is(err, syscall.ECONNREFUSED)
 	}
 	return refused
+}
+
+// Accepts reports whether a TCP connection can be opened to an address. That does not show who listens
+// there. It takes at most half of the context's time, so that a dial can still find the replica elsewhere.
+func (p *Port) Accepts(ctx context.Context, address string) bool {
+	limit := dialTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	conn, err := p.options.Dial(ctx, "tcp", address)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
 }

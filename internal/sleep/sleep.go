@@ -22,7 +22,12 @@ func Every(ctx context.Context, interval time.Duration, do func()) {
 
 // EveryOrOnWake is like Every, but also calls the function for each value received from tokens.
 func EveryOrOnWake(ctx context.Context, interval time.Duration, tokens <-chan struct{}, do func()) {
-	for ticks := time.Tick(interval); ; do() {
+	OnEach(ctx, time.Tick(interval), tokens, do)
+}
+
+// OnEach calls a function for each tick and each token, until the context ends.
+func OnEach(ctx context.Context, ticks <-chan time.Time, tokens <-chan struct{}, do func()) {
+	for ; ; do() {
 		select {
 		case <-ctx.Done():
 			return

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/retry"
@@ -15,7 +16,7 @@ import (
 
 const (
 	// reachCheckInterval is how often a leader checks which replicas it reaches.
-	reachCheckInterval = 200 * time.Millisecond
+	reachCheckInterval = 250 * time.Millisecond
 	// processPauseThreshold is the gap between two checks of the replicas above which the leader
 	// assumes that its own process was paused. The other replicas' silence during that gap proves
 	// nothing.
@@ -23,7 +24,7 @@ const (
 	// defaultReplicaGrace is how long a replica may be silent before its sessions are ended, while the
 	// state has no replica_grace. leastReplicaGrace is the lower bound of that setting.
 	defaultReplicaGrace = 5 * time.Second
-	leastReplicaGrace   = 3 * relayTick
+	leastReplicaGrace   = 900 * time.Millisecond // more than three relayTicks
 	// maxLossProposals bounds the SessionLost proposals in flight.
 	maxLossProposals = 64
 )
@@ -237,7 +238,7 @@ func (c *replicaRegistry) onDraining(a *attachment) {
 // watchReplicas checks periodically for unreachable replicas, until the context ends.
 func (c *replicaRegistry) watchReplicas() {
 	last := time.Now()
-	for c.sleep(c.ctx, reachCheckInterval) {
+	for c.sleep(c.ctx, sleep.Aligned(reachCheckInterval)) {
 		now := time.Now()
 		if stalledFor := now.Sub(last); stalledFor > processPauseThreshold {
 			c.resetAfterProcessPause(stalledFor)

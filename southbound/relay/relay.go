@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// relayTick is how often each side of a relay sends a heartbeat. It is shorter than the second
+	// relayTick is how often a follower sends a heartbeat. It is shorter than the second
 	// after which a replica counts as not reached (protocol C7).
-	relayTick = 300 * time.Millisecond
+	relayTick = 250 * time.Millisecond
+	// leaderTick is how often the leader sends one to each follower.
+	leaderTick = time.Second
 	// leaderSilenceTimeout is how long a leader may send nothing before the follower ends the attachment.
 	leaderSilenceTimeout = 5 * time.Second
 	// attachTimeout bounds the handshake by which a follower attaches to the leader.

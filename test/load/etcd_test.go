@@ -14,11 +14,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/process"
 	"github.com/slim-cp/slim-cp/test/syncs"
 )
 
-var etcdBinary = flag.String("etcd", "", "name or path of an etcd that BenchmarkFailover, BenchmarkSlowDisks and BenchmarkMutations compare with")
+var etcdBinary = flag.String("etcd", "", "name or path of an etcd that the benchmarks compare with")
 
 // These are the numbers of the fields of etcd's API that the benchmarks use.
 const (
@@ -32,6 +33,8 @@ type etcdMember struct {
 	*process.Process
 	spec process.Spec
 	conn *grpc.ClientConn
+	// peerAddress is where it listens for the other members.
+	peerAddress string
 }
 
 func (m *etcdMember) call(ctx context.Context, method string, request []byte) (answer []byte, err error) {
@@ -72,6 +75,16 @@ func field(message []byte, wanted protowire.Number) []byte {
 // formEtcd runs a cluster of etcd with its defaults. It takes no disks, or one for each member.
 func formEtcd(b *testing.B, disks ...*syncs.SlowDisk) []*etcdMember {
 	b.Helper()
+	return formEtcdWith(b, nil, disks...)
+}
+
+// formEtcdWith is formEtcd with mTLS between the members, unless ca is nil.
+func formEtcdWith(b *testing.B, ca *authority.Authority, disks ...*syncs.SlowDisk) []*etcdMember {
+	b.Helper()
+	scheme := "http://"
+	if ca != nil {
+		scheme = "https://"
+	}
 	binary, err := exec.LookPath(*etcdBinary)
 	if err != nil {
 		b.Fatal(err)
@@ -79,7 +92,7 @@ func formEtcd(b *testing.B, disks ...*syncs.SlowDisk) []*etcdMember {
 	var names, peers, initial []string
 	for i := range *clusterSize {
 		names = append(names, fmt.Sprintf("e%d", i))
-		peers = append(peers, "http://"+process.Loopback(process.FreePort(b)))
+		peers = append(peers, scheme+process.Loopback(process.FreePort(b)))
 		initial = append(initial, names[i]+"="+peers[i])
 	}
 	var members []*etcdMember
@@ -91,10 +104,17 @@ func formEtcd(b *testing.B, disks ...*syncs.SlowDisk) []*etcdMember {
 			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
 			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new",
 		}}
+		if ca != nil {
+			ca.Issue(b, name)
+			spec.Args = append(spec.Args, "--peer-cert-file", ca.Path(name+".pem"), "--peer-key-file", ca.Path(name+".key"),
+				"--peer-trusted-ca-file", ca.CA(), "--peer-client-cert-auth")
+		}
 		if disks != nil {
 			spec.Starter = disks[i].Start
 		}
-		members = append(members, &etcdMember{Process: process.Start(b, spec), spec: spec, conn: dial(b, client)})
+		members = append(members, &etcdMember{
+			Process: process.Start(b, spec), spec: spec, conn: dial(b, client), peerAddress: strings.TrimPrefix(peers[i], scheme),
+		})
 	}
 	waitEtcd(b, members)
 	return members

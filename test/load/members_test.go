@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	olderBinaries = flag.String("before", "", "folder with the binaries that BenchmarkFailover and BenchmarkMutations compare with")
+	olderBinaries = flag.String("before", "", "folder with the binaries that the benchmarks compare with")
 	clusterSize   = flag.Int("replicas", 3, "how many replicas the benchmarks run as processes, and how many members of etcd")
 )
 

@@ -56,6 +56,12 @@ func (t *Trust) Dial(ctx context.Context, kind slimcppb.ConnectionKind, id strin
 	return t.Port.DialReplica(ctx, kind, id, t.addressesOf(id, t.Join))
 }
 
+// AcceptsConnections reports whether a TCP connection can be opened to a replica's likeliest address.
+func (t *Trust) AcceptsConnections(ctx context.Context, id string) bool {
+	addresses := t.addressesOf(id, nil)
+	return len(addresses) > 0 && t.Port.Accepts(ctx, addresses[0])
+}
+
 // RefusesConnections reports whether a replica's port refuses connections at its known addresses. The
 // addresses of the join list are not tried, since other replicas listen there and would accept.
 func (t *Trust) RefusesConnections(ctx context.Context, id string) bool {

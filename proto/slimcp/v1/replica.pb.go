@@ -642,9 +642,11 @@ func (x *NodeListRequest) GetRoutes() bool {
 }
 
 type DescribeRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The voters that the caller cannot dial. The called replica then dials them too, at most every 5 s.
+	MissedReplicaIds []string `protobuf:"bytes,1,rep,name=missed_replica_ids,json=missedReplicaIds,proto3" json:"missed_replica_ids,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *DescribeRequest) Reset() {
@@ -675,6 +677,13 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *DescribeRequest) GetMissedReplicaIds() []string {
+	if x != nil {
+		return x.MissedReplicaIds
+	}
+	return nil
 }
 
 type ReplicaDescription struct {
@@ -2148,8 +2157,9 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\v_last_index\"B\n" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
-	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\xe6\n" +
+	"\x06routes\x18\x02 \x01(\bR\x06routes\"?\n" +
+	"\x0fDescribeRequest\x12,\n" +
+	"\x12missed_replica_ids\x18\x01 \x03(\tR\x10missedReplicaIds\"\xe6\n" +
 	"\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +

@@ -1,0 +1,230 @@
+package cluster_test
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster"
+)
+
+// idleCluster is three replicas with the default timeouts and nothing to do, of which a leads.
+type idleCluster struct {
+	*ensemble
+	// written counts the bytes that each replica has sent over the connections that it has dialled.
+	written map[string]*atomic.Int64
+	// refused is an address to which no replica but spared can open a connection.
+	refused, spared atomic.Value
+	idOfB           string
+}
+
+type countingConn struct {
+	net.Conn
+	written *atomic.Int64
+}
+
+func (c countingConn) Write(p []byte) (int, error) {
+	c.written.Add(int64(len(p)))
+	return c.Conn.Write(p)
+}
+
+func withIdleCluster(t *testing.T, test func(*testing.T, *idleCluster)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		c := &idleCluster{ensemble: newEnsemble(t), written: map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}}
+		for _, name := range []string{"a", "b", "c"} {
+			c.restart(name)
+		}
+		c.unite("a", "b", "c")
+		c.waitVoters("a", "b", "c")
+		c.transfer("a")
+		c.idOfB = c.replicas["b"].ReplicaID()
+		pass(3 * time.Second)
+		test(t, c)
+	})
+}
+
+func (c *idleCluster) restart(name string) *cluster.Replica {
+	return c.start(name, defaultTimings, func(o *cluster.Options) {
+		*o = o.WithTrailingLogs(5)
+		o.Peers.Autopilot.StabilizationTime = 10 * time.Second
+		dial := o.Peers.Dial
+		o.Peers.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if c.refused.Load() == address && c.spared.Load() != name {
+				return nil, errors.New("a rule of the firewall")
+			}
+			conn, err := dial(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return countingConn{conn, c.written[name]}, nil
+		}
+	})
+}
+
+// within fails the test if something takes longer than a limit, in the bubble's time.
+func within(t *testing.T, limit time.Duration, what string, do func()) {
+	t.Helper()
+	began := time.Now()
+	if do(); time.Since(began) > limit {
+		t.Errorf("%s took %v, want at most %v", what, time.Since(began), limit)
+	}
+}
+
+// Sixteen heartbeats a second have about 2,600 bytes. The library by itself sends five times as much.
+func TestAnIdleLeaderSendsLittleButHeartbeats(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		before := c.written["a"].Load()
+		if pass(time.Minute); (c.written["a"].Load()-before)/60 > 3500 {
+			t.Errorf("it sends %d bytes a second", (c.written["a"].Load()-before)/60)
+		}
+	})
+}
+
+func TestAChangeAfterAPauseCommitsInOneRoundTripAndReachesAllFollowers(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		const roundTrip = 10 * time.Millisecond
+		c.network.setRoundTrip(roundTrip)
+		pass(20 * time.Second) // Calls overlap now, so the leader opens a second connection to each follower.
+		var slow int // One change may meet the leader's probe.
+		for i := range 5 {
+			pass(730 * time.Millisecond)
+			began := time.Now()
+			if propose(t, c.replicas["a"], register(i)); time.Since(began) > roundTrip {
+				slow++
+			}
+			if pass(100 * time.Millisecond); !hasNode(c.replicas["b"].View(), i) || !hasNode(c.replicas["c"].View(), i) {
+				t.Error("a follower has not learned of the commit")
+			}
+		}
+		if slow > 1 {
+			t.Errorf("%d of five changes took longer than a round trip", slow)
+		}
+	})
+}
+
+// A follower that restarts has lost its commit index, and heartbeats have none.
+func TestAFollowerIsReadySoonAfterItReturns(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		for _, away := range []time.Duration{0, 0, 100 * time.Millisecond, 2 * time.Second, 22 * time.Second, 4 * time.Minute} {
+			c.kill("b")
+			pass(away)
+			within(t, time.Second, "the return after "+away.String(), func() { waitReady(t, c.restart("b")) })
+			pass(700 * time.Millisecond)
+		}
+	})
+}
+
+func TestAFollowerThatNeedsASnapshotIsReadySoonAfterItReturns(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		c.kill("b")
+		for i := range 20 {
+			propose(t, c.replicas["a"], register(i))
+		}
+		if err := c.replicas["a"].Raft().Snapshot().Error(); err != nil {
+			t.Fatal(err)
+		}
+		pass(22 * time.Second)
+		within(t, time.Second, "the return", func() { waitReady(t, c.restart("b")) })
+		if !hasNode(c.replicas["b"].View(), 19) {
+			t.Error("it lacks the last change")
+		}
+	})
+}
+
+// Each change makes the held requests return an earlier answer, which the library takes for a contact.
+func TestRepeatedAnswersDoNotKeepTheLeaseOfALeaderThatIsCutOff(t *testing.T) {
+	for offset := time.Duration(0); offset < 400*time.Millisecond; offset += 100 * time.Millisecond {
+		withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+			defer c.network.freeze("a")()
+			cutAt := time.Now()
+			pass(offset)
+			for i := 0; time.Since(cutAt) < 800*time.Millisecond; i++ {
+				go func() { _, _ = c.replicas["a"].Propose(t.Context(), register(i)) }()
+				pass(50 * time.Millisecond)
+			}
+			if leading, _ := c.replicas["a"].Leadership(); leading {
+				t.Error("it still leads")
+			}
+		})
+	}
+}
+
+func TestAShortSilenceCostsAnIdleClusterNoLeader(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		term := c.replicas["a"].Raft().CurrentTerm()
+		for range 12 {
+			thaw := c.network.freeze("a")
+			pass(350 * time.Millisecond)
+			thaw()
+			pass(1010 * time.Millisecond)
+		}
+		if leading, _ := c.replicas["a"].Leadership(); !leading || c.replicas["a"].Raft().CurrentTerm() != term {
+			t.Error("the leader was replaced")
+		}
+	})
+}
+
+// With heartbeats alone, such followers would be heard of too rarely for the lease.
+func TestFarFollowersKeepAnIdleLeader(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		term := c.replicas["a"].Raft().CurrentTerm()
+		for _, roundTrip := range []time.Duration{100, 200, 300, 400} {
+			c.network.setRoundTrip(roundTrip * time.Millisecond)
+			pass(20 * time.Second)
+		}
+		if leading, _ := c.replicas["a"].Leadership(); !leading || c.replicas["a"].Raft().CurrentTerm() != term {
+			t.Error("the leader was replaced")
+		}
+	})
+}
+
+// The library cannot interrupt a call, and waits for all of them when it shuts down.
+func TestWaitingRequestsHoldUpNoStopTransferOrRemoval(t *testing.T) {
+	for name, do := range map[string]func(*testing.T, *idleCluster){
+		"a stop":     func(_ *testing.T, c *idleCluster) { c.kill("a") },
+		"a transfer": func(_ *testing.T, c *idleCluster) { c.transfer("c"); c.kill("a") },
+		"a removal": func(t *testing.T, c *idleCluster) {
+			if err := c.replicas["a"].Raft().RemoveServer(raft.ServerID(c.idOfB), 0, 0).Error(); err != nil {
+				t.Fatal(err)
+			}
+			c.kill("a")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+				c.kill("b") // so that one follower is down, and one idle
+				pass(10 * time.Second)
+				within(t, 500*time.Millisecond, name, func() { do(t, c) })
+			})
+		})
+	}
+}
+
+// Most checks of new connections only open one, which says nothing of who listens. So b dials c in full
+// only because a misses it, and only that shows whose fault it is.
+func TestAReplicaThatCannotDialIsNamedAsSoonAsOneThatCannotBeDialled(t *testing.T) {
+	for spared, want := range map[string]string{"": "c: ", "b": "a: "} {
+		withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+			c.spared.Store(spared)
+			c.refused.Store("c:1")
+			pass(15 * time.Second)
+			var problems []string
+			for _, member := range c.replicas["b"].Status(t.Context()).Members {
+				if member.Problem != "" {
+					problems = append(problems, strings.TrimSuffix(member.Address, ":1")+": "+member.Problem)
+				}
+			}
+			if len(problems) != 1 || !strings.HasPrefix(problems[0], want) {
+				t.Errorf("if %q is spared, the problems are %q", spared, problems)
+			}
+		})
+	}
+}

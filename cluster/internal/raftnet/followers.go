@@ -1,0 +1,90 @@
+package raftnet
+
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Followers decides which of a leader's requests wait in the transport: those to a follower that is idle
+// (idle.go) or down (down.go). The library must get its log through Logs, and be passed to Observe.
+type Followers struct {
+	idle *idleFollowers
+	down *downFollowers
+}
+
+// NewFollowers returns the Followers of a replica whose leader's lease has the given length.
+func NewFollowers(lease time.Duration) *Followers {
+	return &Followers{idle: newIdleFollowers(lease), down: newDownFollowers()}
+}
+
+// Logs wraps the log, so that waiting requests return when there are entries to send.
+func (f *Followers) Logs(logs raft.LogStore) raft.LogStore {
+	return notifyingLogs{logs, f.idle.onStored}
+}
+
+// Observe makes waiting requests return when the library stops leading, removes a member or shuts down.
+func (f *Followers) Observe(library *raft.Raft) {
+	// The library calls the filter at once, whereas it drops an observation for a channel that is full.
+	library.RegisterObserver(raft.NewObserver(nil, false, func(observation *raft.Observation) bool {
+		switch observation.Data.(type) {
+		case raft.RaftState:
+			f.idle.onRoleChanged()
+			f.down.forgetAll()
+		case raft.PeerObservation: // The change of members is an entry, which has ended the wait for idle followers.
+			f.down.forgetAll()
+		}
+		return false
+	}))
+}
+
+// appendEntries calls send when the request is due, or else answers it. isNeeded reports whether this
+// replica still replicates to the follower.
+func (f *Followers) appendEntries(
+	id raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse, isNeeded func() bool, send func() error,
+) error {
+	if isHeartbeat(request) {
+		f.idle.pace(id)
+	} else if repeated := f.idle.hold(id, request); repeated != nil {
+		*response = *repeated
+		return nil
+	} else {
+		f.down.awaitReturn(id, isNeeded)
+	}
+	sentAt := time.Now()
+	err := send()
+	if isHeartbeat(request) {
+		f.down.recordHeartbeat(id, err == nil)
+	}
+	if err == nil && response.Success {
+		f.idle.recordSuccess(id, request, response, sentAt)
+	} else {
+		f.idle.forget(id)
+	}
+	return err
+}
+
+// installSnapshot calls send once the follower is not down.
+func (f *Followers) installSnapshot(id raft.ServerID, isNeeded func() bool, send func() error) error {
+	f.down.awaitReturn(id, isNeeded)
+	defer f.idle.recordSnapshot(id)
+	return send()
+}
+
+// notifyingLogs is a log that reports the last index of each write.
+type notifyingLogs struct {
+	raft.LogStore
+	onStored func(lastIndex uint64)
+}
+
+// StoreLog implements raft.LogStore.
+func (l notifyingLogs) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (l notifyingLogs) StoreLogs(entries []*raft.Log) error {
+	err := l.LogStore.StoreLogs(entries)
+	if err == nil && len(entries) > 0 {
+		l.onStored(entries[len(entries)-1].Index)
+	}
+	return err
+}

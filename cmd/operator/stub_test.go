@@ -399,6 +399,7 @@ func isolate(t *testing.T) string {
 	t.Helper()
 	home := t.TempDir()
 	t.Setenv("HOME", home)
+	t.Setenv("TMPDIR", t.TempDir()) // A command would find the user's own dev cluster there.
 	t.Setenv("XDG_CONFIG_HOME", "")
 	t.Setenv(contextsVariable, "")
 	t.Chdir(t.TempDir())

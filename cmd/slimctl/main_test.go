@@ -11,6 +11,7 @@ import (
 func run(t *testing.T, arguments ...string) (stdout, stderr string, code int) {
 	t.Helper()
 	t.Setenv("HOME", t.TempDir())
+	t.Setenv("TMPDIR", t.TempDir()) // A command would find the user's own dev cluster there.
 	t.Chdir(t.TempDir())
 	var output, errors bytes.Buffer
 	root := newRoot()

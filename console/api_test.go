@@ -247,6 +247,30 @@ func TestGroupsAreDownOrCutOffAsInTheStatus(t *testing.T) {
 	})
 }
 
+func TestAHubWithoutPowerIsNeverCalledCutOff(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.SetTopology(world.Segment("s", "a~*", "b~*"))
+		hub := w.Join("a", "n", world.WithSidecar)
+		w.Join("b", "n", world.WithSidecar)
+		w.Join("x", "n", world.WithSidecar, world.NoExternal)
+		w.Join("y", "n", world.WithSidecar, world.NoExternal)
+		w.Converge()
+		w.PowerOff(hub)
+		w.Eventually("the hub is disconnected", time.Minute, func() error {
+			if rows := get[page](t, w, "/nodes?group=a").cells("state"); !slices.Equal(rows, []string{"DISCONNECTED"}) {
+				return fmt.Errorf("%q", rows)
+			}
+			return nil
+		})
+		if marks := get[page](t, w, "/nodes?group=a").cells("mark"); !slices.Equal(marks, []string{"down"}) {
+			t.Errorf("the list of nodes says %q", marks)
+		}
+		if state := get[struct{ State string }](t, w, "/group?group=a").State; state != "DOWN" {
+			t.Errorf("the hub's page says %s", state)
+		}
+	})
+}
+
 func TestNodesSayWhoHasASidecarAndWhoIsCutOff(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "bare")

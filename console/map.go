@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
@@ -107,7 +108,7 @@ func (g groupSummary) stateLabel(view *diagnosedView) string {
 	switch {
 	case g.Connected > 0 || g.Health == good || g.Health == absent:
 		return healthStates[g.Health]
-	case view.AnyMember(g.Name, (*fsm.Node).HasSidecar) && view.hubByGroup()[g.Name].Mark != "down":
+	case view.AnyMember(g.Name, diagnose.IsOnlyCutOff) && view.hubByGroup()[g.Name].Mark != "down":
 		return "CUT_OFF"
 	}
 	return "DOWN"

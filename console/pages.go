@@ -70,6 +70,9 @@ func (api *API) nodePage(ctx context.Context, arguments url.Values) (any, error)
 	info.Links = slices.DeleteFunc(info.Links, func(link *slimcppb.NodeLink) bool { return link.GetStays() == "" })
 	page, err := withMentions(view, info, append(causesAndRemedies(info.GetFindings()), info.GetDrain().GetWaitsFor()))
 	page["sidecar"] = diagnose.SidecarVersion(info.GetHeld(), info.GetSidecar())
+	if node, ok := view.Node(id); ok {
+		page["mark"] = diagnose.CutOffMark(node)
+	}
 	return page, err
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/watch"
 )
 
@@ -92,7 +93,7 @@ func (t *table) addNodeRows() {
 		}
 		session, _ := node.CommandSession()
 		detail, _ := node.ExternalDetail()
-		links, names, mark := 0, 0, ""
+		links, names, mark := 0, 0, diagnose.CutOffMark(node)
 		for link := range t.view.LinksOf(node.ID) {
 			if link.Live() && link.End(node.Group) == node.ID {
 				links++
@@ -100,9 +101,6 @@ func (t *table) addNodeRows() {
 		}
 		for range t.view.NamesOf(node.ID) {
 			names++
-		}
-		if node.HasSidecar() && !node.Connected() {
-			mark = "cut off"
 		}
 		h := t.diagnosis.nodeHealth(node.ID)
 		if node.Drained() {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/scrape"
@@ -378,5 +379,36 @@ func BenchmarkStatusOfTwoHubs(b *testing.B) {
 		b.Run(name+"/both", measure)
 		f.remove("h/1")
 		b.Run(name+"/one", measure)
+	}
+}
+
+// The manual advises to restart nothing at a group that is cut off, so a hub without power must not be called that.
+func TestAHubWithoutPowerIsDownAndNotCutOff(t *testing.T) {
+	for want, unreachable := range map[string]bool{"group h is down": true, "group h has been cut off": false} {
+		f := twoHubs(t)
+		f.hold("h/1")
+		if unreachable {
+			f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+		}
+		f.lose("h/1")
+		report := f.diagnosis()
+		if got := report.Summary()[0].Cause; !strings.HasPrefix(got, want) || strings.Contains(got, "its machine may be off") != unreachable {
+			t.Errorf("status says %q, want %q", got, want)
+		}
+		for _, finding := range report.Findings {
+			if unreachable && strings.Contains(finding.Cause, "cut off") {
+				t.Errorf("a finding says %q", finding.Cause)
+			}
+		}
+		stream, err := f.operator(t).ListNodes(t.Context(), &controlplanepb.NodeListRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for err == nil {
+			_, err = stream.Recv()
+		}
+		if marked := slices.Equal(stream.Trailer().Get(downKey), []string{"\x04"}); marked != unreachable { // h/1 is the third node.
+			t.Errorf("%s, but the list of nodes marks %q as down", want, stream.Trailer().Get(downKey))
+		}
 	}
 }

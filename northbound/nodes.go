@@ -29,6 +29,10 @@ const departedKey, maxBitmapNodes = "slimcp-departed-bin", 1 << 14
 // sidecar and the silent nodes.
 const drainedKey, sidecarKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
 
+// downKey is the trailer key for the bitmap of the disconnected nodes with a sidecar that are not merely cut
+// off, but have stopped or lost power.
+const downKey = "slimcp-down-bin"
+
 // mtlsKey is the trailer key for the bitmap of the nodes whose sidecars secure their links with mTLS.
 const mtlsKey = "slimcp-mtls-bin"
 
@@ -43,7 +47,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		duplicates++
 		stream.SetTrailer(metadata.Pairs(DuplicateKey, f.Subject.Name))
 	}
-	var departed, drained, withSidecar, silent, mtls big.Int
+	var departed, drained, withSidecar, down, silent, mtls big.Int
 	sent := 0
 	for node := range view.Nodes() {
 		for len(provisional) > 0 && provisional[0] < node.ID {
@@ -60,6 +64,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		}
 		if node.HasSidecar() && sent < maxBitmapNodes {
 			withSidecar.SetBit(&withSidecar, sent, 1)
+		}
+		if diagnose.IsCutOff(node) && node.GoesDown() && sent < maxBitmapNodes {
+			down.SetBit(&down, sent, 1)
 		}
 		if node.Silent && sent < maxBitmapNodes {
 			silent.SetBit(&silent, sent, 1)
@@ -84,17 +91,16 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
 	}
 	remaining := 2*maxBitmapNodes - departed.BitLen() - drained.BitLen() - duplicates*maxBitmapNodes/4
-	if silent.Sign() > 0 && silent.BitLen() <= remaining {
-		remaining -= silent.BitLen()
-		stream.SetTrailer(metadata.Pairs(silentKey, string(silent.Bytes())))
+	addIfItFits := func(key string, bitmap *big.Int) {
+		if bitmap.Sign() > 0 && bitmap.BitLen() <= remaining {
+			remaining -= bitmap.BitLen()
+			stream.SetTrailer(metadata.Pairs(key, string(bitmap.Bytes())))
+		}
 	}
-	if withSidecar.Sign() > 0 && withSidecar.BitLen() <= remaining {
-		remaining -= withSidecar.BitLen()
-		stream.SetTrailer(metadata.Pairs(sidecarKey, string(withSidecar.Bytes())))
-	}
-	if mtls.Sign() > 0 && mtls.BitLen() <= remaining {
-		stream.SetTrailer(metadata.Pairs(mtlsKey, string(mtls.Bytes())))
-	}
+	addIfItFits(silentKey, &silent)
+	addIfItFits(sidecarKey, &withSidecar)
+	addIfItFits(mtlsKey, &mtls)
+	addIfItFits(downKey, &down)
 	for _, id := range provisional {
 		if err := stream.Send(uncommittedNodeEntry(id)); err != nil {
 			return err

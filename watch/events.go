@@ -95,7 +95,7 @@ func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
 		if session, ok := node.CommandSession(); ok {
 			event.Detail = fmt.Sprintf("on %s, from %s", fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress)
 		}
-		if node.HasSidecar() && !node.Connected() {
+		if node.HasSidecar() && !node.Connected() && !node.GoesDown() {
 			event.Detail = "cut off; its sidecar keeps its links"
 		}
 		if node.Drained() {

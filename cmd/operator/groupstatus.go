@@ -11,8 +11,8 @@ import (
 // groupStatus sums up the states of a group's nodes.
 type groupStatus struct {
 	nodes, connected int
-	// hasSidecar is true if a sidecar keeps the links of one of the nodes.
-	hasSidecar bool
+	// mayKeepLinks is true if one of the nodes has a sidecar, and is not known to have gone down.
+	mayKeepLinks bool
 }
 
 // String returns the STATUS cell of "group list", with the words of "status".
@@ -24,7 +24,7 @@ func (s groupStatus) String() string {
 		return "CONNECTED"
 	case s.connected > 0:
 		return fmt.Sprintf("CONNECTED (%d of %d)", s.connected, s.nodes)
-	case s.hasSidecar:
+	case s.mayKeepLinks:
 		return "CUT OFF"
 	}
 	return "DOWN"
@@ -34,14 +34,15 @@ func (s groupStatus) String() string {
 // since upstream's list of groups has no state.
 func (t *commandTree) fetchGroupStatuses(command *cobra.Command) (map[string]groupStatus, error) {
 	nodes, trailer, err := t.fetchNodes(command, "list groups")
-	statuses, hasSidecar := map[string]groupStatus{}, trailerBitmap(trailer, "slimcp-held-bin")
+	statuses := map[string]groupStatus{}
+	hasSidecar, down := trailerBitmap(trailer, "slimcp-held-bin"), trailerBitmap(trailer, "slimcp-down-bin")
 	for i, node := range nodes {
 		s := statuses[node.GetDomain()]
 		s.nodes++
 		if node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			s.connected++
 		}
-		s.hasSidecar = s.hasSidecar || hasSidecar.Bit(i) == 1
+		s.mayKeepLinks = s.mayKeepLinks || hasSidecar.Bit(i) == 1 && down.Bit(i) == 0
 		statuses[node.GetDomain()] = s
 	}
 	return statuses, err

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -14,12 +15,12 @@ import (
 type alphaStub struct {
 	stub
 	connected int
-	// sidecars has a bit for each node with a sidecar.
-	sidecars byte
+	// sidecars has a bit for each node with a sidecar, and down for each of those that has gone down.
+	sidecars, down byte
 }
 
 func (s *alphaStub) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
-	stream.SetTrailer(metadata.Pairs("slimcp-held-bin", string([]byte{s.sidecars})))
+	stream.SetTrailer(metadata.Pairs("slimcp-held-bin", string([]byte{s.sidecars}), "slimcp-down-bin", string([]byte{s.down})))
 	for i, id := range []string{"alpha/gateway-1", "alpha/gateway-2"} {
 		node := &controlplanepb.NodeEntry{Id: id, Domain: "alpha", Status: controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED}
 		if i < s.connected {
@@ -40,6 +41,16 @@ func TestGroupListShowsEachGroupsStatus(t *testing.T) {
 		got := runLine(t, serve(t, server), "group list", ExitDone).stdout
 		if !regexp.MustCompile(`(?m)^  alpha .* 2 +` + regexp.QuoteMeta(want) + `\n  delta .* 0 +-$`).MatchString(got) {
 			t.Errorf("want %s:\n%s", want, got)
+		}
+	}
+}
+
+func TestListsCallAHubWithoutPowerDown(t *testing.T) {
+	isolate(t)
+	server := serve(t, &alphaStub{sidecars: 0b11, down: 0b11})
+	for line, want := range map[string]string{"group list": " DOWN\n", "node list": "DISCONNECTED (down)"} {
+		if got := runLine(t, server, line, ExitDone).stdout; !strings.Contains(got, want) || strings.Contains(strings.ToLower(got), "cut off") {
+			t.Errorf("%s lacks %q, or says cut off:\n%s", line, want, got)
 		}
 	}
 }

@@ -119,7 +119,7 @@ func trailerBitmap(trailer metadata.MD, key string) *big.Int {
 func (t *commandTree) nodeStateFormatter(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
 	bits := func(key string) *big.Int { return trailerBitmap(trailer, key) }
 	departed, drained, hasSidecar := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
-	silent, asked := bits("slimcp-silent-bin"), 0
+	silent, down, asked := bits("slimcp-silent-bin"), bits("slimcp-down-bin"), 0
 	return func(n int, node *controlplanepb.NodeEntry) string {
 		upstream, state := "Unknown", "UNKNOWN"
 		switch node.GetStatus() {
@@ -135,6 +135,8 @@ func (t *commandTree) nodeStateFormatter(command *cobra.Command, trailer metadat
 		switch connected := state == "CONNECTED"; {
 		case hasSidecar.Bit(n) == 1 && connected:
 			qualifiers = []string{"sidecar"}
+		case down.Bit(n) == 1:
+			qualifiers = []string{"down"}
 		case hasSidecar.Bit(n) == 1:
 			asked++
 			qualifiers = []string{t.cutOffText(command, node.GetId(), asked <= briefItems)}

@@ -54,9 +54,9 @@ const endpoint = ({ endpoint, externalEndpoint, tlsRequired, mtls }) =>
 const node = {
   keys: ["node"],
   tabs: ["links", "names", "routes", "events"],
-  head: ({ answer, mentions, sidecar }) => [
+  head: ({ answer, mentions, sidecar, mark }) => [
     figures({
-      State: [state(answer), answer.held && !answer.address && tag("cut off"), answer.drain && tag("drained")],
+      State: [state(answer), mark && tag(mark), answer.drain && tag("drained")],
       Group: groupLink(answer.group) || "none", Links: number(answer.linkCount), Names: number(answer.nameCount),
     }),
     findingsCard(findings(answer.findings, mentions)) || answer.problem && html("p", { class: "notice bad" }, answer.problem),

@@ -180,11 +180,10 @@ func (c *checker) isStandby(hub string, shared []hubSegment, carriers map[string
 }
 
 func (c *checker) hubStatus(hub string) string {
-	mayRun := func(node *fsm.Node) bool { return IsCutOff(node) && !node.GoesDown() }
 	mayAnswer := func(node *fsm.Node) bool { return node.Connected() && node.Aside.State != fsm.Unreachable }
 	onlyDrained := func(node *fsm.Node) bool { return node.Connected() && node.Drained() && !node.IsAside() }
 	switch {
-	case c.isDown(hub) && c.view.AnyMember(hub, mayRun) && len(c.neighboursOver(hub, c.isLinkRoutable)) > 0:
+	case c.isDown(hub) && c.view.AnyMember(hub, IsOnlyCutOff) && len(c.neighboursOver(hub, c.isLinkRoutable)) > 0:
 		return statusCutOff
 	case !c.view.AnyMember(hub, mayAnswer):
 		return statusDown

@@ -24,15 +24,15 @@ func (c *checker) checkOutage(group *fsm.Group) *Finding {
 		return nil
 	}
 	var since time.Time
-	var withSidecar *fsm.Node
+	var cutOff *fsm.Node
 	names := 0
 	for id := range c.view.Members(group.Name) {
 		node, _ := c.view.Node(id)
 		if node.LastSession.At.After(since) {
 			since = node.LastSession.At
 		}
-		if node.HasSidecar() {
-			withSidecar = node
+		if IsOnlyCutOff(node) {
+			cutOff = node
 		}
 		names += int(node.LastNames.Count)
 		for range c.view.NamesOf(id) {
@@ -45,9 +45,12 @@ func (c *checker) checkOutage(group *fsm.Group) *Finding {
 	if c.view.AnyMember(group.Name, c.mayHaveKeptLinks) {
 		f.Impact = Unknown
 	}
-	if withSidecar != nil {
-		f.outageSummary = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.formatTime(since), c.describeCutOff(withSidecar))
-		f.withRemedy(cutOffRemedy, withSidecar.ID).withDetail("it has %s", counts)
+	switch {
+	case cutOff != nil:
+		f.outageSummary = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.formatTime(since), c.describeCutOff(cutOff))
+		f.withRemedy(cutOffRemedy, cutOff.ID).withDetail("it has %s", counts)
+	case c.view.AnyMember(group.Name, func(node *fsm.Node) bool { return IsCutOff(node) && isUnreachable(node) }):
+		f.outageSummary += "; " + unreachableText
 	}
 	return f
 }

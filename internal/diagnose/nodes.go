@@ -13,6 +13,9 @@ import (
 // would end links that may work.
 const cutOffRemedy = "check that the sidecar of node %s runs; its log says why it reaches no replica"
 
+// unreachableText says why a hub counts as down although its sidecar may still keep its links.
+const unreachableText = "neither the replicas nor its neighbours reach it, so its machine may be off"
+
 // nodeFaults runs the checks that concern a node itself, and not its links or pending routes.
 func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
 	faults.add(c.checkNodeUnavailable(node), c.checkDuplicateID(node), c.checkStaleRoutes(node), c.checkSiblingRoutes(node), c.checkDraining(node), c.checkSteppedAside(node))
@@ -51,9 +54,12 @@ func (c *checker) isLeavingGracefully(node *fsm.Node) bool {
 func (c *checker) disconnectedFinding(node *fsm.Node) *Finding {
 	last := node.LastSession
 	f := nodeFinding(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.formatTime(last.At), lossReasonText(last.Reason))
-	if node.HasSidecar() {
+	switch {
+	case IsOnlyCutOff(node):
 		f.Cause = fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, c.formatTime(last.At), c.describeCutOff(node))
 		f.withRemedy(cutOffRemedy, node.ID)
+	case isUnreachable(node):
+		f.Cause = fmt.Sprintf("node %s has not been connected since %s: %s", node.ID, c.formatTime(last.At), unreachableText)
 	}
 	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
 	if c.isRecent(last.At.Add(grace)) {
@@ -65,9 +71,6 @@ func (c *checker) disconnectedFinding(node *fsm.Node) *Finding {
 // describeCutOff describes what is known of a node that is cut off. A node whose sidecar was killed
 // also looks cut off, until one of its links is reported down.
 func (c *checker) describeCutOff(node *fsm.Node) string {
-	if node.Aside.State == fsm.Unreachable {
-		return "neither the replicas nor its neighbours reach it, so its machine may be off"
-	}
 	if c.hasLinkDown(node) {
 		return "a link is down, so the node or its sidecar may have stopped"
 	}
@@ -100,6 +103,24 @@ func lossReasonText(reason slimcppb.LossReason) string {
 func IsCutOff(node *fsm.Node) bool {
 	return node.HasSidecar() && !node.Connected() && node.State == fsm.NodePresent
 }
+
+// IsOnlyCutOff reports whether a node is cut off, and nothing says that it has stopped or lost power. Only
+// such a node is called "cut off" before operators, since the manual advises them to restart nothing there.
+func IsOnlyCutOff(node *fsm.Node) bool { return IsCutOff(node) && !node.GoesDown() }
+
+// CutOffMark returns "cut off" or "down" for a disconnected node whose sidecar may keep its links, and ""
+// for any other node.
+func CutOffMark(node *fsm.Node) string {
+	switch {
+	case IsOnlyCutOff(node):
+		return statusCutOff
+	case IsCutOff(node):
+		return statusDown
+	}
+	return ""
+}
+
+func isUnreachable(node *fsm.Node) bool { return node.Aside.State == fsm.Unreachable }
 
 // isCutOffOrSilent reports whether a node still counts as part of the fleet, although it reports
 // nothing and executes no commands.

@@ -206,7 +206,7 @@ func (c *checker) checkNodes(ids iter.Seq[string], check func(*fsm.Node) *Findin
 // format string that describes what is not known as a result.
 func unknownStateFinding(node *fsm.Node, unknown string, args ...any) *Finding {
 	reason, state := slimcppb.Reason_REASON_NODE_DISCONNECTED, "is not connected"
-	if IsCutOff(node) {
+	if IsOnlyCutOff(node) {
 		state = "is cut off"
 	} else if node.Connected() {
 		reason, state = slimcppb.Reason_REASON_NODE_SILENT, "does not answer"

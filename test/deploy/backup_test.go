@@ -71,7 +71,9 @@ func startKubernetesFor(t *testing.T, folder string) (api apiServer, shell func(
 	api = startAPIServer(t)
 	check(t, api.call(http.MethodPost, "/api/v1/namespaces", "metadata: {name: slim, labels: {pod-security.kubernetes.io/warn: restricted}}"))
 	kubectl := fmt.Sprintf("export KUBECONFIG=%q\nkubectl() { command kubectl --warnings-as-errors \"$@\"; }\n", api.kubeconfig)
-	return api, func(script string) string { return run(t, "bash", "-euo", "pipefail", "-c", enter(folder)+kubectl+script) }
+	return api, func(script string) string {
+		return run(t, "bash", "-euo", "pipefail", "-c", enter(folder)+kubectl+script)
+	}
 }
 
 // secretFiles returns a folder with the files of a Secret in the namespace slim, as a kubelet would mount them.

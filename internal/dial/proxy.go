@@ -108,3 +108,6 @@ type tunnel struct {
 }
 
 func (t tunnel) Read(p []byte) (int, error) { return t.received.Read(p) }
+
+// NetConn returns the connection to the proxy, for setting options of its socket.
+func (t tunnel) NetConn() net.Conn { return t.Conn }

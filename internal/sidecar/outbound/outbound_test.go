@@ -259,3 +259,24 @@ func TestTunnelWithoutAProxyIsNamed(t *testing.T) {
 		})
 	}
 }
+
+// askForTunnel sends a node's CONNECT to the sidecar's port, and returns the connection and the status of the answer.
+func askForTunnel(t *testing.T, d *Dials, address string) (net.Conn, int) {
+	t.Helper()
+	conn, err := net.Dial("tcp", serve(t, func(conn net.Conn) {
+		if other := d.InterceptConnect(conn); other != nil {
+			_ = other.Close()
+		}
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close() })
+	_ = conn.SetDeadline(time.Now().Add(patience))
+	_, _ = fmt.Fprintf(conn, "CONNECT %s HTTP/1.1\r\nHost: %[1]s\r\n\r\n", address)
+	answer, err := http.ReadResponse(bufio.NewReader(conn), &http.Request{Method: http.MethodConnect}) //nolint:bodyclose // The body is the tunnel.
+	if err != nil {
+		t.Fatal(err)
+	}
+	return conn, answer.StatusCode
+}

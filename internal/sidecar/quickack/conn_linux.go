@@ -17,10 +17,11 @@ const (
 )
 
 // Wrap returns a connection that acknowledges each read at once, except during a bulk transfer. The result
-// has only the methods of net.Conn, and one goroutine at a time may read it. If conn is not TCP, Wrap returns conn.
+// has only the methods of net.Conn, and one goroutine at a time may read it. If conn does not run over
+// TCP, Wrap returns conn.
 func Wrap(conn net.Conn) net.Conn {
-	socket, ok := conn.(*net.TCPConn)
-	if !ok {
+	socket := socketBelow(conn)
+	if socket == nil {
 		return conn
 	}
 	raw, err := socket.SyscallConn()
@@ -30,7 +31,17 @@ func Wrap(conn net.Conn) net.Conn {
 	return &promptConn{Conn: conn, raw: raw}
 }
 
-// promptConn is a TCP connection that acknowledges what it reads.
+// socketBelow returns the TCP socket that carries conn, or nil. It looks through layers that have the
+// method NetConn, such as TLS and a proxy's tunnel.
+func socketBelow(conn net.Conn) *net.TCPConn {
+	if layer, ok := conn.(interface{ NetConn() net.Conn }); ok {
+		return socketBelow(layer.NetConn())
+	}
+	socket, _ := conn.(*net.TCPConn)
+	return socket
+}
+
+// promptConn is a connection over TCP that acknowledges what it reads.
 type promptConn struct {
 	net.Conn
 	raw    syscall.RawConn

@@ -18,7 +18,7 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func TestEachShortReadIsAcknowledged(t *testing.T) {
+func TestEachReadIsAcknowledgedExceptInABulkTransfer(t *testing.T) {
 	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
 	check(t, err)
 	defer listener.Close()
@@ -32,7 +32,10 @@ func TestEachShortReadIsAcknowledged(t *testing.T) {
 	check(t, err)
 
 	sidecar := Wrap(socket)
-	for read := range 3 {
+	for read, bulk := range []bool{false, false, false, true} {
+		if bulk { // The period outlasts the test, however slow the machine is.
+			sidecar.(*promptConn).recent = recentReads{since: time.Now().Add(time.Hour), bytes: bulkBytes}
+		}
 		// An exchange of request and answer leaves the socket in this mode, in which it delays acknowledgements.
 		check(t, raw.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK, 0) }))
 		check(t, err)
@@ -43,8 +46,8 @@ func TestEachShortReadIsAcknowledged(t *testing.T) {
 		var quick int
 		check(t, raw.Control(func(fd uintptr) { quick, err = unix.GetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_QUICKACK) }))
 		check(t, err)
-		if quick != 1 {
-			t.Errorf("after read %d the socket still delays its acknowledgements", read)
+		if delays := quick == 0; delays != bulk {
+			t.Errorf("after read %d the socket delays its acknowledgements: %t, want %t", read, delays, bulk)
 		}
 	}
 }

@@ -1,0 +1,33 @@
+package inbound
+
+import (
+	"crypto/tls"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+func TestGateAcknowledgesAtOnce(t *testing.T) {
+	listen := func() net.Listener {
+		return must(new(net.ListenConfig).Listen(t.Context(), "tcp", process.Loopback(process.FreePort(t))))
+	}
+	port, nodePort := listen(), listen()
+	defer nodePort.Close()
+	h, a := &hub{Gate: New(Options{
+		Logger:   hclog.NewNullLogger(),
+		Listen:   func() (net.Listener, error) { return port, nil },
+		DialNode: func() (net.Conn, error) { return net.Dial("tcp", nodePort.Addr().String()) },
+	})}, siteOf("a")
+	h.admitOnly(t, a)
+	defer h.CloseListener()
+	line := must((&tls.Dialer{Config: a.security()}).DialContext(t.Context(), "tcp", port.Addr().String()))
+	defer line.Close()
+	_ = nodePort.(*net.TCPListener).SetDeadline(time.Now().Add(10 * time.Second))
+	node := must(nodePort.Accept())
+	defer node.Close()
+	process.ExpectPromptAcks(t, line, node)
+}

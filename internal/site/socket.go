@@ -3,6 +3,7 @@ package site
 import (
 	"fmt"
 	"path/filepath"
+	"strings"
 	"syscall"
 )
 
@@ -31,11 +32,24 @@ func (s Site) socketPath() string {
 	return filepath.Join(s.Dir, socketFile)
 }
 
-// checkSocket returns an error if the node could not listen on its Unix socket, and so would not start.
+// checkSocket returns an error if the node could not listen on its Unix socket, or applications could
+// not connect to it.
 func (s Site) checkSocket() error {
-	if path := s.socketPath(); s.LowLatency && len(path) > maxSocketPath {
+	if !s.LowLatency {
+		return nil
+	}
+	path := s.socketPath()
+	if len(path) > maxSocketPath {
 		return fmt.Errorf("the path of the socket %q has %d bytes, and the system allows %d: choose a shorter directory",
 			path, len(path), maxSocketPath)
 	}
+	if at := strings.IndexFunc(path, breaksEndpoint); at >= 0 {
+		return fmt.Errorf("the path of the socket %q has %q, which an endpoint of SLIM cannot hold: choose another directory", path, path[at])
+	}
 	return nil
 }
+
+// breaksEndpoint reports whether a character cannot stand in the path of a unix:// endpoint. SLIM decodes
+// no escapes there. A node cuts the path off at '#' or '?', and replaces the file that has the shorter
+// name. The bindings refuse the other characters.
+func breaksEndpoint(c rune) bool { return c <= ' ' || strings.ContainsRune("#?<>`\x7f", c) }

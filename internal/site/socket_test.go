@@ -4,6 +4,7 @@ import (
 	"os"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/internal/site"
@@ -15,7 +16,7 @@ func TestOnlyLowLatencyGivesATunnelAndASocket(t *testing.T) {
 	}
 	for _, wanted := range []bool{false, true} {
 		s := example()
-		s.Dir, s.LowLatency = "/home/ada/a site", wanted
+		s.Dir, s.LowLatency = "/home/ada/site", wanted
 		s.FitToMachine()
 		files, err := s.Files()
 		if err != nil {
@@ -25,7 +26,7 @@ func TestOnlyLowLatencyGivesATunnelAndASocket(t *testing.T) {
 		for what, has := range map[string]bool{
 			"the sidecar's tunnel": at(t, files["sidecar.yaml"], "tunnel") == true,
 			"the node's proxy":     at(t, files["node.yaml"], "services", "slim/0", "controller", "outbound_clients", "proxy", "url") != nil,
-			"the socket":           strings.Contains(node, `- endpoint: "unix:///home/ada/a site/node.sock"`),
+			"the socket":           strings.Contains(node, `- endpoint: "unix:///home/ada/site/node.sock"`),
 		} {
 			if has != wanted {
 				t.Errorf("with LowLatency %t, %s is there: %t", wanted, what, has)
@@ -52,14 +53,30 @@ func TestSocketUnderTheUnitsIsInTheNodesRuntimeDirectory(t *testing.T) {
 	}
 }
 
-func TestPathThatIsTooLongForASocketIsRefused(t *testing.T) {
-	s := example()
-	s.Dir = "/" + strings.Repeat("d", 100)
-	if _, err := s.Files(); err != nil {
-		t.Errorf("without a socket: %v", err)
-	}
-	s.LowLatency = true
-	if _, err := s.Files(); err == nil || !strings.Contains(err.Error(), "shorter directory") {
-		t.Errorf("with a socket: got %v", err)
+// Real nodes and bindings have shown which paths work.
+func TestDirectoryThatCannotHoldASocketIsRefused(t *testing.T) {
+	longest := "/" + strings.Repeat("d", len(syscall.RawSockaddrUnix{}.Path)-len("//node.sock\x00"))
+	for dir, refusal := range map[string]string{
+		longest:         "",
+		longest + "d":   "shorter directory",
+		`/ü/a%20b:"c"\`: "",
+		"/my site":      "' '",
+		"/site#2":       "'#'",
+		"/site?":        "'?'",
+		"/<site":        "'<'",
+		"/site>":        "'>'",
+		"/`site":        "'`'",
+		"/a\tsite":      `'\t'`,
+		"/a\x7fsite":    `'\x7f'`,
+	} {
+		s := example()
+		s.Dir = dir
+		if _, err := s.Files(); err != nil {
+			t.Errorf("%q without a socket: %v", dir, err)
+		}
+		s.LowLatency = true
+		if _, err := s.Files(); (err == nil) != (refusal == "") || err != nil && !strings.Contains(err.Error(), refusal) {
+			t.Errorf("%q with a socket: got %v, want %q", dir, err, refusal)
+		}
 	}
 }

@@ -60,6 +60,7 @@ func TestRemedyOfAFailedDialToASidecar(t *testing.T) {
 		{fsm.LinkKeySchema, dialfailure.NoProxyIgnored, "NO_PROXY"},
 		{fsm.LinkKeySchema, dialfailure.ProxyUnset, "give the sidecar of node b/1 HTTPS_PROXY"},
 		{fsm.LinkKeySchema, dialfailure.Lookup + ": " + dialfailure.TunnelWithoutProxy, "of node a/1; if node b/1 needs a proxy"},
+		{fsm.LinkKeySchema, dialfailure.TunnelOff, "restart node b/1 and its sidecar"},
 		{fsm.LinkKeySchema, dialfailure.OnlyNodeFails, "proxy variables"},
 		{fsm.LinkKeySchema - 1, dialfailure.Lookup, "name servers"},
 		{fsm.LinkKeySchema - 1, dialfailure.Closed, "finalize-upgrade"},

@@ -26,6 +26,7 @@ const (
 	ProxyLogin     Kind = "the proxy asks for a login"
 	ProxyFails     Kind = "the proxy opens no tunnel"
 	ProxyUnset     Kind = "the sidecar dials for the node, has no proxy, and gets no connection"
+	TunnelOff      Kind = "the node dials through its sidecar, whose tunnel is off"
 	NoProxyIgnored Kind = "the node asks the proxy for a host that is exempt from it"
 	Slow           Kind = "connecting takes longer than the node's timeout"
 	OnlyNodeFails  Kind = "the node cannot connect, although its sidecar can"
@@ -38,7 +39,7 @@ const TunnelWithoutProxy = "its tunnel uses no proxy"
 
 // kinds lists the kinds in the order in which a message is searched for their texts. If the text of one
 // kind contains that of another, the longer text comes first.
-var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused}
+var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, TunnelOff, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused}
 
 var advice = map[Kind]string{
 	NoAnswer:       "check the firewall and the external_endpoint",
@@ -50,6 +51,7 @@ var advice = map[Kind]string{
 	ProxyLogin:     "let the sidecar tunnel the node's links, with the right login",
 	ProxyFails:     "check the proxy and its rules",
 	ProxyUnset:     "give the sidecar HTTPS_PROXY, unless the other end is down",
+	TunnelOff:      "give the tunnel to both or to neither, and restart both",
 	NoProxyIgnored: "name the host in the node's NO_PROXY, without * or a port",
 	Slow:           "the next dial gets more time",
 	OnlyNodeFails:  "compare the proxy variables of the two",

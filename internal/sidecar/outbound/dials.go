@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -23,6 +24,12 @@ const (
 	// timeout of a node's redial. A dial with a longer timeout gets a longer probe.
 	probeTimeout = 8 * time.Second
 )
+
+// tunnelOff is the failure of a dial for which the sidecar has refused a tunnel.
+var tunnelOff = &dialfailure.Failure{
+	Kind:   dialfailure.TunnelOff,
+	Detail: `the node has started with the sidecar as its proxy, and the sidecar without "tunnel: true"`,
+}
 
 // Options configures Dials.
 type Options struct {
@@ -42,6 +49,8 @@ type Dials struct {
 	// probePermits and tunnelPermits are semaphores for the running probes and tunnels.
 	probePermits, tunnelPermits chan struct{}
 	running                     sync.WaitGroup
+	// tunnelOffWarning is logged once, since the node redials every few seconds.
+	tunnelOffWarning sync.Once
 
 	mu         sync.Mutex
 	dialByLink map[string]*linkDial // by link id
@@ -56,6 +65,8 @@ type linkDial struct {
 	// path it takes.
 	inDeltaCommand bool
 	timeout        time.Duration
+	// tunnelRefused is true if the node has asked for a tunnel to the endpoint, although the tunnel is off.
+	tunnelRefused bool
 	// diagnosis is nil unless the node's last dial of this link has failed in TCP or TLS.
 	diagnosis *diagnosis
 }
@@ -139,13 +150,16 @@ func (d *Dials) recordDial(id string, dialled *linkDial) {
 }
 
 // AnnotateAck adds to each failed dial in the node's acknowledgement the result of the last probe of
-// its endpoint. After a link's first failure it starts a probe.
+// its endpoint, or that the sidecar has refused its tunnel. After a link's first failure it starts a probe.
 func (d *Dials) AnnotateAck(ack *controllerpb.ConfigurationCommandAck) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, status := range ack.GetConnectionsStatus() {
 		switch dialled := d.dialByLink[status.GetLinkId()]; {
-		case dialled == nil || !dialled.inDeltaCommand:
+		case dialled == nil:
+		case dialled.tunnelRefused && push.TestFailed(status):
+			status.ErrorMsg = tunnelOff.AppendTo(status.GetErrorMsg())
+		case !dialled.inDeltaCommand:
 		case !push.TestFailed(status):
 			dialled.diagnosis = nil
 		case dialled.diagnosis == nil:
@@ -205,4 +219,17 @@ func (d *Dials) commandedEndpointAt(address string) *url.URL {
 		return nil
 	}
 	return newest.endpoint
+}
+
+// recordRefusedTunnel marks the commanded dials to this HOST:PORT, for which the node has asked for a
+// tunnel that is off.
+func (d *Dials) recordRefusedTunnel(address string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, l := range d.dialByLink {
+		if l.endpoint.Host == address {
+			l.tunnelRefused = true
+			d.tunnelOffWarning.Do(func() { d.options.Logger.Warn("the node cannot link", "endpoint", address, "reason", tunnelOff) })
+		}
+	}
 }

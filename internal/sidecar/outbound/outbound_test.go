@@ -280,3 +280,31 @@ func askForTunnel(t *testing.T, d *Dials, address string) (net.Conn, int) {
 	}
 	return conn, answer.StatusCode
 }
+
+// The node's file can name the tunnel while the sidecar has none, as after a restart of only one of the two.
+func TestDialThroughATunnelThatIsOffIsNamed(t *testing.T) {
+	d, address := newDials(t, false, "", ""), startHub(t)
+	for _, step := range []struct {
+		asksFor string
+		want    dialfailure.Kind
+	}{{address, dialfailure.TunnelOff}, {"another.test:443", dialfailure.Refused}} {
+		d.ObserveCommand(dialOf("https://"+address, true))
+		if _, status := askForTunnel(t, d, step.asksFor); status != http.StatusForbidden {
+			t.Errorf("the answer to CONNECT %s is %d", step.asksFor, status)
+		}
+		status := &controllerpb.ConnectionAck{LinkId: "link", ErrorMsg: unreachable}
+		d.AnnotateAck(&controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{status}})
+		if message := dialfailure.LinkMessage(status.GetErrorMsg(), dialfailure.Refused); dialfailure.KindIn(message) != step.want {
+			t.Errorf("after CONNECT %s, the link's message is %q, want %q", step.asksFor, message, step.want)
+		}
+	}
+}
+
+// A node drops the leading zeros of a port from its CONNECT.
+func TestTunnelKnowsAPortByItsNumber(t *testing.T) {
+	d, address := newDials(t, true, "", ""), startHub(t)
+	d.ObserveCommand(dialOf("https://"+strings.Replace(address, ":", ":0", 1), true))
+	if _, status := askForTunnel(t, d, address); status != http.StatusOK {
+		t.Errorf("the answer to CONNECT is %d", status)
+	}
+}

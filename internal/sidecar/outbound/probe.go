@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -32,13 +33,14 @@ func (d *Dials) Probe(ctx context.Context, endpoint string) error {
 }
 
 // parseEndpoint parses an http or https URL, and adds the scheme's default port if there is none.
+// It drops leading zeros from the port, as a node does in its CONNECT.
 func parseEndpoint(endpoint string) (*url.URL, bool) {
 	at, err := url.Parse(endpoint)
 	if err != nil || at.Hostname() == "" {
 		return nil, false
 	}
 	port, known := map[string]string{"http": "80", "https": "443"}[at.Scheme]
-	return &url.URL{Scheme: at.Scheme, Host: net.JoinHostPort(at.Hostname(), cmp.Or(at.Port(), port))}, known
+	return &url.URL{Scheme: at.Scheme, Host: net.JoinHostPort(at.Hostname(), cmp.Or(strings.TrimLeft(at.Port(), "0"), at.Port(), port))}, known
 }
 
 func (d *Dials) probe(ctx context.Context, endpoint *url.URL) *dialfailure.Failure {

@@ -21,12 +21,9 @@ const (
 )
 
 // InterceptConnect takes over a new connection to the sidecar's port if it is an HTTP CONNECT, and then returns
-// nil. Otherwise it returns the connection with no bytes consumed. The caller must set a deadline
-// before, and clear it afterwards.
+// nil. Otherwise it returns the connection with no bytes consumed. Without Options.TunnelsDials it refuses
+// every CONNECT. The caller must set a deadline before, and clear it afterwards.
 func (d *Dials) InterceptConnect(conn net.Conn) net.Conn {
-	if !d.options.TunnelsDials {
-		return conn
-	}
 	received := bufio.NewReaderSize(conn, maxRequestBytes)
 	// The first byte distinguishes an HTTP CONNECT from a TLS handshake. If the read fails, the
 	// caller's handshake reports the error.
@@ -36,6 +33,11 @@ func (d *Dials) InterceptConnect(conn net.Conn) net.Conn {
 	request, err := http.ReadRequest(bufio.NewReader(io.LimitReader(received, maxRequestBytes)))
 	if err != nil || request.Method != http.MethodConnect {
 		refuse(conn, http.StatusBadRequest)
+		return nil
+	}
+	if !d.options.TunnelsDials {
+		d.recordRefusedTunnel(request.Host)
+		refuse(conn, http.StatusForbidden)
 		return nil
 	}
 	if !tryAcquire(d.tunnelPermits) {

@@ -121,6 +121,6 @@ func TestJoinHasLowLatencyOnlyWhileItIsAskedFor(t *testing.T) {
 	expectFiles("without the flag again", false)
 
 	save(t, dir, "node.yaml", read(t, dir, "node.yaml")+"# edited\n")
-	e.says(joinAt(dir, line, "--low-latency"), "the settings stay as they are", "!unix://")
+	e.says(joinAt(dir, line, "--low-latency"), "the settings stay as they are", "!unix://", "!dials the links")
 	expectFiles("after an edit", false)
 }

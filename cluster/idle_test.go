@@ -15,9 +15,11 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 )
 
-// idleCluster is three replicas with the default timeouts and nothing to do, of which a leads.
+// idleCluster is three replicas with nothing to do, of which a leads.
 type idleCluster struct {
 	*ensemble
+	// timings are those of each replica. A replica that is not listed has the defaults.
+	timings map[string]cluster.Timings
 	// written counts the bytes that each replica has sent over the connections that it has dialled.
 	written map[string]*atomic.Int64
 	// refused is an address to which no replica but spared can open a connection.
@@ -37,8 +39,13 @@ func (c countingConn) Write(p []byte) (int, error) {
 
 func withIdleCluster(t *testing.T, test func(*testing.T, *idleCluster)) {
 	t.Helper()
+	withIdleClusterOf(t, nil, test)
+}
+
+func withIdleClusterOf(t *testing.T, timings map[string]cluster.Timings, test func(*testing.T, *idleCluster)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		c := &idleCluster{ensemble: newEnsemble(t), written: map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}}
+		c := &idleCluster{ensemble: newEnsemble(t), timings: timings, written: map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}}
 		for _, name := range []string{"a", "b", "c"} {
 			c.restart(name)
 		}
@@ -52,8 +59,9 @@ func withIdleCluster(t *testing.T, test func(*testing.T, *idleCluster)) {
 }
 
 func (c *idleCluster) restart(name string) *cluster.Replica {
-	return c.start(name, defaultTimings, func(o *cluster.Options) {
+	return c.start(name, func(o *cluster.Options) {
 		*o = o.WithTrailingLogs(5)
+		o.Timings = c.timings[name]
 		o.Peers.Autopilot.StabilizationTime = 10 * time.Second
 		dial := o.Peers.Dial
 		o.Peers.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -158,18 +166,46 @@ func TestRepeatedAnswersDoNotKeepTheLeaseOfALeaderThatIsCutOff(t *testing.T) {
 }
 
 func TestAShortSilenceCostsAnIdleClusterNoLeader(t *testing.T) {
-	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
-		term := c.replicas["a"].Raft().CurrentTerm()
-		for range 12 {
-			thaw := c.network.freeze("a")
-			pass(350 * time.Millisecond)
-			thaw()
-			pass(1010 * time.Millisecond)
-		}
-		if leading, _ := c.replicas["a"].Leadership(); !leading || c.replicas["a"].Raft().CurrentTerm() != term {
-			t.Error("the leader was replaced")
-		}
-	})
+	rare := cluster.Timings{Heartbeat: 3 * time.Second, Election: 3 * time.Second, LeaderLease: 500 * time.Millisecond}
+	for name, timings := range map[string]cluster.Timings{"the defaults": {}, "rare heartbeats": rare} {
+		t.Run(name, func(t *testing.T) {
+			withIdleClusterOf(t, map[string]cluster.Timings{"a": timings, "b": timings, "c": timings}, func(t *testing.T, c *idleCluster) {
+				term := c.replicas["a"].Raft().CurrentTerm()
+				for range 12 {
+					thaw := c.network.freeze("a")
+					pass(350 * time.Millisecond)
+					thaw()
+					pass(1010 * time.Millisecond)
+				}
+				if leading, _ := c.replicas["a"].Leadership(); !leading || c.replicas["a"].Raft().CurrentTerm() != term {
+					t.Error("the leader was replaced")
+				}
+			})
+		})
+	}
+}
+
+// Followers judge a silence by their own timeouts, which differ while a change of the files is rolled
+// out, and by fixed limits of health.
+func TestFollowersHearOftenFromAnIdleLeaderWithLongTimeouts(t *testing.T) {
+	long := cluster.Timings{Heartbeat: 10 * time.Second, Election: 10 * time.Second, LeaderLease: 10 * time.Second}
+	for name, timings := range map[string]map[string]cluster.Timings{"everywhere": {"a": long, "b": long, "c": long}, "not at b": {"a": long, "c": long}} {
+		t.Run(name, func(t *testing.T) {
+			withIdleClusterOf(t, timings, func(t *testing.T, c *idleCluster) {
+				for range 100 {
+					pass(170 * time.Millisecond)
+					for _, member := range c.replicas["a"].Status(t.Context()).Members {
+						if member.Problem != "" {
+							t.Fatalf("%s: %s", member.Address, member.Problem)
+						}
+					}
+					if leader, _ := c.replicas["b"].Raft().LeaderWithID(); leader == "" {
+						t.Fatal("b has lost its leader")
+					}
+				}
+			})
+		})
+	}
 }
 
 // With heartbeats alone, such followers would be heard of too rarely for the lease.

@@ -13,9 +13,9 @@ type Followers struct {
 	down *downFollowers
 }
 
-// NewFollowers returns the Followers of a replica whose leader's lease has the given length.
-func NewFollowers(lease time.Duration) *Followers {
-	return &Followers{idle: newIdleFollowers(lease), down: newDownFollowers()}
+// NewFollowers returns the Followers of a replica with the given timeouts of the library.
+func NewFollowers(lease, heartbeatTimeout time.Duration) *Followers {
+	return &Followers{idle: newIdleFollowers(lease, heartbeatTimeout), down: newDownFollowers()}
 }
 
 // Logs wraps the log, so that waiting requests return when there are entries to send.

@@ -23,15 +23,19 @@ import (
 // The library takes the repeated answer for a contact, which extends the lease once, by less than half of
 // it. That is safe: an empty request commits nothing, and reads do not rest on the lease.
 const (
-	// heartbeatsPerLease is how many heartbeats an idle follower gets within the leader's lease.
+	// heartbeatsPerLease is how many heartbeats an idle follower gets at least within the leader's lease.
 	heartbeatsPerLease = 4
+	// maxIdlePeriod bounds the time between them, however long the lease is. A follower judges a silence
+	// by its own timeouts, which may be shorter than its leader's, and by fixed limits of health.
+	maxIdlePeriod = 125 * time.Millisecond
 	// maxHold bounds the wait of a held request. The leader's probes end it sooner.
 	maxHold = time.Minute
 )
 
 // idleFollowers holds back the requests that would tell a follower nothing new.
 type idleFollowers struct {
-	lease time.Duration
+	period     time.Duration // between two requests to an idle follower
+	maxSilence time.Duration // how long it may answer no new request before the held one is sent
 
 	mu        sync.Mutex
 	lastIndex uint64 // of the last entry that this replica has stored
@@ -46,15 +50,22 @@ type idleFollower struct {
 	answer      raft.AppendEntriesResponse
 	// askedAt is when the last request that it has answered was sent.
 	askedAt time.Time
-	// silent fires half a lease after askedAt. Requests then resume, on a connection of their own, so a
+	// silent fires maxSilence after askedAt. Requests then resume, on a connection of their own, so a
 	// lost heartbeat or a long round trip costs no lease.
 	silent *time.Timer
 	// needed is closed when the library's goroutine has something else to do.
 	needed chan struct{}
 }
 
-func newIdleFollowers(lease time.Duration) *idleFollowers {
-	return &idleFollowers{lease: lease, byID: map[raft.ServerID]*idleFollower{}, snapshotAt: map[raft.ServerID]time.Time{}}
+func newIdleFollowers(lease, heartbeatTimeout time.Duration) *idleFollowers {
+	period := min(lease/heartbeatsPerLease, maxIdlePeriod)
+	maxSilence := 2 * period
+	// The library pauses for up to a fifth of the timeout between heartbeats. If that is too long, the held
+	// requests take their place.
+	if heartbeatTimeout/5 > period {
+		maxSilence = period
+	}
+	return &idleFollowers{period: period, maxSilence: maxSilence, byID: map[raft.ServerID]*idleFollower{}, snapshotAt: map[raft.ServerID]time.Time{}}
 }
 
 // isOnlyCommit reports whether a request has no entries, and says that all entries before it are committed.
@@ -90,8 +101,7 @@ func (f *idleFollowers) pace(id raft.ServerID) {
 		f.mu.Unlock()
 		return
 	}
-	period := f.lease / heartbeatsPerLease
-	turn := follower.askedAt.Add(period - time.Duration(follower.askedAt.UnixNano())%period)
+	turn := follower.askedAt.Add(f.period - time.Duration(follower.askedAt.UnixNano())%f.period)
 	f.mu.Unlock()
 	select {
 	case <-time.After(time.Until(turn)):
@@ -103,7 +113,7 @@ func (f *idleFollowers) pace(id raft.ServerID) {
 func (f *idleFollowers) recordSuccess(id raft.ServerID, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse, sentAt time.Time) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	untilSilent := f.lease/2 - time.Since(sentAt)
+	untilSilent := f.maxSilence - time.Since(sentAt)
 	switch follower := f.byID[id]; {
 	case isOnlyCommit(request) && request.PrevLogEntry == f.lastIndex && sentAt.Sub(f.snapshotAt[id]) >= restoreGrace:
 		f.byID[id] = &idleFollower{

@@ -21,7 +21,7 @@ type leaderOfOne struct {
 func withLeaderOfOne(t *testing.T, test func(*testing.T, *leaderOfOne)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		l := &leaderOfOne{Followers: NewFollowers(testLease)}
+		l := &leaderOfOne{Followers: NewFollowers(testLease, testLease)}
 		l.idle.onStored(9)
 		test(t, l)
 	})

@@ -188,3 +188,6 @@ func (r *Replica) Confirm(term uint64) error { return r.reader.peers.confirmLead
 
 // Fence takes the replica out of Raft, as the loss of confirmed entries does.
 func (r *Replica) Fence(reason string) { r.dir.Fence(reason) }
+
+// DoubtVoters tells the replica that another one misses some voters.
+func (r *Replica) DoubtVoters(ids ...string) { r.dials.doubt(ids) }

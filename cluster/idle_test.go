@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -25,6 +26,31 @@ type idleCluster struct {
 	// refused is an address to which no replica but spared can open a connection.
 	refused, spared atomic.Value
 	idOfB           string
+	// followersDials counts the connections from b to c.
+	followersDials dialCounts
+}
+
+// dialCounts counts the connections that were opened, those of them that were written to, and those that were closed.
+type dialCounts struct{ opened, used, closed atomic.Int64 }
+
+func (d *dialCounts) watch(conn net.Conn) net.Conn {
+	d.opened.Add(1)
+	return watchedConn{conn, sync.OnceFunc(func() { d.used.Add(1) }), sync.OnceFunc(func() { d.closed.Add(1) })}
+}
+
+type watchedConn struct {
+	net.Conn
+	onWrite, onClose func()
+}
+
+func (c watchedConn) Write(p []byte) (int, error) {
+	c.onWrite()
+	return c.Conn.Write(p)
+}
+
+func (c watchedConn) Close() error {
+	c.onClose()
+	return c.Conn.Close()
 }
 
 type countingConn struct {
@@ -72,6 +98,9 @@ func (c *idleCluster) restart(name string) *cluster.Replica {
 			if err != nil {
 				return nil, err
 			}
+			if name == "b" && address == "c:1" {
+				conn = c.followersDials.watch(conn)
+			}
 			return countingConn{conn, c.written[name]}, nil
 		}
 	})
@@ -101,7 +130,7 @@ func TestAChangeAfterAPauseCommitsInOneRoundTripAndReachesAllFollowers(t *testin
 		const roundTrip = 10 * time.Millisecond
 		c.network.setRoundTrip(roundTrip)
 		pass(20 * time.Second) // Calls overlap now, so the leader opens a second connection to each follower.
-		var slow int // One change may meet the leader's probe.
+		var slow int           // One change may meet the leader's probe.
 		for i := range 5 {
 			pass(730 * time.Millisecond)
 			began := time.Now()
@@ -263,4 +292,37 @@ func TestAReplicaThatCannotDialIsNamedAsSoonAsOneThatCannotBeDialled(t *testing.
 			}
 		})
 	}
+}
+
+func TestMostChecksOfAVoterOnlyOpenAConnection(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		pass(time.Minute)
+		counts := &c.followersDials
+		opened, used, closed := counts.opened.Load(), counts.used.Load(), counts.closed.Load()
+		pass(2 * time.Minute)
+		opened, used, closed = counts.opened.Load()-opened, counts.used.Load()-used, counts.closed.Load()-closed
+		if opened < 20 || opened > 25 || used < 3 || used > 5 || closed != opened {
+			t.Errorf("in two minutes b has opened %d connections to c, used %d and closed %d", opened, used, closed)
+		}
+	})
+}
+
+func TestAVoterThatAnotherReplicaMissesIsDialledAtOnceButNotOften(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		used := &c.followersDials.used
+		before := used.Load()
+		for range 40 {
+			if pass(time.Second); used.Load() > before {
+				break
+			}
+		}
+		pass(7 * time.Second) // The last check has only opened a connection, and the next is not due.
+		before = used.Load()
+		for i := range 12 {
+			c.replicas["b"].DoubtVoters(c.replicas["c"].ReplicaID())
+			if pass(time.Second); used.Load() == before || used.Load() > before+1+int64(i/5) {
+				t.Fatalf("b has dialled c %d times in %d s", used.Load()-before, i+1)
+			}
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
 func TestOnlyAPortThatRefusesEverywhereCountsAsGone(t *testing.T) {
@@ -37,6 +38,21 @@ func TestOnlyAPortThatRefusesEverywhereCountsAsGone(t *testing.T) {
 			if got := port.Refuses(t.Context(), "a", test.addresses); got != test.want {
 				t.Errorf("%v: refuses is %v", test.addresses, got)
 			}
+		}
+	})
+}
+
+func TestASilentAddressLeavesTimeToDialAnother(t *testing.T) {
+	port := &Port{options: Options{Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		if accepts := port.Accepts(ctx, "silent"); accepts || time.Since(began) > time.Second/2 {
+			t.Errorf("accepts is %v after %v", accepts, time.Since(began))
 		}
 	})
 }

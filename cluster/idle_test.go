@@ -125,6 +125,17 @@ func TestAnIdleLeaderSendsLittleButHeartbeats(t *testing.T) {
 	})
 }
 
+// Its calls have about 60 bytes a second. With a window that gRPC sizes by itself, pings add 35.
+func TestAnIdleFollowerSendsNoPingForEachAnswer(t *testing.T) {
+	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
+		pass(20 * time.Second)
+		before := c.written["b"].Load()
+		if pass(time.Minute); (c.written["b"].Load()-before)/60 > 75 {
+			t.Errorf("it sends %d bytes a second", (c.written["b"].Load()-before)/60)
+		}
+	})
+}
+
 func TestAChangeAfterAPauseCommitsInOneRoundTripAndReachesAllFollowers(t *testing.T) {
 	withIdleCluster(t, func(t *testing.T, c *idleCluster) {
 		const roundTrip = 10 * time.Millisecond

@@ -58,7 +58,7 @@ func Keys() []Key {
 		{"cluster.strict_init", "`false`", "`true`: `cluster init` is refused while a replica of `join` does not answer, since that one may have a cluster"},
 		{"cluster.raft.heartbeat_timeout", "`500ms`", "a replica that hears nothing from the leader for this long starts an election, unless [the leader was killed](internals/cluster.md#elections), which is noticed at once; fast: `250ms`"},
 		{"cluster.raft.election_timeout", "`500ms`, at least the heartbeat's", "an election without a winner is repeated after this time; fast: `250ms`"},
-		{"cluster.raft.leader_lease_timeout", "`500ms`, at most the heartbeat's", "a leader that reaches no majority for this long steps down. An idle follower gets four heartbeats in this time; fast: `200ms`"},
+		{"cluster.raft.leader_lease_timeout", "`500ms`, at most the heartbeat's", "a leader that reaches no majority for this long steps down. An idle follower gets at least four requests in this time; fast: `200ms`"},
 		{"cluster.raft.snapshot_threshold", "`8192`", "log entries between two of Raft's own snapshots"},
 		{"cluster.raft.max_log_bytes", "`268435456`", "limit of all log entries together, at least 32 MiB; the file has at most about twice that"},
 		{"cluster.autopilot.stabilization_time", "`10s`", "a new replica votes after this long in good health; a leader younger than that promotes it at once"},

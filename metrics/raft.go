@@ -121,7 +121,7 @@ func CollectRaft(registry prometheus.Registerer) (release func(), err error) {
 	if err != nil {
 		return nil, fmt.Errorf("metrics of raft: %w", err)
 	}
-	if err := installGlobalSink(sink); err != nil {
+	if err := installGlobalSink(&sendTimesSink{MetricSink: sink}); err != nil {
 		return nil, fmt.Errorf("metrics of raft: %w", err)
 	}
 	return func() { _ = installGlobalSink(&metrics.BlackholeSink{}) }, nil

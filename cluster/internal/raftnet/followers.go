@@ -3,6 +3,7 @@ package raftnet
 import (
 	"time"
 
+	"github.com/hashicorp/go-metrics/compat"
 	"github.com/hashicorp/raft"
 )
 
@@ -52,9 +53,12 @@ func (f *Followers) appendEntries(
 		f.down.awaitReturn(id, isNeeded)
 	}
 	sentAt := time.Now()
-	err := send()
+	var err error
 	if isHeartbeat(request) {
+		err = timeSend(id, send, "heartbeat")
 		f.down.recordHeartbeat(id, err == nil)
+	} else {
+		err = timeSend(id, send, "appendEntries", "rpc")
 	}
 	if err == nil && response.Success {
 		f.idle.recordSuccess(id, request, response, sentAt)
@@ -68,7 +72,19 @@ func (f *Followers) appendEntries(
 func (f *Followers) installSnapshot(id raft.ServerID, isNeeded func() bool, send func() error) error {
 	f.down.awaitReturn(id, isNeeded)
 	defer f.idle.recordSnapshot(id)
-	return send()
+	return timeSend(id, send, "installSnapshot")
+}
+
+// timeSend calls send, and reports its time if it succeeds. Package metrics exports that time in place of
+// the library's raft.replication.NAME, which includes the wait before the call.
+func timeSend(id raft.ServerID, send func() error, name ...string) error {
+	began := time.Now()
+	err := send()
+	if err == nil {
+		key := append([]string{"raftnet", "replication"}, name...)
+		metrics.MeasureSinceWithLabels(key, began, []metrics.Label{{Name: "peer_id", Value: string(id)}})
+	}
+	return err
 }
 
 // notifyingLogs is a log that reports the last index of each write.

@@ -27,7 +27,7 @@ const (
 func (r *Replica) runNameLimitUpdates(ctx context.Context, _ uint64) {
 	limits, asked := map[string]int64{}, time.Time{} // A voter that does not answer keeps its last reported memory limit.
 	nodes := 0
-	for ok := true; ok; ok = sleep.For(ctx, nameLimitInterval) {
+	for ok := true; ok; ok = sleep.For(ctx, sleep.Aligned(nameLimitInterval)) {
 		if time.Since(asked) >= memoryPollInterval {
 			for _, status := range r.poller.poll(ctx, r.raft.voters()) {
 				if status.BootID != "" {

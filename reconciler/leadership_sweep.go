@@ -40,7 +40,7 @@ func (l *leadership) sweep(ctx context.Context) {
 		return
 	}
 	step := -sweepSlices // Start one period below zero. A negative step matches no slice, so the first period checks no node.
-	sleep.Every(ctx, max(l.ReconcilePeriod/sweepSlices, time.Millisecond), func() {
+	sleep.EveryAligned(ctx, max(l.ReconcilePeriod/sweepSlices, time.Millisecond), func() {
 		step++
 		for _, d := range l.driversWhere(func(d *driver) bool { return d.sweepSlice == step%sweepSlices }) {
 			d.onSweep()

@@ -103,7 +103,7 @@ func (s *Server) openReplica(ctx context.Context) error {
 		return err
 	}
 	options.EncryptionKeys, options.ImportSecret = s.keyring.IDs(), s.keyring.Import
-	options.MemoryLimit = func() int64 { return budget.ProcessLimits().Memory }
+	options.MemoryLimit = (&memoryLimitCache{read: func() int64 { return budget.ProcessLimits().Memory }}).get
 	if len(options.EncryptionKeys) > 0 {
 		s.logger.Info("loaded the encryption keys", "ids", options.EncryptionKeys)
 	}

@@ -62,6 +62,25 @@ func setMemoryLimit() {
 	debug.SetMemoryLimit(cmp.Or(budget.ProcessLimits().Memory/10*9, math.MaxInt64))
 }
 
+// memoryLimitCache keeps the control group's memory limit for half of memoryLimitInterval. Each of a
+// replica's descriptions has the limit, the leader asks for one every second, and a read opens several files.
+type memoryLimitCache struct {
+	read func() int64
+
+	mu     sync.Mutex
+	bytes  int64
+	readAt time.Time
+}
+
+func (c *memoryLimitCache) get() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.readAt) >= memoryLimitInterval/2 {
+		c.bytes, c.readAt = c.read(), time.Now()
+	}
+	return c.bytes
+}
+
 // allocationBurstDetector detects the end of a burst of work from the bytes that the process allocates in each interval.
 type allocationBurstDetector struct{ totalBytes, peakIntervalBytes uint64 }
 

@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -142,4 +143,18 @@ func TestGOGCLeavesTheGoalToTheRuntime(t *testing.T) {
 	if got := readMetric("/gc/gogc:percent"); got != 70 {
 		t.Errorf("the percentage is %d", got)
 	}
+}
+
+func TestAResizedContainersLimitIsSeenWithinSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit := int64(1)
+		cache := memoryLimitCache{read: func() int64 { return limit }}
+		first := cache.get()
+		limit = 2
+		cached := cache.get()
+		<-time.After(5 * time.Second)
+		if later := cache.get(); first != 1 || cached != 1 || later != 2 {
+			t.Errorf("the limits are %d, %d and %d, want 1, 1 and 2", first, cached, later)
+		}
+	})
 }

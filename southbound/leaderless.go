@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/southbound/retry"
@@ -27,7 +28,7 @@ const (
 // routeWithoutLeader sets the routes at the accepting ends of links whenever no leader is known. It
 // runs until Close.
 func (s *Service) routeWithoutLeader() {
-	for retry.Pause(s.background, time.Second) {
+	for retry.Pause(s.background, sleep.Aligned(time.Second)) {
 		if !s.isLeaderless() {
 			continue
 		}

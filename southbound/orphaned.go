@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
@@ -52,7 +53,7 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 	o.Spread = cmp.Or(o.Spread, orphanSpread)
 	o.Logger = cmp.Or(o.Logger, s.logger)
 	var seen leaderSightings
-	for retry.Pause(ctx, min(time.Second, o.Timeout/4)) {
+	for retry.Pause(ctx, sleep.Aligned(min(time.Second, o.Timeout/4))) {
 		reason := o.Leadership.Corruption()
 		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
 			continue // The replica is healthy, so do not collect the streams.

@@ -42,7 +42,7 @@ type hub struct {
 func (w *Watcher) Run(ctx context.Context) {
 	w.hubsStale.Store(true)
 	w.checkHealth()
-	sleep.Every(ctx, healthCheckInterval, w.checkHealth)
+	sleep.EveryAligned(ctx, healthCheckInterval, w.checkHealth)
 }
 
 func (w *Watcher) checkHealth() {

@@ -141,7 +141,8 @@ func adviseOnFailedDialStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
 		f.withRemedy(`give the sidecar of node %s HTTPS_PROXY, since with "tunnel: true" the node's own variables do not count`, source).
 			withDetail("if that site needs no proxy, check that node %s runs and can be reached at this address", dialled)
 	case dialfailure.TunnelOff:
-		f.withRemedy(`restart node %s and its sidecar; if it lasts, set "tunnel: true" in the sidecar, or remove the proxy from the node's outbound_clients`, source)
+		f.withRemedy(`restart node %s and its sidecar; if it lasts, set "tunnel: true" in the sidecar, `+
+			`or remove the proxy from the node's outbound_clients`, source)
 	case dialfailure.ProxyFails:
 		f.withRemedy("check that the proxy of node %s runs, allows CONNECT to this port, and reaches this address", source)
 	case dialfailure.Slow:

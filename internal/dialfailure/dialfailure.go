@@ -39,7 +39,9 @@ const TunnelWithoutProxy = "its tunnel uses no proxy"
 
 // kinds lists the kinds in the order in which a message is searched for their texts. If the text of one
 // kind contains that of another, the longer text comes first.
-var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, TunnelOff, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused}
+var kinds = []Kind{
+	Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, ProxyUnset, TunnelOff, NoProxyIgnored, Slow, OnlyNodeFails, NoAnswer, Refused,
+}
 
 var advice = map[Kind]string{
 	NoAnswer:       "check the firewall and the external_endpoint",

@@ -33,7 +33,8 @@ func ExpectPromptAcks(t testing.TB, a, b net.Conn) {
 	}
 	// On a busy machine, the kernel may handle a prompt acknowledgement late.
 	if unacknowledged[a] > turns/2 || unacknowledged[b] > turns/2 {
-		t.Errorf("of %d messages each, %d of the first connection and %d of the second arrived unacknowledged", turns, unacknowledged[a], unacknowledged[b])
+		t.Errorf("of %d messages each, %d of the first connection and %d of the second arrived unacknowledged",
+			turns, unacknowledged[a], unacknowledged[b])
 	}
 }
 

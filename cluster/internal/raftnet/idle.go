@@ -65,7 +65,10 @@ func newIdleFollowers(lease, heartbeatTimeout time.Duration) *idleFollowers {
 	if heartbeatTimeout/5 > period {
 		maxSilence = period
 	}
-	return &idleFollowers{period: period, maxSilence: maxSilence, byID: map[raft.ServerID]*idleFollower{}, snapshotAt: map[raft.ServerID]time.Time{}}
+	return &idleFollowers{
+		period: period, maxSilence: maxSilence,
+		byID: map[raft.ServerID]*idleFollower{}, snapshotAt: map[raft.ServerID]time.Time{},
+	}
 }
 
 // isOnlyCommit reports whether a request has no entries, and says that all entries before it are committed.
@@ -110,7 +113,9 @@ func (f *idleFollowers) pace(id raft.ServerID) {
 }
 
 // recordSuccess notes that a follower has accepted a request that was sent at some time.
-func (f *idleFollowers) recordSuccess(id raft.ServerID, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse, sentAt time.Time) {
+func (f *idleFollowers) recordSuccess(
+	id raft.ServerID, request *raft.AppendEntriesRequest, answer *raft.AppendEntriesResponse, sentAt time.Time,
+) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	untilSilent := f.maxSilence - time.Since(sentAt)

@@ -90,7 +90,7 @@ func TestHowToRotate(t *testing.T) {
 			s.folder = filepath.Join(s.root, "slim-cluster")
 			s.handOutFiles()
 		},
-	})
+	}, "A new key on machines", "A new key in pods") // These need a storage, so "make backup-test" runs them.
 	if after := keys(); len(after) != 1 || slices.Equal(after, before) {
 		t.Errorf("before the rotation: %q, after it: %q", before, after)
 	}

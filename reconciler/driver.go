@@ -131,6 +131,13 @@ func (d *driver) markAllDirty(index uint64) {
 	d.idleSinceSweep = false
 }
 
+// requireView makes the driver's passes wait for a view of that log index or later.
+func (d *driver) requireView(index uint64) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.minIndex = max(d.minIndex, index)
+}
+
 // checkSilence lets the slot decide whether the node counts as silent. It runs when a request has been
 // unanswered for long.
 func (d *driver) checkSilence() {

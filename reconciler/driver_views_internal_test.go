@@ -291,6 +291,23 @@ func TestNoChangeIsLostWhileTheLeaderLags(t *testing.T) {
 			l.expect(1, "b/n2", listsNames, "the lists of the new node are read")
 		})
 	})
+	t.Run("a session that a dial waits for", func(t *testing.T) {
+		lag(t, func(l *lagging) {
+			link, other := l.pair()
+			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: other}}})
+			l.catchUp()
+			l.showLists(link.SourceNode)
+			l.expect(0, link.SourceNode, dials, "a group without a session is dialled")
+
+			other.Counter++
+			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
+				Session: other, Group: link.DestGroup, Node: "n1",
+				Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: proto.String(link.DestGroup + "n1:1")}},
+			}}})
+			l.catchUpSlowly()
+			l.expect(1, link.SourceNode, dials, "the node that has returned is dialled")
+		})
+	})
 }
 
 // A feed that fell behind says only that anything may have changed.

@@ -305,11 +305,17 @@ func (l *leadership) syncDriver(id string, view *fsm.View) {
 }
 
 // wakeDiallers queues the sources of the links to a node's group, which may wait for a connected node
-// there (protocol C7).
+// there (protocol C7). The view is not published yet, so their passes must wait for it: by the older
+// view they would go on waiting, and nothing would wake them again.
 func (l *leadership) wakeDiallers(node *fsm.Node, view *fsm.View) {
 	for peer := range view.LinkedGroups(node.Group) {
-		if link, ok := view.LinkBetween(node.Group, peer); ok && link.DestGroup == node.Group {
-			l.linkQueue.Add(link.SourceNode)
+		link, ok := view.LinkBetween(node.Group, peer)
+		if !ok || link.DestGroup != node.Group {
+			continue
+		}
+		if d, ok := l.driver(link.SourceNode); ok {
+			d.requireView(view.Index())
+			l.linkQueue.Add(d.id)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"maps"
+	"os/exec"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,6 +37,9 @@ const (
 func TestSimulator(t *testing.T) {
 	t.Parallel()
 	for _, program := range nodePrograms() {
+		if _, err := exec.LookPath(program.path); err != nil {
+			t.Fatalf("no node can be started: %v", err)
+		}
 		for _, e := range experiments {
 			t.Run(program.title+"/"+e.title, func(t *testing.T) { e.run(t, program) })
 		}

@@ -162,7 +162,7 @@ func (l *leadership) markNamesDirty(changes fsm.Changes, view *fsm.View, former 
 	markDirty := func(key fsm.NameKey, ids []string) {
 		for _, id := range ids {
 			if d, ok := l.driver(id); !ok {
-				l.timers.AddAfter(timerKey(timerNode, id), absentCheckDelay) // The node has no session and cannot be given the route, so its link may have to move to a sibling.
+				l.absentForwarders[id] = struct{}{} // The node has no session and cannot be given the route, so its link may have to move to a sibling.
 			} else if d.markDirty(key, view.Index()) {
 				toWake[id] = struct{}{}
 			}
@@ -225,6 +225,12 @@ func (l *leadership) notifyComponents(changes fsm.Changes, view *fsm.View) {
 		l.onReadTimer(resync.LinkStateUnclear, id)
 	}
 	l.startClaimTimers(changes, view)
+	// A node's timer that is set already keeps its earlier time, and so may fire at once. Before the view
+	// is published, that check would miss the changed name, and no other would follow.
+	for id := range l.absentForwarders {
+		l.timers.AddAfter(timerKey(timerNode, id), absentCheckDelay)
+	}
+	clear(l.absentForwarders)
 }
 
 // linkEndNodes returns the ids of the nodes at the ends of a changed link, before and after the change.

@@ -3,6 +3,10 @@ package reconciler
 import (
 	"strconv"
 	"testing"
+	"time"
+
+	"google.golang.org/protobuf/proto"
+	"k8s.io/client-go/util/workqueue"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -51,4 +55,54 @@ func TestTheForwarderCacheIsResetWhenNodesOrTreesChange(t *testing.T) {
 			}
 		})
 	}
+}
+
+// dueNodeTimers is a queue in which a node's timer is always just about to fire. A key that is queued
+// already keeps its earlier time, so its handler can run right after AddAfter.
+type dueNodeTimers struct {
+	workqueue.TypedDelayingInterface[timer]
+	onTimer func(timer)
+}
+
+func (q *dueNodeTimers) AddAfter(key timer, delay time.Duration) {
+	if key.kind == timerNode && delay == absentCheckDelay {
+		q.onTimer(key)
+	} else {
+		q.TypedDelayingInterface.AddAfter(key, delay)
+	}
+}
+
+// A gateway whose replica is lost keeps its link only while it lacks no route. The check that an earlier
+// name has scheduled may be the only one for a later name, and so must see that name.
+func TestALinkLeavesAnAbsentGatewayThatLacksTheNewestRoute(t *testing.T) {
+	lag(t, func(l *lagging) {
+		fleet := proto.CloneOf(l.store.View().Fleet())
+		fleet.Graces = &slimcppb.Graces{FailoverMs: 1, DepartureMs: 1, DetachedMs: 3_600_000}
+		l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}})
+		l.routed()
+		link, gateway := l.pair()
+		l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
+			Session: &slimcppb.SessionName{ReplicaId: "other", BootId: "b", Counter: 1}, Group: link.DestGroup, Node: "n2",
+			Details: []*slimcppb.ConnectionDetail{{ExternalEndpoint: proto.String("sibling:1")}},
+		}}})
+		l.apply(time.Now(), &slimcppb.Command{Term: rerouteTerm, Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
+			Session: gateway, Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE,
+		}}})
+		l.catchUp()
+		wait(time.Minute)
+		l.catchUp()
+		if now, _ := l.store.View().LinkBetween("a", "b"); now.ID != link.ID {
+			t.Fatal("the link has moved, although the gateway has all its routes")
+		}
+
+		l.timers = &dueNodeTimers{l.timers, l.onTimer}
+		l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+			Session: l.session(link.SourceNode), Sequence: 1, Changes: []*slimcppb.NameChange{{Name: fsm.Name{C0: "x", C1: "y", C2: "z"}.Proto()}},
+		}}})
+		l.catchUp()
+		wait(time.Minute)
+		if now, _ := l.store.View().LinkBetween("a", "b"); now.ID == link.ID {
+			t.Error("the link stays at a gateway that lacks a route")
+		}
+	})
 }

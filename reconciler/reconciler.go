@@ -206,6 +206,9 @@ type leadership struct {
 	// warmStarts has what is known of the routes of cut-off nodes until they return, by node id. Only
 	// the goroutine that follows the state's changes uses it.
 	warmStarts map[string]*warmStart
+	// absentForwarders has the ids of the nodes without a session that should route a name of the current
+	// batch of changes. Only the goroutine that follows the state's changes uses it.
+	absentForwarders map[string]struct{}
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
@@ -232,6 +235,8 @@ func newLeadership(options Options, term uint64) *leadership {
 		forwarders:     &forwarderCache{},
 		warmStarts:     map[string]*warmStart{},
 		nameChecksums:  checksumCache{seed: maphash.MakeSeed()},
+
+		absentForwarders: map[string]struct{}{},
 	}
 	l.inheritedView = options.Store.TakeInherited(term)
 	view := options.Store.View()

@@ -327,3 +327,18 @@ func TestASweepUsesSums(t *testing.T) {
 		}
 	})
 }
+
+func TestSweepsReadANodeFromTheSecondPeriodOn(t *testing.T) {
+	lag(t, func(l *lagging) {
+		l.routed()
+		link, _ := l.pair()
+		l.ReconcilePeriod = 5 * time.Second
+		go l.sweep(l.t.Context())
+		wait(l.ReconcilePeriod - time.Second)
+		l.expect(0, link.SourceNode, lists, "the node is read in the first period")
+		wait(l.ReconcilePeriod + time.Second)
+		if len(l.asked(link.SourceNode, lists)) == 0 {
+			t.Error("the node is not read in the second period")
+		}
+	})
+}

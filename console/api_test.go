@@ -268,6 +268,12 @@ func TestAHubWithoutPowerIsNeverCalledCutOff(t *testing.T) {
 		if state := get[struct{ State string }](t, w, "/group?group=a").State; state != "DOWN" {
 			t.Errorf("the hub's page says %s", state)
 		}
+		response := httptest.NewRecorder()
+		api := console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store(), nil)
+		api.ServeHTTP(response, httptest.NewRequest("GET", "/node?node=a/n", nil))
+		if !strings.Contains(response.Body.String(), `"mark":"down"`) {
+			t.Errorf("the node's page says %s", response.Body)
+		}
 	})
 }
 

@@ -412,3 +412,19 @@ func TestAHubWithoutPowerIsDownAndNotCutOff(t *testing.T) {
 		}
 	}
 }
+
+// "node list" would show such a node as "CONNECTED (down)".
+func TestAConnectedNodeIsNotListedAsDown(t *testing.T) {
+	f := twoHubs(t)
+	f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+	stream, err := f.operator(t).ListNodes(t.Context(), &controlplanepb.NodeListRequest{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for err == nil {
+		_, err = stream.Recv()
+	}
+	if marked := stream.Trailer().Get(downKey); len(marked) > 0 {
+		t.Errorf("the list of nodes marks %q as down", marked)
+	}
+}

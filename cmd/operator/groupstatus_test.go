@@ -54,3 +54,19 @@ func TestListsCallAHubWithoutPowerDown(t *testing.T) {
 		}
 	}
 }
+
+func TestAGroupIsCutOffIfAnyOfItsNodesIs(t *testing.T) {
+	isolate(t)
+	for _, down := range []byte{0b01, 0b10} {
+		wantParts(t, runLine(t, serve(t, &alphaStub{sidecars: 0b11, down: down}), "group list", ExitDone).stdout, " CUT OFF\n")
+	}
+}
+
+// The group delta has no node, so its status "-" sorts before that of alpha.
+func TestGroupListSortsByStatusInJSON(t *testing.T) {
+	isolate(t)
+	got := runLine(t, serve(t, &alphaStub{}), "group list --sort status -o json", ExitDone).stdout
+	if delta := strings.Index(got, `"delta"`); delta < 0 || delta > strings.Index(got, `"alpha"`) {
+		t.Errorf("delta is not first:\n%s", got)
+	}
+}

@@ -77,7 +77,8 @@ func evictionWarnings(view *fsm.View, group, local string) (notes []string) {
 // node or group, and about the links and keys that they keep.
 func cutOffNodeWarnings(view *fsm.View, group, local string) (notes []string) {
 	note := func(node *fsm.Node, keeps, whose string) {
-		notes = append(notes, fmt.Sprintf("node %s is cut off: it %s group %s until its sidecar reaches a replica, or sessions.hold is over", node.ID, keeps, whose))
+		notes = append(notes, fmt.Sprintf("node %s is %s: it %s group %s until its sidecar reaches a replica, or sessions.hold is over",
+			node.ID, diagnose.CutOffMark(node), keeps, whose))
 	}
 	// A cut-off hub still accepts an evicted group's mTLS key, even while the two have no link. This
 	// applies only to groups: a single node has no key of its own.

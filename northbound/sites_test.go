@@ -240,6 +240,17 @@ func TestEvictionOfEitherEndNamesTheCutOffDialler(t *testing.T) {
 	}
 }
 
+func TestEvictionCallsAHubWithoutPowerDown(t *testing.T) {
+	f := newFleet(t, star("h"))
+	f.registerWithLinkKey("h", "h.example.org:1")
+	f.registerWithLinkKey("a", "")
+	f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+	f.lose("h/1")
+	if notes := strings.Join(cutOffNodeWarnings(f.view(), "a", ""), "\n"); !strings.Contains(notes, "node h/1 is down") {
+		t.Errorf("the eviction says %q", notes)
+	}
+}
+
 func TestEvictionWithMTLSNamesTheEndThatKeepsTrusting(t *testing.T) {
 	const (
 		keeps  = "node a/1 is cut off: it keeps its link to group hub"

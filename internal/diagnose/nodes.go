@@ -200,7 +200,9 @@ func (c *checker) checkSiblingRoutes(node *fsm.Node) *Finding {
 	}
 	if len(away) < len(faults.Stale.Siblings) {
 		f.Cause += "; a broadcast without a topic can leave such a route, if two of its members share a node"
+		f.Cause += ", and so can an agent that has moved with its id"
 		f.Remedy += "; if applications broadcast, give each broadcast a new topic"
+		f.Remedy += "; let agents that keep their ids unsubscribe before they exit"
 	}
 	if faults.Missing.Count == 0 && len(away) == len(faults.Stale.Siblings) {
 		f.Impact = Unknown

@@ -81,6 +81,11 @@ var experiments = []experiment{
 		shows: "a2 routes x1 over a1; not a2 routes y1 over a1",
 	},
 	{
+		title: "E20 an application that is lost after the deletion of a route is not withdrawn", rules: "N12",
+		steps: "link a1 L b; set a1 x1>L; up a1 x1 y1; del a1 x1>L; gone a1 x1 y1",
+		shows: "a2 routes x1 over a1; not a2 routes y1 over a1",
+	},
+	{
 		title: "E20 a later peer gets one id of each name", rules: "N12", byChance: true,
 		steps: "link a1 L b; up a1 x1-20; set a1 x1-20p>L; stop a2; start a2; down a1 x1-20",
 		shows: "a1 routes x1 over L",

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
@@ -368,6 +369,27 @@ func TestRouteOfAnAgentThatHasLeftTheGatewayBecomesPlain(t *testing.T) {
 			if world.Key(entry.Name) == world.Key(agent) && len(entry.Connections) != 1 {
 				t.Errorf("the second pod routes its own agent to %v", entry.Connections)
 			}
+		}
+	})
+}
+
+// A node that has deleted its route to an agent's earlier place does not withdraw that agent when its
+// connection ends (protocol E20). No command can delete the peer's stale route, so status must explain it.
+func TestStaleRouteOfAnAgentThatDidNotUnsubscribeIsExplained(t *testing.T) {
+	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
+		agent := world.Name("moves")
+		f.Network.Node("y/n").Announce(agent)
+		f.Settle()
+		f.Network.Node("y/n").Abandon(agent)
+		f.Network.Node("x/n").Announce(agent)
+		f.Settle()
+		f.Network.Node("x/n").Abandon(agent)
+		pass(3 * time.Second)
+		f.Network.Node("x/second").Announce(agent)
+		pass(30 * time.Second)
+		status := strings.Join(diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).Summary().Texts(), "\n")
+		if !strings.Contains(status, "x/second") || !strings.Contains(status, "moved with its id") {
+			t.Errorf("status says %q", status)
 		}
 	})
 }

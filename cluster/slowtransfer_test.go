@@ -182,3 +182,23 @@ func TestTransferThatNeverBeganCanBeRepeated(t *testing.T) {
 		}
 	})
 }
+
+// A leader may learn of its end a moment after it knows its successor. If the transfer returned in
+// between, the replica would claim to lead, and answer a transfer back to it with success.
+func TestFormerLeaderDoesNotClaimToLeadAfterItsTransfer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.formWithDefaultTimings(func(*cluster.Options) {})
+		from, to := "a", "b"
+		for round := range 200 {
+			if _, err := e.replicas[from].TransferLeadership(t.Context(), to); err != nil {
+				t.Fatalf("transfer %d: %v", round, err)
+			}
+			if leading, term := e.replicas[from].Leadership(); leading {
+				t.Fatalf("after transfer %d, %s still claims to lead in term %d", round, from, term)
+			}
+			pass(200 * time.Millisecond)
+			from, to = to, from
+		}
+	})
+}

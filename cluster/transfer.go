@@ -63,11 +63,14 @@ func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (t
 	return "", fmt.Errorf("transfer of the leadership to %s: %s was elected in its place", target.ReplicaID, elected)
 }
 
-// awaitLeaderAfter waits until the leader of a later term is known, and returns its id. ok is false if
-// the context ends or the replica stops first.
+// awaitLeaderAfter waits until this replica's leadership of a term has ended and the leader of a later
+// term is known, and returns its id. ok is false if the context ends or the replica stops first.
 func (m *membership) awaitLeaderAfter(ctx context.Context, term uint64) (id string, ok bool) {
 	ok = m.leaderWatch.retryUntil(ctx, func() bool {
 		if m.raft.CurrentTerm() <= term { // read first: the library forgets a leader before it raises the term
+			return false
+		}
+		if _, own := m.leader.leadingTerm(); own == term { // the library reports that end asynchronously
 			return false
 		}
 		id = m.raft.leaderID()

@@ -16,8 +16,7 @@ const (
 	// prelude begins that script.
 	prelude = `exec 2>&1
 trap '[ $? = 0 ] || tail -n 15 ./*.log' EXIT
-PATH=$PATH:/usr/sbin ip link set lo up
-unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
+` + process.SetUpNetwork + `unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
 sudo() { echo "a page must not need sudo"; false; }
 `
 	endOfBlock = "=== end of block"

@@ -14,6 +14,12 @@ import (
 // deskTime bounds each command at a desk.
 const deskTime = 90 * time.Second
 
+// SetUpNetwork is a script for a new network namespace. It starts the loopback interface, and moves the
+// ephemeral ports above the default ports of slim-cp and SLIM, which a client could otherwise take.
+const SetUpNetwork = `PATH=$PATH:/usr/sbin ip link set lo up
+echo 55000 60999 > /proc/sys/net/ipv4/ip_local_port_range
+`
+
 // Desk is a new user's machine: a network namespace in which nothing listens, an empty working
 // directory that is also the home, and an empty temporary directory. It needs unshare, nsenter and ip.
 type Desk struct {
@@ -32,7 +38,7 @@ func NewDesk(tb testing.TB, program string) *Desk {
 	tb.Cleanup(func() { _ = os.RemoveAll(temp) })
 	d := &Desk{Home: tb.TempDir(), Temp: temp, program: program, namespace: Start(tb, Spec{
 		Name: "namespace", Path: "unshare",
-		Args: []string{"--map-root-user", "--net", "sh", "-ec", "PATH=$PATH:/usr/sbin ip link set lo up; echo up; exec cat"},
+		Args: []string{"--map-root-user", "--net", "sh", "-ec", SetUpNetwork + "echo up; exec cat"},
 	})}
 	d.namespace.WaitStdout(tb, "up", deskTime)
 	return d

@@ -316,7 +316,8 @@ async function hubs() {
   await see("#health", "fleet degraded");
   await titled("degraded · Groups · slim-cp");
   await open("Events");
-  await see("tr", /routes\s*moved\s*from group-1 to group-2/);
+  // The routes go "back" if the links of group-2 came up first at the start.
+  await see("tr", /routes\s*moved\s*from group-1 (back )?to group-2/);
   await open("Map");
   await follow("Help: a hub is down");
   await see(".manual h2", "A hub is down");

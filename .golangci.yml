@@ -266,7 +266,7 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/diagnose, internal/nearest, internal/troubleshooting and proto only"}]
         server:
           list-mode: lax
-          files: ["**/server/*.go", "**/server/*/*.go", "!$test"]
+          files: ["**/server/*.go", "**/server/*/*.go", "**/server/internal/*/*.go", "!$test"]
           deny:
             - {pkg: github.com/slim-cp/slim-cp/cmd, desc: commands use the server}
             - {pkg: github.com/slim-cp/slim-cp/dataplane, desc: simulated nodes are for tests}

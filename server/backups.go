@@ -9,23 +9,24 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/internal/backup"
 	"github.com/slim-cp/slim-cp/server/snapshots"
 )
 
 // backups are the parts that save the state by themselves.
 type backups struct {
 	schedule *snapshots.Schedule
-	uploader *snapshots.Uploader
-	replaced *snapshots.ReplacedStates
+	uploader *backup.Uploader
+	replaced *backup.ReplacedStates
 }
 
 func newBackups(replica snapshots.Replica, file *config.Config, logger hclog.Logger) backups {
 	settings := snapshotSettings(file)
-	uploader := snapshots.NewUploader(replica, settings, logger)
+	uploader := backup.NewUploader(replica, settings, logger)
 	return backups{
 		schedule: snapshots.NewSchedule(replica, settings, logger),
 		uploader: uploader,
-		replaced: snapshots.NewReplacedStates(settings, uploader, logger),
+		replaced: backup.NewReplacedStates(settings, uploader, logger),
 	}
 }
 

@@ -3,10 +3,10 @@ package snapshots
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,32 +14,15 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
 )
 
-// busyCluster is a replica whose state differs at each save.
-type busyCluster struct{ *fsm.Store }
-
-func newBusyCluster(id string) busyCluster {
-	c := busyCluster{fsm.New()}
-	c.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: id, ActiveSchema: 2}}})
-	return c
-}
-
-func (c busyCluster) apply(command *slimcppb.Command) {
-	command.Generation, command.TimeUnixNanos = 1, time.Now().UnixNano()
-	c.Apply(c.View().Index()+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
-}
-
-func (c busyCluster) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
-	c.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: fmt.Sprint("s", c.View().Index())}}})
-	return fsm.SnapshotInfo{}, c.View().Snapshot().Write(w)
-}
-
 // run lets a process live for a time, and returns how many files there are then.
-func (c busyCluster) run(t *testing.T, dir string, life time.Duration) int {
+func run(t *testing.T, c Replica, dir string, life time.Duration) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), life)
 	defer cancel()
@@ -53,9 +36,9 @@ func (c busyCluster) run(t *testing.T, dir string, life time.Duration) int {
 
 func TestRestartsDoNotPutTheScheduleOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, dir := newBusyCluster("c"), t.TempDir()
+		c, dir := snapshottest.NewBusyReplica("c"), t.TempDir()
 		for life, want := range []int{1, 1, 2, 2, 3} {
-			if got := c.run(t, dir, 25*time.Minute); got != want {
+			if got := run(t, c, dir, 25*time.Minute); got != want {
 				t.Fatalf("%d files after life %d, want %d", got, life+1, want)
 			}
 		}
@@ -66,10 +49,10 @@ func TestAFileFromTheFutureDoesNotPutTheScheduleOff(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		<-time.After(2 * 365 * 24 * time.Hour)
-		newBusyCluster("c").run(t, dir, 25*time.Minute)
+		run(t, snapshottest.NewBusyReplica("c"), dir, 25*time.Minute)
 	})
 	synctest.Test(t, func(t *testing.T) { // Each bubble begins at the same time.
-		if got := newBusyCluster("c").run(t, dir, 25*time.Minute); got != 2 {
+		if got := run(t, snapshottest.NewBusyReplica("c"), dir, 25*time.Minute); got != 2 {
 			t.Errorf("%d files, want 2", got)
 		}
 	})
@@ -78,8 +61,8 @@ func TestAFileFromTheFutureDoesNotPutTheScheduleOff(t *testing.T) {
 func TestFilesOfAnotherClusterAreNeitherDeletedNorCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		old := newBusyCluster("old").run(t, dir, 10*time.Hour)
-		if both := newBusyCluster("new").run(t, dir, 5*time.Hour); old != 3 || both != 6 {
+		old := run(t, snapshottest.NewBusyReplica("old"), dir, 10*time.Hour)
+		if both := run(t, snapshottest.NewBusyReplica("new"), dir, 5*time.Hour); old != 3 || both != 6 {
 			t.Errorf("%d files of one cluster, and then %d of both", old, both)
 		}
 	})
@@ -90,7 +73,7 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 		defer cancel()
 		dir := t.TempDir()
-		NewSchedule(newBusyCluster("c"), config.Snapshots{Path: dir, Interval: 10 * time.Second, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
+		NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: dir, Interval: 10 * time.Second, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
 		if files, err := os.ReadDir(dir); len(files) != 1 {
 			t.Errorf("%d files after an interval: %v", len(files), err)
 		}
@@ -99,7 +82,7 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 
 // A snapshot can be large, so the schedule does not read its own file to learn whose it is.
 func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
-	s := NewSchedule(newBusyCluster("c"), config.Snapshots{Path: t.TempDir(), Retain: 3}, hclog.NewNullLogger())
+	s := NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: t.TempDir(), Retain: 3}, hclog.NewNullLogger())
 	path, err := s.writeSnapshotFile(t.Context())
 	if got := s.clusterIDByFile[filepath.Base(path)]; err != nil || got != "c" {
 		t.Errorf("the cluster of %s is %q: %v", path, got, err)
@@ -108,7 +91,7 @@ func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
 
 func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, dir := newBusyCluster("c"), filepath.Join(t.TempDir(), "saved")
+		c, dir := snapshottest.NewBusyReplica("c"), filepath.Join(t.TempDir(), "saved")
 		if status := NewSchedule(c, config.Snapshots{}, hclog.NewNullLogger()).Status(); status != nil {
 			t.Errorf("without a schedule the status is %v", status)
 		}
@@ -132,5 +115,48 @@ func TestStatusHasTheAgeOfTheLastSnapshotAndSaysThatTheNextHasFailed(t *testing.
 			t.Fatal(err)
 		}
 		after(time.Hour, &slimcppb.SnapshotSchedule{AgeMs: minutes(10)})
+	})
+}
+
+func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		s := NewSchedule(snapshottest.NewBusyReplica("c"), config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger())
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		release := snapshottest.Hang(s)
+		go s.Run(ctx)
+		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() != 1 {
+			t.Errorf("after a start with a directory that hangs: %v, %d failures", s.Status(), s.failures.Load())
+		}
+		release()
+		if <-time.After(time.Hour); s.Status().GetFailing() || s.Status().AgeMs == nil {
+			t.Errorf("after the directory has returned: %v", s.Status())
+		}
+	})
+}
+
+// leaderlessCluster waits for a leader as long as a replica does.
+type leaderlessCluster struct{ snapshottest.BusyReplica }
+
+func (leaderlessCluster) SaveSnapshot(ctx context.Context, _ io.Writer) (fsm.SnapshotInfo, error) {
+	wait := 5*time.Second + time.Millisecond
+	if deadline, ok := ctx.Deadline(); ok {
+		wait = min(wait, time.Until(deadline)*4/5)
+	}
+	<-time.After(wait)
+	return fsm.SnapshotInfo{}, cluster.ErrNoLeader
+}
+
+func TestAShortScheduleDoesNotBlameTheDirectoryForAMissingLeader(t *testing.T) {
+	settings := config.Snapshots{Path: t.TempDir(), Interval: time.Second, Retain: 3}
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		NewSchedule(leaderlessCluster{snapshottest.NewBusyReplica("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx)
+		if <-time.After(time.Minute); strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "no scheduled snapshot") {
+			t.Errorf("the log is %.400s", log.String())
+		}
 	})
 }

@@ -1,6 +1,4 @@
-// Package snapshots makes a replica's backups: it saves the state in files and uploads it, both on a
-// schedule, and saves the state that a restore replaces.
+// Package snapshots saves a replica's state in files on a schedule, and removes the oldest of them.
 //
-// The directory and the storage may hang for ever. No caller waits for either without a bound, and
-// neither depends on the other.
+// The directory may hang for ever. No caller waits for it without a bound.
 package snapshots

@@ -5,13 +5,10 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -25,6 +22,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/leftovers"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/internal/snapshotname"
 )
 
 const (
@@ -32,10 +30,7 @@ const (
 	maxDirectoryWait = 2 * time.Minute
 	// startDelay is the minimum wait before the first snapshot, which gives a replica that has just
 	// started the time to find its leader.
-	startDelay     = time.Minute
-	snapshotPrefix = "slim-cp-"
-	fileTimeLayout = "20060102T150405Z" // follows the prefix in a file's name
-	snapshotSuffix = ".snapshot"
+	startDelay = time.Minute
 )
 
 // Schedule periodically saves the state to files. It runs on every replica, since the machine with the
@@ -192,20 +187,9 @@ func (s *Schedule) writeSnapshotFile(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(s.settings.Path,
-		snapshotPrefix+s.now().UTC().Format(fileTimeLayout)+fileNameSuffix(info.Generation, info.Index))
+	path := filepath.Join(s.settings.Path, snapshotname.Scheduled.Format(s.now(), info.Generation, info.Index))
 	s.clusterIDByFile[filepath.Base(path)] = info.ClusterID
 	return path, os.Rename(temporary, path)
-}
-
-// fileNamePattern matches the names of scheduled snapshots, and captures the generation and the index.
-// Files are ordered by those two, since the clock may have been wrong.
-var fileNamePattern = regexp.MustCompile(`^slim-cp-[0-9]{8}T[0-9]{6}Z-([0-9]{6,20})-([0-9]{12,20})\.snapshot$`)
-
-// fileNameSuffix returns the end of a snapshot's file name. The numbers are padded to a fixed width, so
-// that names with the same time sort by generation and index.
-func fileNameSuffix(generation, index uint64) string {
-	return fmt.Sprintf("-%06d-%012d%s", generation, index, snapshotSuffix)
 }
 
 // newestFileTime returns when the newest file was saved, from its name. It returns the zero time if
@@ -215,7 +199,7 @@ func (s *Schedule) newestFileTime() time.Time {
 	if err != nil || len(files) == 0 {
 		return time.Time{} // saveIfChanged reports the error later
 	}
-	at, _ := time.Parse(fileTimeLayout, strings.TrimPrefix(files[len(files)-1], snapshotPrefix)[:len(fileTimeLayout)]) // zero if the name has no valid time
+	at := snapshotname.Scheduled.Time(files[len(files)-1])
 	if at.After(s.now()) {
 		return time.Time{} // The clock was ahead, so the file's age is unknown.
 	}
@@ -242,19 +226,10 @@ func (s *Schedule) listFiles() ([]string, error) {
 	}
 	var names []string
 	for _, entry := range entries {
-		if fileNamePattern.MatchString(entry.Name()) && !s.isFromOtherCluster(entry) {
+		if snapshotname.Scheduled.Matches(entry.Name()) && !s.isFromOtherCluster(entry) {
 			names = append(names, entry.Name())
 		}
 	}
-	slices.SortFunc(names, func(a, b string) int {
-		left, right := fileNamePattern.FindStringSubmatch(a), fileNamePattern.FindStringSubmatch(b)
-		return cmp.Or(compareNumbers(left[1], right[1]), compareNumbers(left[2], right[2]), strings.Compare(a, b))
-	})
+	slices.SortFunc(names, snapshotname.Scheduled.Compare)
 	return names, nil
-}
-
-// compareNumbers compares two decimal numbers as fileNameSuffix writes them: padded to the same width,
-// or longer without a leading zero.
-func compareNumbers(a, b string) int {
-	return cmp.Or(cmp.Compare(len(a), len(b)), strings.Compare(a, b))
 }

@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"bytes"
@@ -36,6 +36,12 @@ const (
 	// maxProblemBytes bounds the reason of a failure in the status, which all replicas exchange.
 	maxProblemBytes = 400
 )
+
+// Replica is what an Uploader needs of a replica.
+type Replica interface {
+	View() *fsm.View
+	SaveSnapshot(context.Context, io.Writer) (fsm.SnapshotInfo, error)
+}
 
 // Uploader uploads the state to S3-compatible storage at each interval, from memory.
 //

@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
@@ -38,7 +39,7 @@ type uploads struct {
 
 // savingCluster is an idle replica, whose snapshots can be spoiled.
 type savingCluster struct {
-	busyCluster
+	snapshottest.BusyReplica
 	isDamaged atomic.Bool
 }
 
@@ -57,7 +58,7 @@ var hourly = config.Snapshots{Interval: time.Hour, Retain: 2, S3: config.S3{URL:
 func withUploads(t *testing.T, settings config.Snapshots, test func(*testing.T, *uploads)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		u := &uploads{cluster: &savingCluster{busyCluster: newBusyCluster("c")}}
+		u := &uploads{cluster: &savingCluster{BusyReplica: snapshottest.NewBusyReplica("c")}}
 		u.Uploader = NewUploader(u.cluster, settings, hclog.New(&hclog.LoggerOptions{Output: &u.log, Mutex: &u.mu}))
 		u.put = u.store
 		ctx, cancel := context.WithCancel(t.Context())
@@ -209,7 +210,7 @@ func TestSecretsThatAreNotEncryptedAreWarnedOfOnce(t *testing.T) {
 			fleet := fleetdoc.Defaults()
 			fleet.RegistrationAuth, fleet.Secrets = fsm.SharedSecret, []*slimcppb.GroupSecret{secret}
 			set := &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}
-			u.cluster.apply(&slimcppb.Command{Payload: set})
+			u.cluster.Commit(&slimcppb.Command{Payload: set})
 		}
 	})
 }
@@ -269,7 +270,7 @@ func TestNeitherAMissingLeaderNorAStopIsAnErrorOfTheStorage(t *testing.T) {
 
 func TestAReplicaThatIsNoMemberUploadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		u := NewUploader(&savingCluster{busyCluster: busyCluster{fsm.New()}}, hourly, hclog.NewNullLogger())
+		u := NewUploader(&savingCluster{BusyReplica: snapshottest.BusyReplica{Store: fsm.New()}}, hourly, hclog.NewNullLogger())
 		u.put = func(context.Context, config.S3, string, []byte) error { return nil }
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()

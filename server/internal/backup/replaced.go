@@ -1,11 +1,10 @@
-package snapshots
+package backup
 
 import (
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -16,11 +15,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/filecall"
 	"github.com/slim-cp/slim-cp/internal/leftovers"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/internal/snapshotname"
 )
 
 const (
-	// replacedPrefix begins the name of a state that a restore has replaced. The schedule ignores such files.
-	replacedPrefix = "before-restore-"
 	// replacedWait is how long a restore waits for that file. The cluster takes no change meanwhile.
 	replacedWait = 3 * time.Second
 	// replacedRetention is the least time for which that file is kept.
@@ -49,7 +47,7 @@ func (r *ReplacedStates) Save(state *fsm.Snapshot) *slimcppb.ReplacedState {
 	content, info, err := encodeVerified(state.Write)
 	saved := &slimcppb.ReplacedState{}
 	if err == nil {
-		name := replacedPrefix + time.Now().UTC().Format(fileTimeLayout) + fileNameSuffix(info.Generation, info.Index)
+		name := snapshotname.Replaced.Format(time.Now(), info.Generation, info.Index)
 		path := absolute(filepath.Join(r.settings.Path, name))
 		saved.File, saved.Url = path, r.queueUpload(content, info)
 		err = filecall.Run(r, replacedWait, func() error { return r.write(path, content) })
@@ -87,22 +85,12 @@ func (r *ReplacedStates) write(path string, content []byte) error {
 // prune removes the files that are older than replacedRetention. It keeps as many as the schedule does
 // in any case, since a clock may be wrong. It ignores errors: such files only cost space.
 func (r *ReplacedStates) prune() {
-	_ = leftovers.Remove(r.settings.Path, replacedPrefix+"*.tmp")
+	_ = leftovers.Remove(r.settings.Path, string(snapshotname.Replaced)+"*.tmp")
 	entries, _ := os.ReadDir(r.settings.Path) // sorted by name, and so by time
-	entries = slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return replacedAt(entry.Name()).IsZero() })
+	entries = slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return snapshotname.Replaced.Time(entry.Name()).IsZero() })
 	for _, entry := range entries[:max(0, len(entries)-r.settings.Retain)] {
-		if time.Since(replacedAt(entry.Name())) > replacedRetention {
+		if time.Since(snapshotname.Replaced.Time(entry.Name())) > replacedRetention {
 			_ = os.Remove(filepath.Join(r.settings.Path, entry.Name()))
 		}
 	}
-}
-
-// replacedAt returns the time in the name of a replaced state's file, or the zero time for another file.
-func replacedAt(name string) time.Time {
-	rest, isReplaced := strings.CutPrefix(name, replacedPrefix)
-	if !isReplaced || !fileNamePattern.MatchString(snapshotPrefix+rest) {
-		return time.Time{}
-	}
-	at, _ := time.Parse(fileTimeLayout, rest[:len(fileTimeLayout)]) // zero if the digits are no valid time
-	return at
 }

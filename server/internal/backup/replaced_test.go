@@ -1,8 +1,7 @@
-package snapshots
+package backup
 
 import (
 	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,11 +12,11 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
+	"github.com/slim-cp/slim-cp/server/snapshots"
 )
 
 func withReplacedStates(t *testing.T, settings config.Snapshots, test func(*testing.T, *uploads, *ReplacedStates)) {
@@ -26,14 +25,6 @@ func withReplacedStates(t *testing.T, settings config.Snapshots, test func(*test
 	withUploads(t, settings, func(t *testing.T, u *uploads) {
 		test(t, u, NewReplacedStates(settings, u.Uploader, hclog.NewNullLogger()))
 	})
-}
-
-// hang starts a call that does not return until the result is called, and makes a key's calls wait for it.
-func hang(key any) (release func()) {
-	released := make(chan struct{})
-	go func() { _ = filecall.Run(key, time.Minute, func() error { <-released; return nil }) }()
-	synctest.Wait()
-	return func() { close(released); synctest.Wait() }
 }
 
 func TestAReplacedStateIsSavedAtOnceAndUploadedWhenTheStorageReturns(t *testing.T) {
@@ -62,7 +53,7 @@ func TestAReplacedStateIsSavedAtOnceAndUploadedWhenTheStorageReturns(t *testing.
 
 func TestARestoreWaitsOnlyBrieflyForADirectoryThatHangs(t *testing.T) {
 	withReplacedStates(t, hourly, func(t *testing.T, u *uploads, r *ReplacedStates) {
-		release, began := hang(r), time.Now()
+		release, began := snapshottest.Hang(r), time.Now()
 		saved := r.Save(u.cluster.View().Snapshot())
 		if time.Since(began) != replacedWait || saved.GetFile() != "" || saved.GetProblem() != filecall.ErrHung.Error() {
 			t.Errorf("after %v: %v", time.Since(began), saved)
@@ -109,29 +100,15 @@ func TestReplacedStatesOutlastTheScheduleAndLaterRestoresForAMonth(t *testing.T)
 		for range 4 {
 			restoreAfter(time.Hour)
 		}
-		if count := u.cluster.run(t, r.settings.Path, 10*time.Hour); count != 4+3 {
-			t.Errorf("%d files after ten scheduled snapshots", count)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
+		defer cancel()
+		schedule := config.Snapshots{Path: r.settings.Path, Interval: time.Hour, Retain: 3}
+		snapshots.NewSchedule(u.cluster.BusyReplica, schedule, hclog.NewNullLogger()).Run(ctx)
+		if all, err := os.ReadDir(r.settings.Path); len(all) != 4+3 {
+			t.Errorf("%d files after ten scheduled snapshots: %v", len(all), err)
 		}
 		restoreAfter(29*24*time.Hour, true, true, true, true, true)
 		restoreAfter(2*24*time.Hour, false, false, false, true, true, true)
-	})
-}
-
-func TestADirectoryThatHangsFailsTheScheduleUntilItReturns(t *testing.T) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		s := NewSchedule(newBusyCluster("c"), config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger())
-		ctx, cancel := context.WithCancel(t.Context())
-		defer cancel()
-		release := hang(s)
-		go s.Run(ctx)
-		if <-time.After(2*maxDirectoryWait + startDelay + time.Second); !s.Status().GetFailing() || s.failures.Load() != 1 {
-			t.Errorf("after a start with a directory that hangs: %v, %d failures", s.Status(), s.failures.Load())
-		}
-		release()
-		if <-time.After(time.Hour); s.Status().GetFailing() || s.Status().AgeMs == nil {
-			t.Errorf("after the directory has returned: %v", s.Status())
-		}
 	})
 }
 
@@ -163,38 +140,13 @@ func TestAReplacedStateFollowsACorrectedURL(t *testing.T) {
 	})
 }
 
-// leaderlessCluster waits for a leader as long as a replica does.
-type leaderlessCluster struct{ busyCluster }
-
-func (leaderlessCluster) SaveSnapshot(ctx context.Context, _ io.Writer) (fsm.SnapshotInfo, error) {
-	wait := 5*time.Second + time.Millisecond
-	if deadline, ok := ctx.Deadline(); ok {
-		wait = min(wait, time.Until(deadline)*4/5)
-	}
-	<-time.After(wait)
-	return fsm.SnapshotInfo{}, cluster.ErrNoLeader
-}
-
-func TestAShortScheduleDoesNotBlameTheDirectoryForAMissingLeader(t *testing.T) {
-	settings := config.Snapshots{Path: t.TempDir(), Interval: time.Second, Retain: 3}
-	synctest.Test(t, func(t *testing.T) {
-		var log strings.Builder
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		NewSchedule(leaderlessCluster{newBusyCluster("c")}, settings, hclog.New(&hclog.LoggerOptions{Output: &log})).Run(ctx)
-		if <-time.After(time.Minute); strings.Contains(log.String(), "ERROR") || !strings.Contains(log.String(), "no scheduled snapshot") {
-			t.Errorf("the log is %.400s", log.String())
-		}
-	})
-}
-
 func TestARestoreRemovesLeftoversButNoFileOfAnOperator(t *testing.T) {
 	withReplacedStates(t, config.Snapshots{Interval: time.Hour, Retain: 1}, func(t *testing.T, u *uploads, r *ReplacedStates) {
 		first := r.Save(u.cluster.View().Snapshot()).GetFile()
 		isKept := map[string]bool{
 			first + ".123.tmp": false,
-			filepath.Join(r.settings.Path, replacedPrefix+"19990101T000000Z-mine.snapshot"): true,
-			filepath.Join(r.settings.Path, replacedPrefix+"notes"):                          true,
+			filepath.Join(r.settings.Path, "before-restore-19990101T000000Z-mine.snapshot"): true,
+			filepath.Join(r.settings.Path, "before-restore-notes"):                          true,
 		}
 		for path := range isKept {
 			if err := os.WriteFile(path, nil, 0o600); err != nil {

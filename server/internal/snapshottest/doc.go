@@ -1,0 +1,2 @@
+// Package snapshottest has a small replica and a directory that hangs, for the tests of snapshots and backups.
+package snapshottest

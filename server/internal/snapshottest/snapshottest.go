@@ -1,0 +1,43 @@
+package snapshottest
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/filecall"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// BusyReplica is a replica whose state differs at each save.
+type BusyReplica struct{ *fsm.Store }
+
+// NewBusyReplica returns a member of a new cluster.
+func NewBusyReplica(clusterID string) BusyReplica {
+	r := BusyReplica{fsm.New()}
+	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: clusterID, ActiveSchema: 2}}})
+	return r
+}
+
+// Commit applies a command as the next entry of the log.
+func (r BusyReplica) Commit(command *slimcppb.Command) {
+	command.Generation, command.TimeUnixNanos = 1, time.Now().UnixNano()
+	r.Apply(r.View().Index()+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
+}
+
+// SaveSnapshot adds a segment, and writes the state.
+func (r BusyReplica) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
+	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: fmt.Sprint("s", r.View().Index())}}})
+	return fsm.SnapshotInfo{}, r.View().Snapshot().Write(w)
+}
+
+// Hang makes the file calls of a key wait until release is called. It needs a synctest bubble.
+func Hang(key any) (release func()) {
+	released := make(chan struct{})
+	go func() { _ = filecall.Run(key, time.Minute, func() error { <-released; return nil }) }()
+	synctest.Wait()
+	return func() { close(released); synctest.Wait() }
+}

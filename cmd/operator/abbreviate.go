@@ -55,13 +55,22 @@ func abbreviate(text string) string {
 		case before == "since ":
 			return "for " + roughDuration(age) + after
 		case before == "until " && age < 0:
-			return "for " + roughDuration(-age) + after
+			return "for " + roughTimeLeft(-age) + after
 		case age < -time.Second: // Up to a second in the future counts as clock skew.
-			return strings.TrimPrefix(before, "at ") + "in " + roughDuration(-age) + after
+			return strings.TrimPrefix(before, "at ") + "in " + roughTimeLeft(-age) + after
 		default:
 			return strings.TrimPrefix(before, "at ") + roughDuration(age) + " ago" + after
 		}
 	})
+}
+
+// roughTimeLeft formats the time until an event. It first rounds to minutes where no seconds are shown,
+// or a period of 3h that has just begun would read "2h".
+func roughTimeLeft(left time.Duration) string {
+	if left >= 2*time.Minute {
+		left = left.Round(time.Minute)
+	}
+	return roughDuration(left)
 }
 
 // roughDuration formats a duration in the largest unit that fits into it at least twice.

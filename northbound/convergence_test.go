@@ -73,7 +73,8 @@ func TestConvergence(t *testing.T) {
 	f.wantConvergence(t, counts, "link LINK of groups b and a is PENDING: node b/1 has been dialling since TIME")
 	f.reconciled("b/1", dialled(link, "connection refused"))
 	f.wantConvergence(t, counts,
-		"node b/1 cannot link to group a at a-ext:1: connection refused; link LINK is FAILED; "+
+		"node b/1 cannot link to group a at a-ext:1: connection refused: wait, since node a/1 has just restarted; "+
+			"if this lasts, check the endpoint, the firewall and the certificates; the node's log has the error; link LINK is FAILED; "+
 			"it was dialled at TIME and failed, 1 in a row: connection refused; the next try is due at TIME")
 	scrape.WantRise(t, `slimcp_state_links{status="failed"}`, healthy, f.metrics(t))
 

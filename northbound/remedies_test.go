@@ -3,6 +3,7 @@ package northbound
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
@@ -86,4 +87,26 @@ func TestRemedyOfAMissingLinkKeyNamesTheVersion(t *testing.T) {
 	if got := f.remedyOf(slimcppb.Reason_REASON_LINK_FAILED); !strings.Contains(got, "0.4.0 or later") {
 		t.Errorf("the remedy %q names no version", got)
 	}
+}
+
+// A dial fails while its hub restarts, and stays failed until the next one.
+func TestRemedyOfAFailedDialIsToWaitWhileTheDialledNodeHasJustRestarted(t *testing.T) {
+	f := emptyMesh(t)
+	f.registerWithLinkKey("a", "a.example.org:1")
+	f.registerWithLinkKey("b", "")
+	f.giveSecrets(goodSecret, "a", "b")
+	wantRemedy := func(when, start string) {
+		t.Helper()
+		f.reconciled("b/1", dialled(f.link("a", "b"), dialfailure.Closed.Message("no")))
+		if got := f.remedyOf(slimcppb.Reason_REASON_LINK_FAILED); !strings.HasPrefix(got, start) {
+			t.Errorf("%s, the remedy is %q, want %q at its start", when, got, start)
+		}
+	}
+	wantRemedy("after the first start", "check the firewall")
+	f.pass(time.Hour)
+	f.lose("a/1")
+	f.registerWithLinkKey("a", "a.example.org:1")
+	wantRemedy("after a restart", "wait, since node a/1 has just restarted; if this lasts, check the firewall")
+	f.pass(time.Minute)
+	wantRemedy("a minute later", "check the firewall")
 }

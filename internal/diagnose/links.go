@@ -43,6 +43,9 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 		if strings.Contains(link.StatusMessage, dialfailure.TunnelWithoutProxy) {
 			f.Remedy += fmt.Sprintf("; if node %s needs a proxy, give its sidecar HTTPS_PROXY", link.SourceNode)
 		}
+		if c.hasJustRestarted(link.EndpointNode) {
+			f.withRemedy("wait, since node %s has just restarted; if this lasts, %s", link.EndpointNode, cmp.Or(f.Remedy, reasons[reason].remedy))
+		}
 	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
 		f = linkFinding(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
 			link.SourceNode, shortenValue(link.Endpoint), link.DestGroup).
@@ -64,6 +67,13 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 		f.withImpact(None).withDetail("messages go around it")
 	}
 	return f
+}
+
+// hasJustRestarted reports whether a node has recently started again. A dial to it may then have failed
+// only because the node was down.
+func (c *checker) hasJustRestarted(id string) bool {
+	node, ok := c.cachedNode(id)
+	return ok && node.StartedAt.After(node.CreatedAt) && c.isRecent(node.StartedAt)
 }
 
 // hasFailedDial reports whether a dial has failed since the link was last up.

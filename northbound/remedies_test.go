@@ -109,4 +109,7 @@ func TestRemedyOfAFailedDialIsToWaitWhileTheDialledNodeHasJustRestarted(t *testi
 	wantRemedy("after a restart", "wait, since node a/1 has just restarted; if this lasts, check the firewall")
 	f.pass(time.Minute)
 	wantRemedy("a minute later", "check the firewall")
+	f.lose("b/1")
+	f.registerWithLinkKey("b", "")
+	wantRemedy("after a restart of the node that dials", "check the firewall")
 }

@@ -20,6 +20,7 @@ func TestBriefTexts(t *testing.T) {
 			"serves until 2000-01-01T02:59:59Z":                 "serves for 3h",
 			"is due at 2000-01-07T23:59:58Z":                    "is due in 7d",
 			"is valid until 2000-01-03T23:00:00Z":               "is valid for 2d",
+			"is due at 2000-01-01T00:04:59Z":                    "is due in 5m",
 			"is due at 2000-01-01T00:01:50Z":                    "is due in 110s",
 			"served until 1999-12-31T23:58:00Z, and no longer":  "served until 2m ago, and no longer",
 			"(org/NULL_COMPONENT/b/NULL_COMPONENT)":             "(org/NULL_COMPONENT/b)",

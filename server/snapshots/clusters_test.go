@@ -45,6 +45,17 @@ func TestRestartsDoNotPutTheScheduleOff(t *testing.T) {
 	})
 }
 
+func TestAFileIsNamedByItsTimeGenerationAndIndex(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		run(t, snapshottest.NewBusyReplica("c"), dir, 25*time.Minute)
+		const want = "slim-cp-20000101T000100Z-000001-000000000002.snapshot"
+		if files, err := os.ReadDir(dir); len(files) != 1 || files[0].Name() != want {
+			t.Errorf("the files are %v, want %s: %v", files, want, err)
+		}
+	})
+}
+
 func TestAFileFromTheFutureDoesNotPutTheScheduleOff(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

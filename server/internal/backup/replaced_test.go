@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/internal/filecall"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
 	"github.com/slim-cp/slim-cp/server/snapshots"
 )
@@ -144,6 +145,7 @@ func TestARestoreRemovesLeftoversButNoFileOfAnOperator(t *testing.T) {
 	withReplacedStates(t, config.Snapshots{Interval: time.Hour, Retain: 1}, func(t *testing.T, u *uploads, r *ReplacedStates) {
 		first := r.Save(u.cluster.View().Snapshot()).GetFile()
 		isKept := map[string]bool{
+			filepath.Join(r.settings.Path, "scheduled.123.tmp"): true, // The schedule may be writing it.
 			first + ".123.tmp": false,
 			filepath.Join(r.settings.Path, "before-restore-19990101T000000Z-mine.snapshot"): true,
 			filepath.Join(r.settings.Path, "before-restore-notes"):                          true,
@@ -158,6 +160,27 @@ func TestARestoreRemovesLeftoversButNoFileOfAnOperator(t *testing.T) {
 			if _, err := os.Stat(path); (err == nil) != want {
 				t.Errorf("%s: %v", path, err)
 			}
+		}
+	})
+}
+
+// The operator does not know the replica's working directory.
+func TestAReplacedStateIsNamedByItsWholePathInAPrivateDirectory(t *testing.T) {
+	dir := t.TempDir()
+	t.Chdir(dir)
+	settings := config.Snapshots{Path: "saved", Interval: time.Hour, Retain: 1}
+	withUploads(t, settings, func(t *testing.T, u *uploads) {
+		u.cluster.Commit(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "a"}}})
+		saved := NewReplacedStates(settings, u.Uploader, hclog.NewNullLogger()).Save(u.cluster.View().Snapshot())
+		if want := filepath.Join(dir, "saved", "before-restore-20000101T000000Z-000001-000000000002.snapshot"); saved.GetFile() != want {
+			t.Errorf("the answer is %v, want the file %s", saved, want)
+		}
+		info, err := os.Stat(settings.Path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info.Mode().Perm() != 0o700 {
+			t.Errorf("the directory has the mode %v", info.Mode())
 		}
 	})
 }

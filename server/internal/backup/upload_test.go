@@ -279,3 +279,24 @@ func TestAReplicaThatIsNoMemberUploadsNothing(t *testing.T) {
 		}
 	})
 }
+
+// An alert compares the time since the last upload with the interval.
+func TestTheMetricsGiveTheIntervalAndTheLastSuccessfulUploadInSeconds(t *testing.T) {
+	withUploads(t, hourly, func(t *testing.T, u *uploads) {
+		wantMetrics := func(when string, uploadedAtSeconds int64) {
+			t.Helper()
+			series := scrape.Collect(t, u.Collectors()...).Series
+			if series["slimcp_snapshots_last_uploaded_timestamp_seconds"] != float64(uploadedAtSeconds) ||
+				series["slimcp_snapshots_upload_interval_seconds"] != 3600 {
+				t.Errorf("%s, the metrics are %v, want an upload at %d and an interval of 3600", when, series, uploadedAtSeconds)
+			}
+		}
+		wantMetrics("at the start", 0)
+		u.after(t, checkInterval, 1, "")
+		uploadedAt := time.Now()
+		wantMetrics("after an upload", uploadedAt.Unix())
+		u.failWith(refuse)
+		u.after(t, time.Hour, 1, "AccessDenied")
+		wantMetrics("after a failure", uploadedAt.Unix())
+	})
+}

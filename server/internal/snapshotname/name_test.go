@@ -42,6 +42,8 @@ func TestALaterGenerationIsNewerWhateverItsIndexAndTime(t *testing.T) {
 		Scheduled.Format(now, 1, 10),
 		Scheduled.Format(now.Add(-time.Hour), 2, 1),
 		Scheduled.Format(now, 2, 1),
+		Scheduled.Format(now, 2, 999_999_999_999),
+		Scheduled.Format(now, 2, 1_000_000_000_000), // longer than the padding
 	}
 	for i, newer := range oldestFirst[1:] {
 		if older := oldestFirst[i]; Scheduled.Compare(older, newer) >= 0 {

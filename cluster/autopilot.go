@@ -264,12 +264,9 @@ func (p *autopilotDelegate) checkMinQuorum(leaving Member) error {
 // decides on data from its last poll. An operator may have removed the member since, and a direct
 // change through Raft would add it back.
 func (p *autopilotDelegate) changeCurrentMember(id raft.ServerID, change func(Member) error) error {
-	if err := p.leader.checkLeading(); err != nil {
-		return err
-	}
 	ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 	defer cancel()
-	if err := p.changeLock.lock(ctx); err != nil {
+	if err := p.lockAsLeader(ctx); err != nil {
 		return err
 	}
 	defer p.changeLock.unlock()

@@ -55,7 +55,9 @@ type leader struct {
 // LeaderStarted, is applied. Otherwise it returns ErrNotLeader if another replica leads, or else
 // ErrNoLeader.
 func (l *leader) activeTerm() (term uint64, err error) {
-	if leading, term := l.leadingTerm(); leading {
+	// The library reports the end of a leadership only after it has stored the new term. Its state
+	// changes before that write, which a slow disk can delay by seconds.
+	if leading, term := l.leadingTerm(); leading && l.raft.State() == raft.Leader {
 		return term, nil
 	}
 	if id := l.raft.leaderID(); id != "" && id != l.raft.ownID {

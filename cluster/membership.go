@@ -95,13 +95,26 @@ func (m *membership) closeFormerMemberConns() {
 	})
 }
 
-// changeMember finds a member by name or id, and calls change for it under the change lock. It fails
-// unless this replica leads.
-func (m *membership) changeMember(ctx context.Context, nameOrID string, change func(Member) error) error {
+// lockAsLeader takes the change lock, and fails unless this replica leads. It checks that before the wait,
+// so that a follower answers at once, and after it, since the lock's holder may have transferred the leadership.
+func (m *membership) lockAsLeader(ctx context.Context) error {
 	if err := m.leader.checkLeading(); err != nil {
 		return err
 	}
 	if err := m.changeLock.lock(ctx); err != nil {
+		return err
+	}
+	err := m.leader.checkLeading()
+	if err != nil {
+		m.changeLock.unlock()
+	}
+	return err
+}
+
+// changeMember finds a member by name or id, and calls change for it under the change lock. It fails
+// unless this replica leads.
+func (m *membership) changeMember(ctx context.Context, nameOrID string, change func(Member) error) error {
+	if err := m.lockAsLeader(ctx); err != nil {
 		return err
 	}
 	defer m.changeLock.unlock()

@@ -29,7 +29,7 @@ func (m *membership) admitMember(ctx context.Context, request *slimcppb.JoinRequ
 	if leading, _ := m.leader.leadingTerm(); !leading {
 		return m.forwardJoin(ctx, request)
 	}
-	if err := m.changeLock.lock(ctx); err != nil {
+	if err := m.lockAsLeader(ctx); err != nil {
 		return nil, err
 	}
 	defer m.changeLock.unlock()

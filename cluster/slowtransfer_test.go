@@ -202,3 +202,51 @@ func TestFormerLeaderDoesNotClaimToLeadAfterItsTransfer(t *testing.T) {
 		}
 	})
 }
+
+// A request that has waited for a transfer runs on a follower, and must be sent to the new leader.
+func TestRequestThatWaitsBehindATransferIsRefusedByTheFormerLeader(t *testing.T) {
+	for name, request := range map[string]func(context.Context, *cluster.Replica) error{
+		"remove": func(ctx context.Context, r *cluster.Replica) error { return r.Remove(ctx, "a") },
+		"demote": func(ctx context.Context, r *cluster.Replica) error { return r.Demote(ctx, "a") },
+		"transfer back": func(ctx context.Context, r *cluster.Replica) error {
+			_, err := r.TransferLeadership(ctx, "a")
+			return err
+		},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			e := newEnsemble(t)
+			e.formWithDefaultTimings(func(*cluster.Options) {})
+			e.network.setRoundTrip(20 * time.Millisecond)
+			transferred := make(chan error, 1)
+			go func() {
+				_, err := e.replicas["a"].TransferLeadership(t.Context(), "b")
+				transferred <- err
+			}()
+			synctest.Wait()
+			if err := request(t.Context(), e.replicas["a"]); !errors.Is(err, cluster.ErrNotLeader) {
+				t.Errorf("%s: %v, want %v", name, err, cluster.ErrNotLeader)
+			}
+			if err := <-transferred; err != nil {
+				t.Errorf("%s: the first transfer: %v", name, err)
+			}
+		})
+	}
+}
+
+// The library reports the end of a leadership only after it has stored the new term.
+func TestFormerLeaderWithASlowDiskRefusesATransferToItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newSlowCluster(t)
+		former := c.replicas["a"]
+		c.slow("a", time.Second)
+		former.Raft().LeadershipTransfer()
+		pass(700 * time.Millisecond)
+		if state := former.Raft().State(); state != raft.Follower {
+			t.Fatalf("the former leader is a %v", state)
+		}
+		if _, err := former.TransferLeadership(t.Context(), "a"); !errors.Is(err, cluster.ErrNoLeader) && !errors.Is(err, cluster.ErrNotLeader) {
+			t.Errorf("the transfer returns %v", err)
+		}
+		c.slow("a", 0)
+	})
+}

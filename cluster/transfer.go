@@ -30,10 +30,7 @@ const (
 )
 
 func (m *membership) transferLeadership(ctx context.Context, nameOrID string) (to string, err error) {
-	if err := m.leader.checkLeading(); err != nil {
-		return "", err
-	}
-	if err := m.changeLock.lock(ctx); err != nil {
+	if err := m.lockAsLeader(ctx); err != nil {
 		return "", err
 	}
 	defer m.changeLock.unlock()

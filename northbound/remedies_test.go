@@ -113,3 +113,31 @@ func TestRemedyOfAFailedDialIsToWaitWhileTheDialledNodeHasJustRestarted(t *testi
 	f.registerWithLinkKey("b", "")
 	wantRemedy("after a restart of the node that dials", "check the firewall")
 }
+
+func TestRemedyOfAFailedDialFitsTheStateOfTheDialledNode(t *testing.T) {
+	stop := func(f *fleet) { f.lose("a/1") }
+	restart := func(f *fleet) { stop(f); f.registerWithLinkKey("a", "a.example.org:1") }
+	for _, c := range []struct {
+		change func(*fleet)
+		kind   dialfailure.Kind
+		want   string
+	}{
+		{stop, dialfailure.Closed, "check that node a/1 runs, since it is not connected; if it does, check the firewall"},
+		{restart, dialfailure.Refused, "wait, since node a/1 has just restarted"},
+		{restart, dialfailure.Silent, "wait, since node a/1 has just restarted"},
+		// The dialled node has no part in these.
+		{stop, dialfailure.ProxyLogin, `set "tunnel: true"`},
+		{restart, dialfailure.TunnelOff, "restart node b/1"},
+	} {
+		f := emptyMesh(t)
+		f.registerWithLinkKey("a", "a.example.org:1")
+		f.registerWithLinkKey("b", "")
+		f.giveSecrets(goodSecret, "a", "b")
+		f.reconciled("b/1", dialled(f.link("a", "b"), c.kind.Message("no")))
+		c.change(f)
+		f.reconciled("b/1", dialled(f.link("a", "b"), c.kind.Message("no")))
+		if got := f.remedyOf(slimcppb.Reason_REASON_LINK_FAILED); !strings.HasPrefix(got, c.want) {
+			t.Errorf("%q: the remedy is %q, want %q at its start", c.kind, got, c.want)
+		}
+	}
+}

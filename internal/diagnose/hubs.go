@@ -30,6 +30,11 @@ func (c *checker) roleOfDownGroup(group string) downGroupRole {
 	if !c.isDown(group) {
 		return downGroupRole{}
 	}
+	return c.cachedRole(group)
+}
+
+// cachedRole returns the role of a group that passes no messages.
+func (c *checker) cachedRole(group string) downGroupRole {
 	r, known := c.roleCache[group]
 	if !known {
 		r = c.computeDownGroupRole(group)
@@ -41,6 +46,22 @@ func (c *checker) roleOfDownGroup(group string) downGroupRole {
 func (c *checker) isDownHub(group string) bool { return c.roleOfDownGroup(group).isHub }
 
 func (c *checker) isDownSpareHub(group string) bool { return c.roleOfDownGroup(group).isSpare }
+
+// isReturningWithoutLinks reports whether a hub is connected again, but routes still avoid all its
+// connected nodes, and none of its links works yet. For messages, such a hub is as good as down.
+func (c *checker) isReturningWithoutLinks(group string) bool {
+	isNotReturning := func(node *fsm.Node) bool { return node.Connected() && node.Aside.State != fsm.Returning }
+	return !c.isDown(group) && !c.view.AnyMember(group, isNotReturning) && !c.topoPaths.workingPaths().Linked(group)
+}
+
+// passesNoMessages reports whether a group is down, or is a hub that returns and has no link yet.
+func (c *checker) passesNoMessages(group string) bool {
+	return c.isDown(group) || c.isReturningWithoutLinks(group)
+}
+
+func (c *checker) isReturningSpareHub(group string) bool {
+	return c.isReturningWithoutLinks(group) && c.cachedRole(group).isSpare
+}
 
 // endsAtDownSpareHub reports whether a link ends at a spare hub that is down, so that no message needs its routes.
 func (c *checker) endsAtDownSpareHub(link *fsm.Link) bool {
@@ -210,7 +231,10 @@ func (c *checker) isHubStillRoutedTo(hub string, neighbours []string) bool {
 		return slices.ContainsFunc(neighbours, func(from string) bool {
 			hop, ok := paths.Hop(from, hub)
 			return ok && slices.ContainsFunc(hop.Groups, func(goal string) bool {
-				return !c.isDown(goal) || goal == hub && !c.view.Blocked(from, hub)
+				if goal == hub {
+					return !c.view.Blocked(from, hub)
+				}
+				return !c.isDown(goal)
 			})
 		})
 	}
@@ -240,17 +264,21 @@ func (c *checker) addHubLossText(outage *Finding) *Finding {
 }
 
 // downgradeSpareOutages turns the outages of spare hubs, and the findings that follow from them, into
-// warnings. The trace of one message does not call it, since a message that needs such a hub is still
-// lost.
+// warnings. When such a hub returns, its missing links lose no message either, but they block
+// convergence. The trace of one message does not call it, since a message that needs such a hub is
+// still lost.
 func (c *checker) downgradeSpareOutages(all Findings) {
 	for _, f := range all {
-		if !reasons[f.Reason].followsOutage || !slices.ContainsFunc(f.Groups, c.isDownSpareHub) {
-			continue
-		}
-		f.Impact, f.Blocking, f.Routine, f.aboutSpareHub = None, false, false, true
-		if isOutage(f) {
-			f.outageSummary += "; messages go around it"
-			f.Cause = f.outageSummary
+		switch {
+		case !reasons[f.Reason].followsOutage:
+		case slices.ContainsFunc(f.Groups, c.isDownSpareHub):
+			f.Impact, f.Blocking, f.Routine, f.aboutSpareHub = None, false, false, true
+			if isOutage(f) {
+				f.outageSummary += "; messages go around it"
+				f.Cause = f.outageSummary
+			}
+		case isLinkNotUp(f) && slices.ContainsFunc(f.Groups, c.isReturningSpareHub):
+			f.Impact = None
 		}
 	}
 }

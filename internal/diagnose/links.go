@@ -43,9 +43,7 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 		if strings.Contains(link.StatusMessage, dialfailure.TunnelWithoutProxy) {
 			f.Remedy += fmt.Sprintf("; if node %s needs a proxy, give its sidecar HTTPS_PROXY", link.SourceNode)
 		}
-		if c.hasJustRestarted(link.EndpointNode) {
-			f.withRemedy("wait, since node %s has just restarted; if this lasts, %s", link.EndpointNode, cmp.Or(f.Remedy, reasons[reason].remedy))
-		}
+		c.adviseOnDialledNode(f, link)
 	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
 		f = linkFinding(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
 			link.SourceNode, shortenValue(link.Endpoint), link.DestGroup).
@@ -69,11 +67,28 @@ func (c *checker) checkLinkDown(link *fsm.Link) *Finding {
 	return f
 }
 
-// hasJustRestarted reports whether a node has recently started again. A dial to it may then have failed
-// only because the node was down.
-func (c *checker) hasJustRestarted(id string) bool {
-	node, ok := c.cachedNode(id)
-	return ok && node.StartedAt.After(node.CreatedAt) && c.isRecent(node.StartedAt)
+// isLinkNotUp reports whether a finding says that a link is pending, unclaimed or failed.
+func isLinkNotUp(f *Finding) bool {
+	return f.Reason == slimcppb.Reason_REASON_LINK_PENDING || f.Reason == slimcppb.Reason_REASON_LINK_UNCLAIMED ||
+		f.Reason == slimcppb.Reason_REASON_LINK_FAILED
+}
+
+// adviseOnDialledNode puts a step before the remedy of a failed dial if the dialled node is not connected,
+// or has just restarted. The dial has then probably failed only because that node was down.
+func (c *checker) adviseOnDialledNode(f *Finding, link *fsm.Link) {
+	node, ok := c.cachedNode(link.EndpointNode)
+	switch otherwise := cmp.Or(f.Remedy, reasons[f.Reason].remedy); {
+	case !ok || !suggestsStoppedNode(dialfailure.KindIn(link.StatusMessage)):
+	case !node.Connected():
+		f.withRemedy("check that node %s runs, since it is not connected; if it does, %s", node.ID, otherwise)
+	case node.StartedAt.After(node.CreatedAt) && c.isRecent(node.StartedAt):
+		f.withRemedy("wait, since node %s has just restarted; if this lasts, %s", node.ID, otherwise)
+	}
+}
+
+// suggestsStoppedNode reports whether a dialled node that is stopping or down can cause this kind of dial failure.
+func suggestsStoppedNode(kind dialfailure.Kind) bool {
+	return suggestsClosedPort(kind) || kind == dialfailure.Refused || kind == dialfailure.Silent || kind == dialfailure.ProxyUnset
 }
 
 // hasFailedDial reports whether a dial has failed since the link was last up.

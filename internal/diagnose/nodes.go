@@ -14,7 +14,7 @@ import (
 const cutOffRemedy = "check that the sidecar of node %s runs; its log says why it reaches no replica"
 
 // unreachableText says why a hub counts as down although its sidecar may still keep its links.
-const unreachableText = "neither the replicas nor its neighbours reach it, so its machine may be off"
+const unreachableText = "neither the replicas nor its neighbours reach it, so it may have stopped or lost power"
 
 // nodeFaults runs the checks that concern a node itself, and not its links or pending routes.
 func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {

@@ -16,7 +16,7 @@ type topologyPaths struct {
 	workingPaths func() *topology.Ways
 	// plannedPaths returns the paths that there would be if every link that can be dialled were up.
 	plannedPaths func() *topology.Ways
-	// pairSeparatedByDownGroup maps a group without a connected node to two other groups that only it would join.
+	// pairSeparatedByDownGroup maps a group that passes no messages to two other groups that only it would join.
 	pairSeparatedByDownGroup func() map[string][2]string
 }
 
@@ -26,7 +26,7 @@ func (c *checker) newTopologyPaths() (l topologyPaths) {
 	l.plannedPaths = sync.OnceValue(func() *topology.Ways {
 		return l.graph().Ways(func(a, b string) bool { return c.obstacles.canDial(a, b) || c.obstacles.canDial(b, a) })
 	})
-	l.pairSeparatedByDownGroup = sync.OnceValue(func() map[string][2]string { return l.workingPaths().Gaps(c.isDown, c.isHub) })
+	l.pairSeparatedByDownGroup = sync.OnceValue(func() map[string][2]string { return l.workingPaths().Gaps(c.passesNoMessages, c.isHub) })
 	return l
 }
 

@@ -229,6 +229,12 @@ func TestRequestThatWaitsBehindATransferIsRefusedByTheFormerLeader(t *testing.T)
 			if err := <-transferred; err != nil {
 				t.Errorf("%s: the first transfer: %v", name, err)
 			}
+			for _, step := range [][2]string{{"b", "a"}, {"a", "c"}} { // The refusal must have released the lock.
+				pass(time.Second)
+				if _, err := e.replicas[step[0]].TransferLeadership(t.Context(), step[1]); err != nil {
+					t.Errorf("%s: the later transfer to %s: %v", name, step[1], err)
+				}
+			}
 		})
 	}
 }

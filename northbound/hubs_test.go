@@ -428,36 +428,3 @@ func TestAConnectedNodeIsNotListedAsDown(t *testing.T) {
 		t.Errorf("the list of nodes marks %q as down", marked)
 	}
 }
-
-// A hub that has restarted is connected a moment before its links are up. If its outage has lost no
-// message, that moment loses none either.
-func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
-	for name, c := range map[string]struct {
-		build func(*testing.T) *fleet
-		apps  []string
-		want  diagnose.Impact
-	}{
-		"spare":           {build: twoHubs, want: diagnose.None},
-		"spare of tenant": {build: func(t *testing.T) *fleet { return hubFleet(t, "h i a b", tenantSegments()) }, want: diagnose.None},
-		"with a service":  {build: twoHubs, apps: []string{"only"}, want: diagnose.Loss},
-		"the only hub":    {build: oneHub, want: diagnose.Loss},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := c.build(t)
-			f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
-			f.lose("h/1")
-			f.register("h/1", gateway("h-ext:1"))
-			f.announce("h/1", c.apps...)
-			for _, link := range slices.Collect(f.view().LinksOf("h/1")) {
-				if link.Live() {
-					f.failLink(link.SourceGroup, link.DestGroup)
-				}
-			}
-			f.confirmAll()
-			wantImpact(t, f.diagnosis().Findings, slimcppb.Reason_REASON_LINK_FAILED, c.want)
-			if answer := f.convergence(); answer.GetConverged() || (answer.Summary == nil) != (c.want == diagnose.None) {
-				t.Errorf("converged: %v, with the summary %v", answer.GetConverged(), answer.GetSummary())
-			}
-		})
-	}
-}

@@ -125,6 +125,7 @@ func TestRemedyOfAFailedDialFitsTheStateOfTheDialledNode(t *testing.T) {
 		{stop, dialfailure.Closed, "check that node a/1 runs, since it is not connected; if it does, check the firewall"},
 		{restart, dialfailure.Refused, "wait, since node a/1 has just restarted"},
 		{restart, dialfailure.Silent, "wait, since node a/1 has just restarted"},
+		{restart, dialfailure.ProxyUnset, "wait, since node a/1 has just restarted"},
 		// The dialled node has no part in these.
 		{stop, dialfailure.ProxyLogin, `set "tunnel: true"`},
 		{restart, dialfailure.TunnelOff, "restart node b/1"},

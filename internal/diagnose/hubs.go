@@ -47,20 +47,29 @@ func (c *checker) isDownHub(group string) bool { return c.roleOfDownGroup(group)
 
 func (c *checker) isDownSpareHub(group string) bool { return c.roleOfDownGroup(group).isSpare }
 
-// isReturningWithoutLinks reports whether a hub is connected again, but routes still avoid all its
-// connected nodes, and none of its links works yet. For messages, such a hub is as good as down.
-func (c *checker) isReturningWithoutLinks(group string) bool {
-	isNotReturning := func(node *fsm.Node) bool { return node.Connected() && node.Aside.State != fsm.Returning }
-	return !c.isDown(group) && !c.view.AnyMember(group, isNotReturning) && !c.topoPaths.workingPaths().Linked(group)
+// isIdleReturningHub reports whether a group is a hub that is connected again, but is as good as down for
+// messages: routes still avoid its nodes, it has no application, and none of its links works yet.
+func (c *checker) isIdleReturningHub(group string) bool {
+	isInUse := func(node *fsm.Node) bool {
+		return node.Connected() && (node.Aside.State != fsm.Returning || c.hasNames(node.ID))
+	}
+	return !c.isDown(group) && !c.view.AnyMember(group, isInUse) && c.isHub(group) && !c.topoPaths.workingPaths().Linked(group)
 }
 
-// passesNoMessages reports whether a group is down, or is a hub that returns and has no link yet.
+func (c *checker) hasNames(nodeID string) bool {
+	for range c.view.NamesOf(nodeID) {
+		return true
+	}
+	return false
+}
+
+// passesNoMessages reports whether a group is down, or is a hub that has returned and is still idle.
 func (c *checker) passesNoMessages(group string) bool {
-	return c.isDown(group) || c.isReturningWithoutLinks(group)
+	return c.isDown(group) || c.isIdleReturningHub(group)
 }
 
 func (c *checker) isReturningSpareHub(group string) bool {
-	return c.isReturningWithoutLinks(group) && c.cachedRole(group).isSpare
+	return c.isIdleReturningHub(group) && c.cachedRole(group).isSpare
 }
 
 // endsAtDownSpareHub reports whether a link ends at a spare hub that is down, so that no message needs its routes.
@@ -79,7 +88,7 @@ func (c *checker) computeDownGroupRole(group string) downGroupRole {
 	if !hub {
 		return downGroupRole{}
 	}
-	neighbours := slices.DeleteFunc(c.topoPaths.graph().Neighbors(group), c.isDown)
+	neighbours := slices.DeleteFunc(c.topoPaths.graph().Neighbors(group), c.passesNoMessages)
 	if at := slices.IndexFunc(neighbours, func(other string) bool { return !c.topoPaths.workingPaths().Linked(other) }); at >= 0 {
 		return downGroupRole{isHub: true, lossText: fmt.Sprintf("group %s has no other link that works", neighbours[at])}
 	}
@@ -231,10 +240,7 @@ func (c *checker) isHubStillRoutedTo(hub string, neighbours []string) bool {
 		return slices.ContainsFunc(neighbours, func(from string) bool {
 			hop, ok := paths.Hop(from, hub)
 			return ok && slices.ContainsFunc(hop.Groups, func(goal string) bool {
-				if goal == hub {
-					return !c.view.Blocked(from, hub)
-				}
-				return !c.isDown(goal)
+				return !c.isDown(goal) || goal == hub && !c.view.Blocked(from, hub)
 			})
 		})
 	}

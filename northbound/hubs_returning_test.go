@@ -1,0 +1,91 @@
+package northbound
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// powerOff lets the first node of a hub lose its power.
+func (f *fleet) powerOff(hub string) {
+	id := hub + "/1"
+	f.do(&slimcppb.SetAside{NodeId: id, Session: f.sessions[id].name, State: fsm.Unreachable})
+	f.lose(id)
+	f.avoid(id)
+}
+
+// returnWithoutLinks registers a node of a hub, and fails each dial of that hub's links.
+func (f *fleet) returnWithoutLinks(id string) {
+	hub, _, _ := strings.Cut(id, "/")
+	f.register(id, gateway(hub+"-ext:1"))
+	for _, link := range slices.Collect(f.view().Links()) {
+		if source, _ := f.view().Node(link.SourceNode); link.Live() && source.Connected() && (link.SourceGroup == hub || link.DestGroup == hub) {
+			f.failLink(link.SourceGroup, link.DestGroup)
+		}
+	}
+	f.confirmAll()
+}
+
+func threeHubs(t *testing.T) *fleet {
+	f := hubFleet(t, "h i a b", spokes("all", "*", "h", "i", "j"))
+	f.register("j/1", gateway("j-ext:1"))
+	f.linkUp()
+	return f
+}
+
+// A hub that has restarted is connected a moment before its links are up. If its outage has lost no
+// message, that moment loses none either.
+func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
+	tenants := func(t *testing.T) *fleet { return hubFleet(t, "h i a b", tenantSegments()) }
+	restart := func(f *fleet) { f.powerOff("h"); f.returnWithoutLinks("h/1") }
+	for name, c := range map[string]struct {
+		build  func(*testing.T) *fleet
+		change func(*fleet)
+		want   diagnose.Impact
+	}{
+		"a spare":                  {twoHubs, restart, diagnose.None},
+		"a spare of tenants":       {tenants, restart, diagnose.None},
+		"a spare with a new node":  {twoHubs, func(f *fleet) { f.powerOff("h"); f.returnWithoutLinks("h/2") }, diagnose.None},
+		"a second spare is down":   {threeHubs, func(f *fleet) { f.powerOff("i"); restart(f) }, diagnose.None},
+		"a second spare returns":   {threeHubs, func(f *fleet) { f.powerOff("i"); restart(f); f.returnWithoutLinks("i/1") }, diagnose.None},
+		"the only hub":             {oneHub, restart, diagnose.Loss},
+		"the other hub is down":    {twoHubs, func(f *fleet) { f.powerOff("i"); restart(f) }, diagnose.Loss},
+		"the other hub returns":    {twoHubs, func(f *fleet) { f.powerOff("i"); restart(f); f.returnWithoutLinks("i/1") }, diagnose.Loss},
+		"it has the only instance": {twoHubs, func(f *fleet) { restart(f); f.announce("h/1", "only") }, diagnose.Loss},
+		"it has an application":    {twoHubs, func(f *fleet) { restart(f); f.announce("h/1", "a") }, diagnose.Loss},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := c.build(t)
+			c.change(f)
+			f.confirmAll()
+			wantImpact(t, f.diagnosis().Findings, slimcppb.Reason_REASON_LINK_FAILED, c.want)
+			if answer := f.convergence(); answer.GetConverged() || (answer.Summary == nil) != (c.want == diagnose.None) {
+				t.Errorf("converged: %v, with the summary %v", answer.GetConverged(), answer.GetSummary())
+			}
+		})
+	}
+}
+
+func TestLinksOfAReturningSpareHubBlockConvergenceInEachState(t *testing.T) {
+	f := twoHubs(t)
+	f.powerOff("h")
+	f.register("h/1", gateway("h-ext:1"))
+	for _, group := range []string{"a", "b", "i"} {
+		f.cutLink(group, "h")
+	}
+	f.failLink("a", "h")
+	f.reconciled("b/1", dialled(f.link("b", "h"), ""))
+	f.confirmAll()
+	f.pass(time.Minute)
+	all := f.diagnosis().Findings
+	for _, reason := range []slimcppb.Reason{
+		slimcppb.Reason_REASON_LINK_FAILED, slimcppb.Reason_REASON_LINK_UNCLAIMED, slimcppb.Reason_REASON_LINK_PENDING,
+	} {
+		wantImpact(t, all.Where(func(f *diagnose.Finding) bool { return f.Blocking }), reason, diagnose.None)
+	}
+}

@@ -98,7 +98,7 @@ func TestSecretChangesByCommandBesideAFile(t *testing.T) {
 	site := e.prove("site", "1", oldSecret)
 	e.converged()
 
-	e.says([]string{"group", "add", "site", newSecret, "--keep-old", "1d"}, "node site/1 uses the old secret of its group, which ends in 23h", "hides the one in the file")
+	e.says([]string{"group", "add", "site", newSecret, "--keep-old", "1d"}, "node site/1 uses the old secret of its group, which ends in 24h", "hides the one in the file")
 	e.returns(site)
 	e.prove("site", "2", newSecret)
 	e.shows("status", "3 of 3 nodes", "node site/1 uses the old secret", "[OLD_SECRET]", "!node site/2 uses")

@@ -75,6 +75,16 @@ func (c slowCluster) slow(names string, sync time.Duration) {
 	}
 }
 
+// waitWritten waits until a follower has all entries of a, since a periodic entry may be on its way. A
+// follower that is writing cannot agree to an early election, and may win its own afterwards.
+func (c slowCluster) waitWritten(name string) {
+	c.tb.Helper()
+	eventually(c.tb, name+" has all entries", func() bool {
+		synctest.Wait()
+		return c.replicas[name].Raft().LastIndex() == c.replicas["a"].Raft().LastIndex()
+	})
+}
+
 // keepWriting proposes a change through a replica twice a second, until stop returns how many succeeded.
 func (c slowCluster) keepWriting(name string) (stop func() int) {
 	ctx, cancel := context.WithCancel(c.tb.Context())
@@ -341,6 +351,7 @@ func TestAFastDiskIsPreferredInAnEarlyElection(t *testing.T) {
 		c := newSlowCluster(t)
 		c.slow("b", 150*time.Millisecond)
 		c.waitApplied(propose(t, c.replicas["a"], register(1)).Index)
+		c.waitWritten("b")
 		c.kill("a")
 		if leader := c.leader(); leader != "c" || c.earlyElections() != 1 {
 			t.Errorf("%s leads, after %v early elections", leader, c.earlyElections())
@@ -506,6 +517,7 @@ func TestAnEarlyElectionAndATransferExtendTheirTimeout(t *testing.T) {
 				pass(recordingTime)
 				slow.slow(c.slow, 600*time.Millisecond)
 				slow.waitApplied(propose(t, slow.replicas["a"], register(1)).Index)
+				slow.waitWritten("c")
 				term := slow.term("b")
 				c.elect(slow)
 				eventually(t, "b leads", func() bool { return leads(slow.replicas["b"]) })

@@ -18,7 +18,8 @@ type BusyReplica struct{ *fsm.Store }
 // NewBusyReplica returns a member of a new cluster.
 func NewBusyReplica(clusterID string) BusyReplica {
 	r := BusyReplica{fsm.New()}
-	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: clusterID, ActiveSchema: 2}}})
+	cluster := &slimcppb.InitCluster{ClusterId: clusterID, ActiveSchema: 2}
+	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: cluster}})
 	return r
 }
 
@@ -30,7 +31,8 @@ func (r BusyReplica) Commit(command *slimcppb.Command) {
 
 // SaveSnapshot adds a segment, and writes the state.
 func (r BusyReplica) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
-	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: fmt.Sprint("s", r.View().Index())}}})
+	segment := &slimcppb.AddSegment{Name: fmt.Sprint("s", r.View().Index())}
+	r.Commit(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: segment}})
 	return fsm.SnapshotInfo{}, r.View().Snapshot().Write(w)
 }
 

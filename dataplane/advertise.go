@@ -23,24 +23,25 @@ import (
 // firstAppID is the lowest subscription id of an application. It is so high that no route's id reaches it.
 const firstAppID = 1 << 63
 
-// PeerSync says which subscription id of a name a node advertises to a peer that connects.
-type PeerSync int
+// peerSync says which subscription id of a name a node advertises to a peer that connects.
+type peerSync int
 
 const (
-	// SyncAnyID draws one of the name's ids, as a real node does. NetworkOptions.Seed decides which.
-	SyncAnyID PeerSync = iota
-	// SyncApplicationID takes the id of the oldest application, if the name has one.
-	SyncApplicationID
-	// SyncRouteID takes the id of a route, if the name has one.
-	SyncRouteID
+	// syncAnyID draws one of the name's ids, as a real node does. NetworkOptions.Seed decides which.
+	syncAnyID peerSync = iota
+	// syncApplicationID takes the id of the oldest application, if the name has one.
+	syncApplicationID
+	// syncRouteID takes the id of a route, if the name has one.
+	syncRouteID
 )
 
-// SetPeerSync chooses the id that peers get when they connect from now on. It has an effect only with
+// PreferApplicationIDs makes a node advertise a name to a peer that connects from now on with the id of its
+// oldest application, where a real node draws one of the name's ids. It has an effect only with
 // NetworkOptions.StalePeerRoutes.
-func (w *Network) SetPeerSync(choice PeerSync) {
+func (w *Network) PreferApplicationIDs() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.peerSync = choice
+	w.peerSync = syncApplicationID
 }
 
 // peerRoute is a name that a node routes over one connection to a peer.
@@ -149,9 +150,9 @@ func (w *Network) syncedID(e *tableEntry) uint64 {
 		}
 	}
 	switch w.peerSync {
-	case SyncApplicationID:
+	case syncApplicationID:
 		return ids[0]
-	case SyncRouteID:
+	case syncRouteID:
 		return ids[len(ids)-1]
 	default:
 		return ids[w.chance(e.nameKey, w.peeringCount).IntN(len(ids))]

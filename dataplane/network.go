@@ -37,7 +37,7 @@ type Network struct {
 	peerNamesByGroup  map[string]*peerNameTable // by group
 	connectionCount   uint64                    // number of connections made so far
 	peeringCount      uint64                    // number of connections made between peers so far
-	peerSync          PeerSync
+	peerSync          peerSync
 	blockedGroupPairs map[[2]string]bool          // pairs of groups with a firewall between them, stored in both orders
 	cutPeers          map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
 	poweredOffAddrs   map[string]bool             // addresses of machines without power

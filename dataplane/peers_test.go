@@ -243,10 +243,9 @@ func TestTheFirstTextOfAServiceDecidesWhatALaterPeerLearns(t *testing.T) {
 }
 
 func TestANewPeerGetsOneIDOfAName(t *testing.T) {
-	keepsRoute := func(choice PeerSync, seed uint64) bool {
+	keepsRoute := func(choice peerSync, seed uint64) bool {
 		s := newSiblings(t, false, "1", "2")
-		s.network.seed = seed
-		s.network.SetPeerSync(choice)
+		s.network.seed, s.network.peerSync = seed, choice
 		s.add("b/1", NodeOptions{})
 		s.datapath("b/1").AttachName(bob)
 		s.datapath("a/1").AttachName(bob)
@@ -257,10 +256,10 @@ func TestANewPeerGetsOneIDOfAName(t *testing.T) {
 	}
 	drawn := map[bool]int{}
 	for seed := range uint64(20) {
-		if keepsRoute(SyncApplicationID, seed) || !keepsRoute(SyncRouteID, seed) {
+		if keepsRoute(syncApplicationID, seed) || !keepsRoute(syncRouteID, seed) {
 			t.Errorf("seed %d: the peer must lose its route with the application's id, and only with that", seed)
 		}
-		drawn[keepsRoute(SyncAnyID, seed)]++
+		drawn[keepsRoute(syncAnyID, seed)]++
 	}
 	if len(drawn) != 2 {
 		t.Errorf("all seeds draw the same id: %v", drawn)

@@ -61,9 +61,6 @@ func (t *tables) SecretGroups() []string {
 	return slices.Compact(groups)
 }
 
-// PlaintextSecrets is the kind under which SnapshotInfo.Secrets counts the secrets that are not encrypted.
-const PlaintextSecrets = "plaintext secrets"
-
 // countSecrets counts the secrets by form of storage: plaintext, redacted, or the id of their key. That
 // shows whether a snapshot is safe to share, and which keys it needs.
 func (t *tables) countSecrets() (counts []RecordCount) {
@@ -72,7 +69,7 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 		kind := fmt.Sprintf("secrets with key %.32q", secret.KeyID)
 		switch secret.KeyID {
 		case "":
-			kind = PlaintextSecrets
+			kind = "plaintext secrets"
 		case redactedKeyID:
 			kind = "redacted secrets"
 		}

@@ -233,7 +233,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 					pass(3 * time.Second)
 				}
 				inAll(world.Channel.Join, "y/n", "x/n")
-				f.Network.SetPeerSync(dataplane.SyncApplicationID)
+				f.Network.PreferApplicationIDs()
 				f.restartSecondPod()
 				inAll(world.Channel.Join, "x/second")
 				meanwhile(f)
@@ -270,7 +270,7 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseOlderMembersHaveAllLeft(t *t
 	withAgentAtPods(t, func(t *testing.T, f *hubFleet) {
 		channel := world.NewChannel("other", "host")
 		f.each(channel.Join, "y/n", "x/n")
-		f.Network.SetPeerSync(dataplane.SyncApplicationID)
+		f.Network.PreferApplicationIDs()
 		f.restartSecondPod()
 		f.each(channel.Join, "x/second", "a/n")
 		f.each(channel.Leave, "y/n", "x/n")

@@ -227,8 +227,11 @@ func (u *Uploader) uploadPresent(ctx context.Context, settings config.S3) error 
 	return u.send(ctx, settings, u.prepare(content, info, false))
 }
 
+// plaintextKind is the kind under which fsm.SnapshotInfo counts the secrets that are not encrypted.
+const plaintextKind = "plaintext secrets"
+
 func (u *Uploader) prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) upload {
-	if slices.ContainsFunc(info.Secrets, func(count fsm.RecordCount) bool { return count.Kind == fsm.PlaintextSecrets }) {
+	if slices.ContainsFunc(info.Secrets, func(count fsm.RecordCount) bool { return count.Kind == plaintextKind }) {
 		u.warnOfPlaintext()
 	}
 	return upload{name: bucket.ObjectURL("", content, info, time.Now(), isBeforeRestore), content: content}

@@ -2,7 +2,6 @@ package cluster_test
 
 import (
 	"fmt"
-	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -26,21 +25,6 @@ func (n *network) refuse(name string, callers ...string) {
 	n.refused = map[[2]string]bool{}
 	for _, caller := range callers {
 		n.refused[[2]string{caller + ":1", name + ":1"}] = true
-	}
-}
-
-// reset ends all connections of a replica.
-func (n *network) reset(name string) {
-	n.mu.Lock()
-	var ending []net.Conn
-	for conn, ends := range n.conns {
-		if slices.Contains(ends[:], name+":1") {
-			ending = append(ending, conn)
-		}
-	}
-	n.mu.Unlock()
-	for _, conn := range ending {
-		_ = conn.Close()
 	}
 }
 
@@ -81,8 +65,9 @@ func (e *ensemble) failOver() (took time.Duration, terms uint64) {
 	e.tb.Helper()
 	leader := e.leader()
 	before := e.replicas[leader].Raft().CurrentTerm()
-	e.kill(leader)
 	killed := time.Now()
+	awaitShutdown := e.beginKill(leader)
+	defer awaitShutdown()
 	for _, replica := range e.replicas {
 		propose(e.tb, replica, register(int(before)))
 	}

@@ -266,9 +266,25 @@ func (e *ensemble) followers() []string {
 // kill ends a replica. Its data directory stays.
 func (e *ensemble) kill(name string) {
 	e.tb.Helper()
+	e.beginKill(name)()
+}
+
+// beginKill ends a replica at once for all others, and returns a function that waits for its shutdown.
+// A shutdown alone would be no kill: it keeps the port open until Raft's dials and writes have ended,
+// and meanwhile the followers see a leader that is silent but alive.
+func (e *ensemble) beginKill(name string) (awaitShutdown func()) {
+	e.tb.Helper()
 	e.checkNoneFenced()
-	stop(e.tb, e.replicas[name])
+	replica := e.replicas[name]
 	delete(e.replicas, name)
+	e.network.setDying(name, true)
+	e.network.reset(name)
+	var stopping sync.WaitGroup
+	stopping.Go(func() {
+		stop(e.tb, replica)
+		e.network.setDying(name, false)
+	})
+	return stopping.Wait
 }
 
 func TestThreeReplicasFormACluster(t *testing.T) {

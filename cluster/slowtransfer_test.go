@@ -256,3 +256,55 @@ func TestFormerLeaderWithASlowDiskRefusesATransferToItself(t *testing.T) {
 		c.slow("a", 0)
 	})
 }
+
+// The former leader refuses a join that has waited for its transfer, and the joiner then asks again.
+func TestJoinThatWaitsBehindATransferIsAnsweredByTheNewLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, release := newEnsemble(t), make(chan struct{})
+		a := e.start("a", func(o *cluster.Options) {
+			*o = o.WithTransport(func(t cluster.PeerTransport) cluster.PeerTransport { return heldTimeoutNow{t, release} })
+		})
+		b, _ := e.start("b"), e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		d := e.start("d")
+		// Only a leader needs to reach a joiner. If a still checked that, it would refuse d for good.
+		e.network.refuse("d", "a")
+
+		transferred, joined := make(chan error, 1), make(chan error, 1)
+		go func() {
+			_, err := a.TransferLeadership(t.Context(), "b")
+			transferred <- err
+		}()
+		synctest.Wait()
+		go func() { joined <- d.Join(t.Context(), "a:1") }()
+		synctest.Wait()
+		if len(transferred) > 0 || len(joined) > 0 || !leads(a) {
+			t.Error("the join does not wait behind the transfer")
+		}
+		close(release)
+
+		if err := <-transferred; err != nil {
+			t.Errorf("the transfer: %v", err)
+		}
+		if err := <-joined; err != nil {
+			t.Errorf("the join: %v", err)
+		}
+		if members := b.Members(); len(members) != 4 {
+			t.Errorf("the new leader has the members %v", members)
+		}
+	})
+}
+
+// heldTimeoutNow is a transport that sends no TimeoutNow until a channel is closed.
+type heldTimeoutNow struct {
+	cluster.PeerTransport
+	release chan struct{}
+}
+
+func (h heldTimeoutNow) TimeoutNow(
+	id raft.ServerID, target raft.ServerAddress, request *raft.TimeoutNowRequest, response *raft.TimeoutNowResponse,
+) error {
+	<-h.release
+	return h.PeerTransport.TimeoutNow(id, target, request, response)
+}

@@ -31,6 +31,13 @@ func (f *fleet) returnWithoutLinks(id string) {
 	f.confirmAll()
 }
 
+// repairLink lets the next dial of a link succeed.
+func (f *fleet) repairLink(a, b string) {
+	link := f.link(a, b)
+	f.reconciled(link.SourceNode, dialled(link, ""))
+	f.claim(link.EndpointNode, link)
+}
+
 func threeHubs(t *testing.T) *fleet {
 	f := hubFleet(t, "h i a b", spokes("all", "*", "h", "i", "j"))
 	f.register("j/1", gateway("j-ext:1"))
@@ -42,6 +49,9 @@ func threeHubs(t *testing.T) *fleet {
 // message, that moment loses none either.
 func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
 	tenants := func(t *testing.T) *fleet { return hubFleet(t, "h i a b", tenantSegments()) }
+	chain := func(groups string) func(*testing.T) *fleet {
+		return func(t *testing.T) *fleet { return serviceFleet(t, "abhcd", "a", chainOf(groups)) }
+	}
 	restart := func(f *fleet) { f.powerOff("h"); f.returnWithoutLinks("h/1") }
 	for name, c := range map[string]struct {
 		build  func(*testing.T) *fleet
@@ -58,12 +68,42 @@ func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
 		"the other hub returns":    {twoHubs, func(f *fleet) { f.powerOff("i"); restart(f); f.returnWithoutLinks("i/1") }, diagnose.Loss},
 		"it has the only instance": {twoHubs, func(f *fleet) { restart(f); f.announce("h/1", "only") }, diagnose.Loss},
 		"it has an application":    {twoHubs, func(f *fleet) { restart(f); f.announce("h/1", "a") }, diagnose.Loss},
+		// Without h, each of its neighbours still has a link that works.
+		"the middle of a chain": {chain("abhcd"), restart, diagnose.Loss},
+		"a part of a ring":      {chain("abhcda"), restart, diagnose.None},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := c.build(t)
 			c.change(f)
 			f.confirmAll()
 			wantImpact(t, f.diagnosis().Findings, slimcppb.Reason_REASON_LINK_FAILED, c.want)
+			if answer := f.convergence(); answer.GetConverged() || (answer.Summary == nil) != (c.want == diagnose.None) {
+				t.Errorf("converged: %v, with the summary %v", answer.GetConverged(), answer.GetSummary())
+			}
+		})
+	}
+}
+
+// The links of a hub come up one after the other. Here only the link of site a is up.
+func TestReturningHubWithOneLinkIsALossOnlyIfItIsNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(*fleet)
+		want   diagnose.Impact
+	}{
+		"a spare":                      {func(*fleet) {}, diagnose.None},
+		"the other hub is down":        {func(f *fleet) { f.powerOff("i") }, diagnose.Loss},
+		"b cannot reach the other hub": {func(f *fleet) { f.failLink("b", "i") }, diagnose.Loss},
+		"a cannot reach the other hub": {func(f *fleet) { f.failLink("a", "i") }, diagnose.Loss},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := twoHubs(t)
+			c.before(f)
+			f.powerOff("h")
+			f.returnWithoutLinks("h/1")
+			f.repairLink("a", "h")
+			f.confirmAll()
+			ofHub := f.diagnosis().Findings.Where(func(f *diagnose.Finding) bool { return slices.Contains(f.Groups, "h") })
+			wantImpact(t, ofHub, slimcppb.Reason_REASON_LINK_FAILED, c.want)
 			if answer := f.convergence(); answer.GetConverged() || (answer.Summary == nil) != (c.want == diagnose.None) {
 				t.Errorf("converged: %v, with the summary %v", answer.GetConverged(), answer.GetSummary())
 			}

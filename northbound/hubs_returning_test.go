@@ -47,12 +47,13 @@ func threeHubs(t *testing.T) *fleet {
 
 // A hub that has restarted is connected a moment before its links are up. If its outage has lost no
 // message, that moment loses none either.
-func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
+func TestReturningHubThatLacksLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
 	tenants := func(t *testing.T) *fleet { return hubFleet(t, "h i a b", tenantSegments()) }
 	chain := func(groups string) func(*testing.T) *fleet {
 		return func(t *testing.T) *fleet { return serviceFleet(t, "abhcd", "a", chainOf(groups)) }
 	}
 	restart := func(f *fleet) { f.powerOff("h"); f.returnWithoutLinks("h/1") }
+	restartAndLink := func(group string) func(*fleet) { return func(f *fleet) { restart(f); f.repairLink(group, "h") } }
 	for name, c := range map[string]struct {
 		build  func(*testing.T) *fleet
 		change func(*fleet)
@@ -71,6 +72,10 @@ func TestReturningHubWithoutLinksIsALossOnlyIfItIsNeeded(t *testing.T) {
 		// Without h, each of its neighbours still has a link that works.
 		"the middle of a chain": {chain("abhcd"), restart, diagnose.Loss},
 		"a part of a ring":      {chain("abhcda"), restart, diagnose.None},
+
+		"a spare of tenants with one link":    {tenants, restartAndLink("a"), diagnose.None},
+		"the middle of a chain with one link": {chain("abhcd"), restartAndLink("b"), diagnose.Loss},
+		"the only hub with one link":          {oneHub, restartAndLink("a"), diagnose.Loss},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := c.build(t)

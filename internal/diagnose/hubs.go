@@ -48,12 +48,12 @@ func (c *checker) isDownHub(group string) bool { return c.roleOfDownGroup(group)
 func (c *checker) isDownSpareHub(group string) bool { return c.roleOfDownGroup(group).isSpare }
 
 // isIdleReturningHub reports whether a group is a hub that is connected again, but is as good as down for
-// messages: routes still avoid its nodes, it has no application, and none of its links works yet.
+// messages: routes still avoid its nodes, and it has no application.
 func (c *checker) isIdleReturningHub(group string) bool {
 	isInUse := func(node *fsm.Node) bool {
 		return node.Connected() && (node.Aside.State != fsm.Returning || c.hasNames(node.ID))
 	}
-	return !c.isDown(group) && !c.view.AnyMember(group, isInUse) && c.isHub(group) && !c.topoPaths.workingPaths().Linked(group)
+	return !c.isDown(group) && !c.view.AnyMember(group, isInUse) && c.isHub(group)
 }
 
 func (c *checker) hasNames(nodeID string) bool {

@@ -264,21 +264,22 @@ func TestFarFollowersKeepAnIdleLeader(t *testing.T) {
 
 // The library cannot interrupt a call, and waits for all of them when it shuts down.
 func TestWaitingRequestsHoldUpNoStopTransferOrRemoval(t *testing.T) {
-	for name, do := range map[string]func(*testing.T, *idleCluster){
-		"a stop":     func(_ *testing.T, c *idleCluster) { c.kill("a") },
-		"a transfer": func(_ *testing.T, c *idleCluster) { c.transfer("c"); c.kill("a") },
+	for name, before := range map[string]func(*testing.T, *idleCluster){
+		"a stop":     func(*testing.T, *idleCluster) {},
+		"a transfer": func(_ *testing.T, c *idleCluster) { c.transfer("c") },
 		"a removal": func(t *testing.T, c *idleCluster) {
 			if err := c.replicas["a"].Raft().RemoveServer(raft.ServerID(c.idOfB), 0, 0).Error(); err != nil {
 				t.Fatal(err)
 			}
-			c.kill("a")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withIdleCluster(t, func(t *testing.T, c *idleCluster) {
 				c.kill("b") // so that one follower is down, and one idle
 				pass(10 * time.Second)
-				within(t, 500*time.Millisecond, name, func() { do(t, c) })
+				within(t, 500*time.Millisecond, name, func() { before(t, c) })
+				// A kill would end the connections, and with them the waiting requests.
+				within(t, 50*time.Millisecond, "the stop", func() { stop(t, c.replicas["a"]) })
 			})
 		})
 	}

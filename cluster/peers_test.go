@@ -403,17 +403,21 @@ func TestRestoreBringsTheSavedStateBack(t *testing.T) {
 	})
 }
 
-// corruptedLogs is a disk that changes a byte of some entries.
+// corruptedLogs changes a byte of some entries in the cache from which a follower applies them, so that its
+// state diverges. The stored log stays intact: if the leader happened to compare a changed entry with its
+// own, the follower would be fenced before any states are compared.
 type corruptedLogs struct {
 	raft.LogStore
 	from, to string
 }
 
 func (c *corruptedLogs) StoreLogs(logs []*raft.Log) error {
+	var intact []*raft.Log
 	for _, log := range logs {
+		intact = append(intact, new(*log))
 		log.Data = bytes.ReplaceAll(log.Data, []byte(c.from), []byte(c.to))
 	}
-	return c.LogStore.StoreLogs(logs)
+	return c.LogStore.StoreLogs(intact)
 }
 
 // This guards against the fault in etcd-io/etcd#13766, hashicorp/consul#8377.
@@ -460,7 +464,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 		if leader := e.leader(); leader == "c" {
 			t.Error("the diverged replica leads")
 		}
-		// A restart does not make its state right.
+		// A restart does not bring it back into service.
 		e.transfer("a")
 		e.kill("c")
 		c := e.start("c", often)

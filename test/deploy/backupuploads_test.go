@@ -27,7 +27,7 @@ func TestBackupUploadsOnMachines(t *testing.T) {
 	page.Paste(t, "", slices.Concat(
 		[]page.Block{startStorage(t, folder), bash(read(t, "testdata/backup-cluster.sh"))},
 		onMachines(t, "backup.md", "Upload with systemd"),
-		[]page.Block{bash(`await status_has 1 "last upload to ` + bucketPath + `: 2"`)},
+		[]page.Block{bash(`await status_has 1 "last upload to ` + bucketPath + `: [0-9]*s ago"`)},
 		onMachines(t, "backup.md", "Find a snapshot in the bucket"),
 		[]page.Block{bash(writeOnlyKey), bash(killedLeader), bash(hangingStorage)},
 		newKeySteps(t),

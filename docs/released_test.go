@@ -12,6 +12,7 @@ var releasedLinks = []string{
 	"api.md",
 	"applications.md#maximum-message-size",
 	"backup.md",
+	"backup.md#upload-snapshots-to-s3-storage",
 	"change.md#port-443",
 	"config.md",
 	"config.md#a-template-of-segments",

@@ -1,11 +1,12 @@
 // Package compat guards what docs/api.md promises: programs keep working, and stored data
 // opens whole. "make compat" runs it.
 //
-// testdata/promised has a folder for each released version, which lists what that version
-// offered. From 0.3.0 on it also has an invitation, the files of two sites that have joined, and
-// what its command lines of "group join" wrote, which the same lines must still write.
-// testdata/stored has what a commit of each format version wrote. The script record.sh makes both
-// from commits. Nobody edits them to make a test pass. Their keys and secrets protect nothing.
+// testdata/promised lists what the last release offered, and what its command lines of "group join"
+// wrote, which the same lines must still write. testdata/stored has what a commit of each format
+// version wrote. testdata/sites has an invitation and the files of two joined sites of each release, and
+// testdata/uploads a data directory with checksums and its objects in a bucket. The script record.sh
+// makes all of them from commits. Nobody edits them to make a test pass. Their keys and secrets protect
+// nothing.
 //
 // The data of format 5 has rules for names, a refused announcement, a service in three groups,
 // drained nodes, avoided links and scheduled snapshots. That of format 6 adds evictions,

@@ -82,6 +82,24 @@ func (s *Storage) Store(url string, content []byte, stored time.Time) {
 	s.objects[strings.TrimPrefix(url, "s3://")] = object{content, stored}
 }
 
+// Object is a stored object. Its Path is BUCKET/KEY.
+type Object struct {
+	Path    string
+	Content []byte
+	Stored  time.Time
+}
+
+// Objects returns all objects, the oldest first.
+func (s *Storage) Objects() (all []Object) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for path, each := range s.objects {
+		all = append(all, Object{path, each.content, each.stored})
+	}
+	slices.SortFunc(all, func(a, b Object) int { return a.Stored.Compare(b.Stored) })
+	return all
+}
+
 // Refuse answers with an error in the form of S3.
 func Refuse(w http.ResponseWriter, status int, code, message string) {
 	w.WriteHeader(status)

@@ -130,8 +130,8 @@ linters:
         clusterfiles:
           list-mode: lax
           files: ["**/internal/clusterfiles/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight, github.com/slim-cp/slim-cp/internal/gitignore, github.com/slim-cp/slim-cp/internal/fleetdoc]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/clusterfiles uses config, internal/fleetdoc, internal/gitignore, internal/preflight, cluster/durable and internal/input only"}]
+          allow: [github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight, github.com/slim-cp/slim-cp/internal/gitignore, github.com/slim-cp/slim-cp/internal/fleetdoc]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/clusterfiles uses caller, config, internal/fleetdoc, internal/gitignore, internal/preflight, cluster/durable and internal/input only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]
@@ -171,8 +171,8 @@ linters:
         keyring:
           list-mode: lax
           files: ["**/keyring/*.go", "**/watch/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "keyring and watch use fsm, internal/sleep and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "keyring and watch use auth, fsm, internal/sleep and proto only"}]
         topology:
           list-mode: lax
           files: ["**/fsm/topology/*.go", "!$test"]

@@ -68,6 +68,9 @@ type Caller struct {
 	Address string
 	// Role is what the caller may do. It is NoRole until the listener has looked the caller up in its grants.
 	Role Role
+	// IssuedRole is the role for which the caller's certificate was issued, or NoRole if that names none.
+	// It counts on a listener that lists no roles.
+	IssuedRole Role
 	// Local is true if the call came through a Unix socket, or from loopback to a listener that is
 	// bound to loopback.
 	Local bool

@@ -34,9 +34,22 @@ func FromPeer(ctx context.Context) Caller {
 	c := Caller{Address: from.Addr.String()}
 	if secured, ok := from.AuthInfo.(credentials.TLSInfo); ok && len(secured.State.VerifiedChains) > 0 {
 		c.Names = certificateNames(secured.State.VerifiedChains[0][0])
-		c.Name, c.Proof = c.Names[0], Certificate
+		c.Name, c.Proof, c.IssuedRole = c.Names[0], Certificate, issuedRole(secured.State.VerifiedChains[0][0])
 	}
 	return c
+}
+
+// RoleUnit returns the organizational unit by which a certificate says that it was issued for a role.
+func RoleUnit(role Role) string { return "slim-cp:" + role.String() }
+
+// issuedRole returns the lowest role that a certificate names, or NoRole.
+func issuedRole(certificate *x509.Certificate) Role {
+	for _, role := range []Role{Reader, Operator} {
+		if slices.Contains(certificate.Subject.OrganizationalUnit, RoleUnit(role)) {
+			return role
+		}
+	}
+	return NoRole
 }
 
 // certificateNames returns the URIs, DNS names, mail addresses and common name of a certificate. If

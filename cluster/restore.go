@@ -76,13 +76,14 @@ func (r *Replica) readWithShortTimeout(ctx context.Context) (*fsm.View, error) {
 // flight have an unknown outcome. Each replica then registers its connected nodes again. With force,
 // the snapshot may come from another cluster. Only one restore is received at a time.
 func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, error) {
-	return r.ReplaceState(ctx, file, force, func(*fsm.Snapshot) {})
+	return r.ReplaceState(ctx, file, force, func(*fsm.Snapshot) error { return nil })
 }
 
 // ReplaceState is like RestoreSnapshot, and first hands a backup of the state that it replaces to keep.
-// That backup has every acknowledged change. keep is not called for a snapshot that is refused. It must
+// That backup has every acknowledged change. keep is not called for a snapshot that is refused, and its
+// error refuses the restore. It must
 // return soon, since the cluster takes no change meanwhile.
-func (r *Replica) ReplaceState(ctx context.Context, file io.Reader, force bool, keep func(*fsm.Snapshot)) (fsm.SnapshotInfo, error) {
+func (r *Replica) ReplaceState(ctx context.Context, file io.Reader, force bool, keep func(*fsm.Snapshot) error) (fsm.SnapshotInfo, error) {
 	term, err := r.leader.activeTerm()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
@@ -124,7 +125,9 @@ func (r *Replica) ReplaceState(ctx context.Context, file io.Reader, force bool, 
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	keep(r.store.View().Snapshot().Backup())
+	if err := keep(r.store.View().Snapshot().Backup()); err != nil {
+		return fsm.SnapshotInfo{}, err
+	}
 	return info, r.installSnapshot(rewritten, info)
 }
 

@@ -23,9 +23,10 @@ const (
 // decoder collects the errors and warnings about one configuration file.
 type decoder struct {
 	hasSection   bool // true if the file is {}, or sets a known section other than "tracing"
-	warnsIfEmpty bool
+	refusesEmpty bool
 
 	file                string
+	topLevel            object
 	originalText        map[*yaml.Node]string // the text of values before references were replaced; see input.Resolver
 	problems            []Problem
 	warnings            []Problem
@@ -146,7 +147,11 @@ func (v value) decodeObject(known fields, strict bool) object {
 			decodeKey(child)
 		case len(v.problems) >= maxProblems, v.unknownKeyCount > maxUnknownKeys, child.reportOldKey():
 		default:
+			first := len(v.problems)
 			v.reportUnknown(key, child, known, strict)
+			for i := range v.problems[first:] {
+				v.problems[first+i].IsUnknownKey = true
+			}
 		}
 	}
 	return o

@@ -12,7 +12,7 @@ import (
 // What docs/config.md calls a default is what a file without the key means, and the key
 // is one that the program knows.
 func TestDocumentedDefaults(t *testing.T) {
-	const cluster = "cluster.data_dir: data\ncluster.advertise: 127.0.0.1:1\ncluster.insecure: true\ncluster.name: cp\n"
+	const cluster = "cluster.data_dir: data\ncluster.advertise: 192.0.2.1:1\ncluster.insecure: true\ncluster.name: cp\n"
 	count := 0
 	for _, described := range config.Keys() {
 		literal := regexp.MustCompile("^`([^`]+)`($|,)").FindStringSubmatch(described.Default)
@@ -53,6 +53,7 @@ func TestDocumentedDefaults(t *testing.T) {
 		if len(with.Warnings) != len(without.Warnings) {
 			t.Errorf("%s: %v", key, with.Warnings)
 		}
+		with.Database.IsDefault = without.Database.IsDefault // The store is the same, whoever chose it.
 		if !reflect.DeepEqual(with, without) {
 			t.Errorf("%s: %s is not the default", key, value)
 		}

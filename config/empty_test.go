@@ -9,7 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 )
 
-func TestAnEmptyFileLoadsWithAWarning(t *testing.T) {
+func TestAnEmptyFileIsRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "slim-cp.yaml")
 	for content, empty := range map[string]bool{
 		"":                                     true,
@@ -25,11 +25,8 @@ func TestAnEmptyFileLoadsWithAWarning(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		settings, err := config.Load(path)
-		if err != nil {
+		if _, err := config.Load(path); (err != nil) != empty || empty && !strings.Contains(err.Error(), "the file is empty") {
 			t.Errorf("%q: %v", content, err)
-		} else if strings.Contains(strings.Join(settings.Warnings, "\n"), "the file is empty") != empty {
-			t.Errorf("%q has the warnings %q", content, settings.Warnings)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package config_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -55,16 +54,11 @@ func TestGuardThatWouldNotGuardIsAnError(t *testing.T) {
 
 func TestKeyWithDotsIsToldHowToNest(t *testing.T) {
 	for text, want := range map[string]string{
-		"guard.mode: enforce": `ignored; nest it, as in "guard: {mode: …}"; the guard is off unless that section has mode: enforce`,
-		"names.mode: report":  `ignored; nest it, as in "names: {mode: …}"; rules are enforced unless that section has mode: report`,
-		"other.mode: report":  "ignored",
+		"guard.mode: enforce": `; nest it, as in "guard: {mode: …}"; the guard is off unless that section has mode: enforce`,
+		"names.mode: report":  `; nest it, as in "names: {mode: …}"; rules are enforced unless that section has mode: report`,
 	} {
-		settings, err := config.Parse("fleet.yaml", []byte(text))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := fmt.Sprint(settings.Warnings); !strings.HasSuffix(got, want+"]") {
-			t.Errorf("%s: the warnings are %s", text, got)
+		if _, err := config.Parse("fleet.yaml", []byte(text)); err == nil || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

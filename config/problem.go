@@ -13,6 +13,8 @@ type Problem struct {
 	Text string
 	// Warning is true if the problem does not make the file invalid.
 	Warning bool
+	// IsUnknownKey is true for an error that no other value of the key would cure.
+	IsUnknownKey bool
 }
 
 // String returns the problem on one line.

@@ -28,6 +28,7 @@ func (v value) decodeConfig(c *Config) {
 		"encryption":              encryptionKeys(&c.EncryptionKeys),
 		"admin":                   optional(c.Admin.decode),
 	}
+	v.topLevel = v.readObject()
 	found := v.decodeMap(sections)
 	v.hasSection = len(found.keys) == 0 // An explicit {} asks for all defaults, and so does not count as a blank file.
 	for key := range sections {
@@ -36,9 +37,13 @@ func (v value) decodeConfig(c *Config) {
 		// too.
 		v.hasSection = v.hasSection || found.hasValue(key) && key != "tracing"
 	}
+	c.IsNodesFile = found.has("services") && !v.hasSection
 	found.checkDatabaseConflict(c.Cluster, c.Database)
 	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {
 		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
+	}
+	if c.Cluster != nil && c.Cluster.Snapshots.S3.URL != "" && len(c.EncryptionKeys) == 0 && c.RegistrationAuth.Type == RegistrationSharedSecret {
+		found.keys["cluster"].warn("uploads without encryption.keys: a first secret is refused, and a state with secrets is not uploaded")
 	}
 	if found.has("guard") && len(v.problems) == 0 {
 		guard.checkGuard(c)
@@ -90,6 +95,8 @@ func (d *Database) decode(v value) {
 		"sqlite":    {"path": filePath(&path, "the path of a file")},
 	})
 	switch kind {
+	case "in_memory", "inmemory":
+		*d = Database{Type: InMemory}
 	case "raft":
 		found.require("path", "the path of a directory")
 		*d = Database{Type: Raft, Path: path}

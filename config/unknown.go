@@ -48,6 +48,7 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 	}
 	hint := cmp.Or(didYouMean(key, known), nestingHint(key, known))
 	p, protects := v.securitySectionMeantBy(key, child.node)
+	elsewhere, isOwn := v.ownKeyMeantBy(key, child, known)
 	switch {
 	case closestKey(key, fields{"names": ignore}) != "" && !strings.HasPrefix(key, "x-") && child.readObject().has("rules"):
 		child.fail("unknown key, without which no rule is enforced; the rules belong at names.rules")
@@ -57,6 +58,12 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 		if protects && hint == "" {
 			hint = p.correctPathHint(child.path)
 		}
+		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
+	case isOwn && protects:
+		child.fail("unknown key" + p.correctPathHint(child.path))
+	case isOwn && hint == "" && elsewhere != "":
+		child.fail("unknown key; it belongs at " + elsewhere)
+	case isOwn:
 		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
 	case protects && len(v.misplacedKeys) >= maxProblems:
 		child.fail("unknown key" + p.correctPathHint(child.path))

@@ -10,21 +10,20 @@ import (
 
 // A warning often names the reason of an error: who mends the one wants to see both.
 func TestWarningsStandBesideErrors(t *testing.T) {
-	_, err := config.Parse("x.yaml", []byte("sesions: {}\nreconciler: {workers: x}\n"))
+	_, err := config.Parse("x.yaml", []byte("tracng: {}\nreconciler: {workers: x}\n"))
 	var refused config.Errors
 	if !errors.As(err, &refused) {
 		t.Fatalf("got %v", err)
 	}
 	if errors, warnings := refused.Lines(), refused.Warnings(); len(errors) != 1 || len(warnings) != 1 ||
-		!strings.Contains(warnings[0], "did you mean sessions?") || strings.Contains(err.Error(), "sesions") {
+		!strings.Contains(warnings[0], "did you mean tracing?") || strings.Contains(err.Error(), "tracng") {
 		t.Errorf("errors %q, warnings %q", errors, warnings)
 	}
 }
 
 func TestUnknownKeysThatMeanAKnownOne(t *testing.T) {
 	for key, want := range map[string]string{
-		"sesions": "sessions", "SESSIONS": "sessions", "sessinos": "sessions",
-		"enforce-node-connection": "enforce_node_connection", "admn": "admin", "limit": "limits",
+		"reconcile": "reconciler", "TRACING": "tracing", "enforce-node-connection": "enforce_node_connection",
 		"add": "", "cl": "", "x": "", "toposort": "", strings.Repeat("sessions", 100): "",
 	} {
 		c, err := config.Parse("x.yaml", []byte(key+": {}\n"))
@@ -42,6 +41,7 @@ func TestUnknownKeysThatMeanAKnownOne(t *testing.T) {
 func TestMisspelledSectionsAreErrors(t *testing.T) {
 	for key, want := range map[string]string{
 		"northbuond": "northbound", "south_bound": "southbound", "Topology": "topology", "databse": "database", "clusters": "cluster",
+		"sesions": "sessions", "SESSIONS": "sessions", "sessinos": "sessions", "admn": "admin", "limit": "limits",
 	} {
 		_, err := config.Parse("x.yaml", []byte(key+": {}\n"))
 		if err == nil || !strings.Contains(err.Error(), "x.yaml:1: "+key+": unknown key") || !strings.HasSuffix(err.Error(), "did you mean "+want+"?") {

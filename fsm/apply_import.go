@@ -37,6 +37,7 @@ func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 	for _, secret := range command.GetSecrets() {
 		if !a.HasAPISecret(secret.GetGroup()) {
 			a.secrets.set(secretFromProto(secret, a.index()))
+			a.changes.Secrets = true
 			a.endSecretEviction(secret.GetGroup())
 		}
 	}

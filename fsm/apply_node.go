@@ -178,6 +178,9 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	node.Sessions = slices.DeleteFunc(slices.Clone(old.Sessions), func(s Session) bool { return s.Name == name })
 	if newest, ok := node.CommandSession(); !ok {
 		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
+		if a.meta.ActiveSchema >= lastCredentialSchema {
+			node.LastSession.Credential = before.Credential
+		}
 		node.Silent = false
 	} else if newest.Name != before.Name {
 		a.setCommandSession(&node, newest)

@@ -47,7 +47,7 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	before, rendered, enforcers := a.fleet, a.rendered, a.guardEnforcingGroups()
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
-	a.changes.Fleet = true
+	a.changes.Fleet, a.changes.Secrets = true, true
 	if !proto.Equal(before.GetNames(), a.fleet.GetNames()) {
 		a.onNameRulesChanged()
 	}

@@ -181,8 +181,7 @@ func (a *applier) endSecretEviction(group string) {
 
 // keepCurrentEvictions copies the evictions of the current state into t, a snapshot that is being
 // restored, so that a restore neither undoes an eviction nor revives one. The snapshot's own evictions
-// stay only if it comes from another cluster. A secret that was removed from an evicted group is not
-// restored.
+// stay only if it comes from another cluster.
 func (t *tables) keepCurrentEvictions(present *tables) {
 	if t.meta.ClusterID == present.meta.ClusterID {
 		t.evictions = newTable(lessEviction)
@@ -192,10 +191,6 @@ func (t *tables) keepCurrentEvictions(present *tables) {
 	}
 	for eviction := range scan(present.evictions) {
 		t.evictions.set(eviction)
-		if _, has := present.Secret(eviction.Group); !has && eviction.Node == "" {
-			t.secrets.delete(&Secret{Group: eviction.Group})
-			t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool { return secret.GetGroup() == eviction.Group })
-		}
 	}
 }
 

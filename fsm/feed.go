@@ -25,6 +25,8 @@ type Changes struct {
 	Trees bool
 	// Fleet is true if the fleet configuration changed.
 	Fleet bool
+	// Secrets is true if the secret of some group may have changed.
+	Secrets bool
 	// Doubts are the ids of nodes that have withdrawn a name which they may still serve. The leader
 	// must check the withdrawal against their route list (protocol N7).
 	Doubts []string
@@ -120,7 +122,7 @@ func (c *Changes) merge(more *Changes) {
 	if more == nil || c.size()+more.size() > maxFeedChanges {
 		// The requests to the leader, such as Resync and Doubts, survive the reset, since a reader
 		// cannot recover them from the state.
-		*c = Changes{All: true, Fleet: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
+		*c = Changes{All: true, Fleet: true, Secrets: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
 	}
 	if more == nil {
 		return
@@ -141,6 +143,7 @@ func (c *Changes) merge(more *Changes) {
 	c.Nodes = append(c.Nodes, more.Nodes...)
 	c.Trees = c.Trees || more.Trees
 	c.Fleet = c.Fleet || more.Fleet
+	c.Secrets = c.Secrets || more.Secrets
 }
 
 func (c *Changes) size() int {

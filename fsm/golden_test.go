@@ -373,11 +373,12 @@ func (h *history) goldenMaintenance() {
 	h.must(markCommand("cp-4", "cannot be reached"))
 }
 
-// goldenHold leaves a held node, one that is cut off, and one whose sidecar has lost it.
+// goldenHold leaves a held node, two that are cut off, and one whose sidecar has lost it.
 func (h *history) goldenHold() {
 	h.must(holdSessionCommand(h.register("held", "upgraded")))
 	h.registerWithSidecar("held", "continued", true)
 	h.lose(h.registerWithSidecar("held", "cut-off", false))
+	h.lose(h.registerWithSecret("held", "with-secret", "0123abcd"))
 	h.must(goneCommand("held/gone", h.registerWithSidecar("held", "gone", false)))
 }
 

@@ -119,14 +119,19 @@ func (t *tables) reachabilityIn(graph *topology.Graph) *topology.Ways {
 		if link, ok := t.LinkBetween(a, b); ok && graph.MayDial(link.SourceGroup, link.DestGroup) {
 			return !link.blocksPair()
 		}
-		return t.hasDialableNode(b) && graph.MayDial(a, b) || t.hasDialableNode(a) && graph.MayDial(b, a)
+		return t.canDialIn(graph, a, b)
 	})
+}
+
+// canDialIn reports whether one of two groups has an endpoint that a graph lets the other dial.
+func (t *tables) canDialIn(graph *topology.Graph, a, b string) bool {
+	return t.hasDialableNode(b) && graph.MayDial(a, b) || t.hasDialableNode(a) && graph.MayDial(b, a)
 }
 
 func (c guardChange) destructiveEffects() []string {
 	switch {
 	case c.guardRemoved:
-		return []string{"it removes the guard (the commands of 0.5.0 leave that key out of any file)"}
+		return []string{"it removes the guard"}
 	case c.trustsNobody && len(c.separatedPairs) > 0:
 		return []string{"no group in guard.trusted has a node, so it separates groups that talk: " + formatPairs(c.separatedPairs)}
 	}

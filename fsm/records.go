@@ -107,6 +107,9 @@ type LostSession struct {
 	Held bool
 	// Goodbye is true if the node has ended on purpose, and is not expected back (protocol D9).
 	Goodbye bool
+	// Credential is that of the session, as in Session. The links of a node that is cut off still rest
+	// on it (protocol A13). It is empty if it is not known.
+	Credential string
 }
 
 // RouteFailure is a route that the node refused.

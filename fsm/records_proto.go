@@ -93,7 +93,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
 			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.Held,
-			Goodbye: last.Goodbye,
+			Goodbye: last.Goodbye, Credential: last.Credential,
 		}
 	}
 	for _, failure := range n.Failures {
@@ -145,7 +145,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
 			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), Held: last.GetHeld(),
-			Goodbye: last.GetGoodbye(),
+			Goodbye: last.GetGoodbye(), Credential: last.GetCredential(),
 		}
 	}
 	for _, failure := range record.GetFailures() {

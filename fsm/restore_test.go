@@ -26,10 +26,10 @@ func (h *history) rewrite(file []byte, options RestoreOptions) (SnapshotInfo, []
 	return info, out.Bytes()
 }
 
-// restore brings a snapshot back, as the leader does.
+// restore brings a snapshot back, as the leader does for a forced restore.
 func (h *history) restore(file []byte) SnapshotInfo {
 	h.t.Helper()
-	info, rewritten := h.rewrite(file, RestoreOptions{Now: h.clock})
+	info, rewritten := h.rewrite(file, RestoreOptions{Now: h.clock, Force: true})
 	if err := h.store.Restore(bytes.NewReader(rewritten)); err != nil {
 		h.t.Fatalf("restore: %v", err)
 	}

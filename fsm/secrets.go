@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -61,16 +60,32 @@ func (t *tables) SecretGroups() []string {
 	return slices.Compact(groups)
 }
 
+// plaintextKind is the kind under which a snapshot counts the secrets that are not encrypted.
+const plaintextKind = "plaintext secrets"
+
+// hasPlaintext reports whether the secret or its old secret is not encrypted.
+func (s *Secret) hasPlaintext() bool { return s.KeyID == "" || s.Old != nil && s.Old.GetKeyId() == "" }
+
+// HasPlaintextSecret reports whether some secret is not encrypted.
+func (t *tables) HasPlaintextSecret() bool {
+	return SnapshotInfo{Secrets: t.countSecrets()}.HasPlaintextSecret()
+}
+
+// HasPlaintextSecret reports whether some secret of the snapshot is not encrypted.
+func (i SnapshotInfo) HasPlaintextSecret() bool {
+	return slices.ContainsFunc(i.Secrets, func(count RecordCount) bool { return count.Kind == plaintextKind })
+}
+
 // countSecrets counts the secrets by form of storage: plaintext, redacted, or the id of their key. That
 // shows whether a snapshot is safe to share, and which keys it needs.
 func (t *tables) countSecrets() (counts []RecordCount) {
 	at := map[string]int{}
 	for secret := range t.Secrets() {
 		kind := fmt.Sprintf("secrets with key %.32q", secret.KeyID)
-		switch secret.KeyID {
-		case "":
-			kind = "plaintext secrets"
-		case redactedKeyID:
+		switch {
+		case secret.hasPlaintext():
+			kind = plaintextKind
+		case secret.KeyID == redactedKeyID:
 			kind = "redacted secrets"
 		}
 		if _, ok := at[kind]; !ok {
@@ -79,22 +94,6 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 		counts[at[kind]].Count++
 	}
 	return counts
-}
-
-// SecretKeys returns what a restore needs for the secrets of a snapshot: the id of the key of each group
-// whose secret is encrypted, and the groups whose secrets are redacted.
-func (s *Snapshot) SecretKeys() (keyOf map[string]string, redacted []string) {
-	keyOf = map[string]string{}
-	for secret := range s.tables.Secrets() {
-		switch secret.KeyID {
-		case "":
-		case redactedKeyID:
-			redacted = append(redacted, secret.Group)
-		default:
-			keyOf[secret.Group] = secret.KeyID
-		}
-	}
-	return keyOf, redacted
 }
 
 // Proto returns the secret as commands carry it.
@@ -159,7 +158,7 @@ func (s *Snapshot) Redacted() *Snapshot {
 	t.nodes = empty.nodes
 	for node := range s.tables.Nodes() {
 		without := *node
-		without.Sessions = slices.Clone(node.Sessions)
+		without.Sessions, without.LastSession.Credential = slices.Clone(node.Sessions), ""
 		for i := range without.Sessions {
 			without.Sessions[i].Credential = ""
 		}
@@ -192,27 +191,6 @@ func (t *tables) importSecrets(present *View, convert SecretImporter) (first err
 		return secret
 	})
 	return first
-}
-
-// revertedSecretGroups returns the groups whose secrets a restore of the snapshot t would revert: t
-// lacks the group's current secret, or would make a retired previous secret valid again. importSecrets
-// must have been called on t.
-func (t *tables) revertedSecretGroups(present *View, options RestoreOptions) (groups []string) {
-	for _, group := range present.SecretGroups() {
-		active, _ := present.Secret(group)
-		if options.Secrets != nil { // Equal secrets have equal ciphertexts only under the same key.
-			if converted, err := options.Secrets(present, active.Proto()); err == nil {
-				active.Value = converted.GetSecret()
-			}
-		}
-		saved, _ := t.Secret(group)
-		until := saved.Old.GetUntilUnixNanos()
-		oldIsValid := saved.Old != nil && (until == 0 || until > options.Now.UnixNano())
-		if !bytes.Equal(active.Value, saved.Value) || oldIsValid && active.Old == nil {
-			groups = append(groups, group)
-		}
-	}
-	return groups
 }
 
 // SecretImporter converts a secret of a snapshot to the form in which the cluster stores it. It returns

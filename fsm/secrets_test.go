@@ -78,7 +78,7 @@ func TestSecretsOfARedactedSnapshot(t *testing.T) {
 		t.Errorf("into a cluster without the secrets: %v", err)
 	}
 	refuse := func(*View, *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error) { return nil, errors.New("no key") }
-	if _, err := h.restoredFrom(snapshotBytes(t, h.store), refuse); !errors.Is(err, ErrSecretUnusable) {
+	if _, err := newHistoryOf(t, SchemaVersion).restoredFrom(snapshotBytes(t, h.store), refuse); !errors.Is(err, ErrSecretUnusable) {
 		t.Errorf("without the key: %v", err)
 	}
 }

@@ -158,6 +158,7 @@ func (v *validator) validateNodes() {
 		hasSidecar := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
 		v.requireSchema(WitnessSchema, hasSidecar || node.LastSession.Held, "node %q has a sidecar", node.ID)
 		v.requireSchema(goodbyeSchema, node.LastSession.Goodbye, "node %q has said goodbye", node.ID)
+		v.requireSchema(lastCredentialSchema, node.LastSession.Credential != "", "node %q has the credential of its last session", node.ID)
 		v.validateLastNames(node)
 		v.validateLostServices(node)
 		v.validateAsideAndDrain(node)

@@ -22,6 +22,8 @@ var ErrNoKey = errors.New("encryption key is missing")
 type Keyring struct {
 	keys      []key
 	replicaID func() string
+	// isUploading reports whether the replica uploads its state. It may be nil.
+	isUploading func() bool
 }
 
 type key struct {
@@ -38,6 +40,12 @@ func New(replica func() string, keys ...[]byte) Keyring {
 		aead, _ := chacha20poly1305.NewX(deriveHMAC(material, "encryption")) // cannot fail: the derived key has the right length
 		k.keys = append(k.keys, key{id: hex.EncodeToString(deriveHMAC(material, "id")[:8]), aead: aead, nonceKey: deriveHMAC(material, "nonces")})
 	}
+	return k
+}
+
+// WithUploads returns a copy that refuses a first secret in plaintext while isUploading is true.
+func (k Keyring) WithUploads(isUploading func() bool) Keyring {
+	k.isUploading = isUploading
 	return k
 }
 

@@ -98,13 +98,12 @@ func TestConvergence(t *testing.T) {
 	f.wantConvergence(t, counts)
 
 	f.setTopology(&slimcppb.Segment{Name: "other"})
-	counts = &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2, Warnings: []string{
-		`2 groups are connected, and there is no topology, so no group reaches another: say which groups to link, with "slim-cp topology apply"`,
-	}}
+	const unlinked = `2 groups are connected, and there is no topology, so no group reaches another: say which groups to link, with "slim-cp topology apply"`
+	counts = &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2}
 	f.wantConvergence(t, counts,
-		"node b/1 still holds the deleted link LINK: "+f.onlyLink().StatusMessage)
+		"node b/1 still holds the deleted link LINK: "+f.onlyLink().StatusMessage, unlinked)
 	f.dropped(link)
-	f.wantConvergence(t, counts)
+	f.wantConvergence(t, counts, unlinked)
 }
 
 // Two processes that give themselves one id are named, and nothing waits for them.
@@ -117,7 +116,7 @@ func TestConvergenceWarnsOfDoubles(t *testing.T) {
 	}
 	healthy := f.metrics(t)
 	f.clock = f.clock.Add(2 * time.Minute)
-	f.register("b/1")
+	f.register("a/2")
 	scrape.WantRise(t, `slimcp_state_delivery_risks{reason="duplicate_node_id"}`, healthy, f.metrics(t))
 	got := f.convergence()
 	wantLines(t, got.GetWarnings(),
@@ -352,4 +351,25 @@ func BenchmarkConvergence(b *testing.B) {
 		f.convergence()
 	}
 	b.ReportMetric(float64(f.convergence().GetRoutes()), "routes")
+}
+
+func TestConnectedGroupsOfWhichNoneIsLinkedAreNotConverged(t *testing.T) {
+	for words, segments := range map[string][]*slimcppb.Segment{
+		"there is no topology":            nil,
+		"the topology links none of them": {star("misspelt")},
+	} {
+		f := newFleet(t, segments...)
+		f.register("a/1", gateway("a-ext:1"))
+		if !f.convergence().GetConverged() {
+			t.Errorf("with one group: %v", f.convergence())
+		}
+		f.register("b/1", gateway("b-ext:1"))
+		if got := f.convergence(); len(f.findingsWith(words)) != 1 || got.GetConverged() || !got.GetSummary().GetMessagesAtRisk() {
+			t.Errorf("with two groups: %v, want %q", got, words)
+		}
+		f.lose("b/1")
+		if found := f.findingsWith(words); len(found) > 0 {
+			t.Errorf("with one connected group: %v", found.Texts())
+		}
+	}
 }

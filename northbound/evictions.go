@@ -48,7 +48,13 @@ func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*s
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group, Node: node}}}
 	m.validate = func(view *fsm.View) error {
 		response.Notes = evictionWarnings(view, group, node)
-		if request.GetForce() || view.Evicted(group, node) || s.refusedRegistrationOf(view, request.GetNodeId()) != nil {
+		switch {
+		case request.GetForce(), view.Evicted(group, node):
+			return nil
+		case s.isInMemoryByDefault:
+			return errorWithText(errNeedsForce, "the replica's file has no database, so a restart would forget the eviction: "+
+				"add database: {type: raft, path: DIRECTORY}, or evict until the next restart with --force")
+		case s.refusedRegistrationOf(view, request.GetNodeId()) != nil:
 			return nil
 		}
 		return checkNodeAndGroupExist(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not look like a successful eviction.
@@ -62,7 +68,7 @@ func evictionWarnings(view *fsm.View, group, local string) (notes []string) {
 	case kind == "" || kind == fsm.NoAuth:
 		notes = append(notes, "nodes do not authenticate, so one can come back under another id or group: set topology.registration_auth")
 	case local != "" && kind == fsm.SharedSecret:
-		notes = append(notes, `with the secret of its group the node can come back under another id: change the secret with "slim-cp group add"`)
+		notes = append(notes, `with the secret of its group the node can come back under another id: change the secret with "slim-cp group add --keep-old", and end the old one when the other nodes have the new`)
 	case local != "":
 		notes = append(notes, "without match_node_id, the node can come back under another id while SPIRE vouches for it")
 	}

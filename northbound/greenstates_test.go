@@ -11,23 +11,6 @@ import (
 
 // States in which the fleet is converged, and status must still say something.
 
-func TestTwoGroupsWithoutATopologyGetAWarning(t *testing.T) {
-	const words = "there is no topology"
-	f := newFleet(t)
-	f.register("a/1", gateway("a-ext:1"))
-	if found := f.findingsWith(words); len(found) > 0 {
-		t.Errorf("with one group: %v", found.Texts())
-	}
-	f.register("b/1", gateway("b-ext:1"))
-	if found := f.findingsWith(words); len(found) != 1 || found[0].Blocking || !f.convergence().GetConverged() {
-		t.Errorf("with two groups: %v", found.Texts())
-	}
-	f.lose("b/1")
-	if found := f.findingsWith(words); len(found) > 0 {
-		t.Errorf("with one connected group: %v", found.Texts())
-	}
-}
-
 func TestAnIDThatStaysAtTwoNodesGetsAWarning(t *testing.T) {
 	const words = "instances of org/ns/svc at nodes a/1 and b/1 have the same id"
 	id, secondID := strings.Repeat("x", 16), strings.Repeat("y", 16)

@@ -27,7 +27,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
-// TestAllReadersAgree builds a state for each reason. It compares status, --strict, the metric, the map,
+// TestAllReadersAgree builds a state for each reason. It compares status, its exit code, the metric, the map,
 // "node show" and explain.
 func TestAllReadersAgree(t *testing.T) {
 	suite.Long(t)
@@ -115,9 +115,9 @@ func (r readers) own(all findings.List) (worst *slimcppb.Finding) {
 
 func (r readers) checkStatus() {
 	status := &slimcppb.ConvergenceResponse{}
-	text, exitCode := r.run("status --strict", status)
+	text, exitCode := r.run("status", status)
 	if want := map[bool]int{false: operator.ExitNotConverged}[r.Quiet]; exitCode != want {
-		r.t.Errorf("status --strict exits with %d", exitCode)
+		r.t.Errorf("status exits with %d", exitCode)
 	}
 	if summary := status.GetSummary(); summary.GetImpact() != r.Impact || summary.GetMessagesAtRisk() != (r.Impact > diagnose.None) {
 		r.t.Errorf("the summary is %v", summary)

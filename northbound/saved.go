@@ -113,11 +113,8 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	for _, kind := range info.Records {
 		shown.Records = append(shown.Records, &slimcppb.SnapshotRecords{Kind: kind.Kind, Count: uint64(kind.Count)})
 	}
-	if groups := info.SecretsTakenBack; len(groups) > 0 {
-		shown.Warning = new("the restore has taken back the newer secrets of these groups: " + strings.Join(groups, ", ") + ". " +
-			"Sites with those secrets cannot register or link, and machines with the snapshot's can. " +
-			`Set each again with "slim-cp group add GROUP --secret-file FILE", from the file "secret" of its site, ` +
-			`or with "slim-cp topology apply" if your file holds it`)
+	if warnings := info.RestoreWarnings(); len(warnings) > 0 {
+		shown.Warning = new(strings.Join(warnings, "\n"))
 	}
 	return shown
 }

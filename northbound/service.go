@@ -68,6 +68,8 @@ type Options struct {
 	// CannotInvite is the reason why no southbound listener of this replica redeems invitations, or
 	// empty if one does.
 	CannotInvite string
+	// InMemoryByDefault is true if the state ends with the process, and the operator has not chosen that.
+	InMemoryByDefault bool
 	// Memory is the memory budget for large responses from other replicas. If it is nil, the default
 	// for a process without a memory limit applies.
 	Memory *budget.Memory
@@ -110,6 +112,7 @@ type Service struct {
 	trafficReportOf      func(fsm.SessionName) *slimcppb.TrafficReport
 	trustReplicas        bool
 	whyCannotInvite      string
+	isInMemoryByDefault  bool
 	redeemQuota          *budget.Quota
 	responseMemory       *budget.Memory
 	logger               hclog.Logger
@@ -144,6 +147,7 @@ func NewService(options Options) *Service {
 		trafficReportOf:      options.Traffic,
 		trustReplicas:        options.TrustReplicas,
 		whyCannotInvite:      options.CannotInvite,
+		isInMemoryByDefault:  options.InMemoryByDefault,
 		redeemQuota:          budget.NewQuota(maxRedeeming),
 		responseMemory:       cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
 		logger:               cmp.Or(options.Logger, hclog.NewNullLogger()),

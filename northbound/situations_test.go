@@ -28,7 +28,7 @@ type Situation struct {
 	Node, Explain string
 	// Verdict is the heading of that explanation.
 	Verdict string
-	// Quiet says that "status --strict" passes, and OnlyExplained that status lacks the finding.
+	// Quiet says that status passes, and OnlyExplained that status lacks the finding.
 	Quiet, OnlyExplained bool
 	// change turns the fleet of working into the situation, unless build makes another.
 	change func(*fleet)
@@ -152,19 +152,20 @@ var admissionSituations = []Situation{{
 	Reason: slimcppb.Reason_REASON_SIDECAR_CANNOT_WRITE, Subject: "a/1", Node: "a/1", Quiet: true,
 	report: &slimcppb.SidecarReport{WriteFailure: "/var/link.key: no space left on device"},
 }, {
-	Reason: slimcppb.Reason_REASON_CREDENTIALS_OUTDATED, Subject: "a/1", Node: "a/1", Quiet: true,
+	Reason: slimcppb.Reason_REASON_CREDENTIALS_OUTDATED, Subject: "a/1", Node: "a/1", Impact: diagnose.Unknown, Colours: "a? b?",
 	change: func(f *fleet) { f.configure(&slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret}) },
 }, {
-	Reason: slimcppb.Reason_REASON_OLD_SECRET, Subject: "a/2", Node: "a/2", Quiet: true,
-	change: func(f *fleet) {
-		f.sessions["a/2"] = &session{name: &slimcppb.SessionName{ReplicaId: "r1", BootId: "b1", Counter: 99}}
-		f.do(&slimcppb.RegisterNode{
-			Session: f.sessions["a/2"].name, Group: "a", Node: "2",
-			Credential: fsm.SharedSecret + ":" + auth.Fingerprint([]byte(goodSecret)),
-		})
-		secret := secretOf("a", goodSecret+"new")
+	Reason: slimcppb.Reason_REASON_OLD_SECRET, Subject: "a/2", Node: "a/2", Quiet: true, Colours: "a?",
+	build: func(t *testing.T) *fleet {
+		f, secret := newFleet(t), secretOf("a", goodSecret+"new")
 		secret.Old = secretOf("a", goodSecret)
 		f.configure(&slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Secrets: []*slimcppb.GroupSecret{secret}})
+		f.sessions["a/2"] = &session{name: &slimcppb.SessionName{ReplicaId: "r1", BootId: "b1", Counter: 99}}
+		f.do(&slimcppb.RegisterNode{
+			Session: f.sessions["a/2"].name, Group: "a", Node: "2", TokenHash: []byte{1},
+			Credential: fsm.SharedSecret + ":" + auth.Fingerprint([]byte(goodSecret)),
+		})
+		return f
 	},
 }, {
 	Name: "of names", Reason: slimcppb.Reason_REASON_LIMIT_REACHED, Subject: "a/1", Impact: diagnose.Unknown, Colours: "a?",
@@ -230,9 +231,9 @@ var groupSituations = []Situation{{
 	},
 }, {
 	Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Subject: "a~b", Explain: theLink, Verdict: fails, Quiet: true, OnlyExplained: true,
-	build: func(t *testing.T) *fleet { return serviceFleet(t, "ab", "", pairsSegment("others", "ax", "by")) },
+	build: func(t *testing.T) *fleet { return serviceFleet(t, "abx", "", pairsSegment("others", "ax", "by")) },
 }, {
-	Name: "no topology", Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Quiet: true,
+	Name: "no topology", Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Impact: diagnose.Unknown, Colours: "a? b?",
 	build: func(t *testing.T) *fleet { return serviceFleet(t, "ab", "", &slimcppb.Segment{Name: "empty"}) },
 }, {
 	Reason: slimcppb.Reason_REASON_SHARED_IDENTITY, Subject: "org/ns/svc", Quiet: true,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"unicode"
 
@@ -60,8 +61,11 @@ func (s *Service) RemoveSegment(ctx context.Context, request *controlplanepb.Rem
 		auditAction:    "remove segment",
 		auditKeyValues: []any{"segment", name},
 		argErr:         checkSegmentName(name),
-		command:        &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
-		errorTexts:     map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
+		validate: func(view *fsm.View) error {
+			return s.checkEditIsGuarded(ctx, view, name, func([][2]string) [][2]string { return nil })
+		},
+		command:    &slimcppb.Command{Payload: &slimcppb.Command_RemoveSegment{RemoveSegment: &slimcppb.RemoveSegment{Name: name}}},
+		errorTexts: map[error]string{fsm.ErrUnknownSegment: segmentNotFound(name)},
 	})
 	return &controlplanepb.RemoveSegmentResponse{}, err
 }
@@ -103,7 +107,7 @@ func (s *Service) AddTopologyLink(ctx context.Context, request *controlplanepb.A
 		argErr:         cmp.Or(checkNewTopologyLink(a, b), checkNameLength("segment", segment)),
 		validate: func(view *fsm.View) error {
 			response.Warnings = missingGroupWarnings(view, a, b)
-			return nil
+			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string { return append(edges, edgeOf(a, b)) })
 		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{
 			AddEdge: &slimcppb.AddEdge{Segment: segment, GroupA: a, GroupB: b},
@@ -120,6 +124,11 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 		auditAction:    "remove topology link",
 		auditKeyValues: []any{"group_a", a, "group_b", b, "segment", segment},
 		argErr:         cmp.Or(checkLinkGroups(a, b), checkNameLength("segment", segment)),
+		validate: func(view *fsm.View) error {
+			return s.checkEditIsGuarded(ctx, view, segment, func(edges [][2]string) [][2]string {
+				return slices.DeleteFunc(edges, func(edge [2]string) bool { return edge == edgeOf(a, b) })
+			})
+		},
 		command: &slimcppb.Command{Payload: &slimcppb.Command_RemoveEdge{
 			RemoveEdge: &slimcppb.RemoveEdge{Segment: segment, GroupA: a, GroupB: b},
 		}},
@@ -130,6 +139,9 @@ func (s *Service) RemoveTopologyLink(ctx context.Context, request *controlplanep
 	})
 	return &controlplanepb.RemoveTopologyLinkResponse{}, err
 }
+
+// edgeOf returns two groups in the order in which a segment stores them.
+func edgeOf(a, b string) [2]string { return [2]string{min(a, b), max(a, b)} }
 
 func checkLinkGroups(a, b string) error {
 	if a == "" || b == "" {

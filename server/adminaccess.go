@@ -97,6 +97,7 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 		return &admin.Refusal{Status: http.StatusServiceUnavailable, Text: "this replica is starting"}
 	}
 	client := &peer.Peer{Addr: from}
+	client.LocalAddr, _ = r.Context().Value(http.LocalAddrContextKey).(net.Addr)
 	if r.TLS != nil {
 		client.AuthInfo = credentials.TLSInfo{State: *r.TLS}
 	}

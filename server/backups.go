@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"io"
 
 	"github.com/hashicorp/go-hclog"
@@ -26,8 +27,17 @@ func newBackups(replica snapshots.Replica, file *config.Config, logger hclog.Log
 	return backups{
 		schedule: snapshots.NewSchedule(replica, settings, logger),
 		uploader: uploader,
-		replaced: backup.NewReplacedStates(settings, uploader, logger),
+		replaced: backup.NewReplacedStates(replacedSettings(file), uploader, logger),
 	}
+}
+
+// replacedSettings returns where the state before a restore is saved. A lone replica with a data directory
+// saves it as a member does by default.
+func replacedSettings(file *config.Config) config.Snapshots {
+	if file.Cluster == nil && file.Database.Path != "" {
+		return config.DefaultSnapshots(file.Database.Path)
+	}
+	return snapshotSettings(file)
 }
 
 // snapshotSettings returns the settings of scheduled snapshots. A lone replica has none.
@@ -60,9 +70,13 @@ func (b backups) staleSettingsNotes(file *config.Config) []string {
 // restoreSnapshot restores a snapshot, and returns where the state before it is saved.
 func (s *Server) restoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
 	var replaced *slimcppb.ReplacedState
-	info, err := s.replica.ReplaceState(ctx, file, force, func(state *fsm.Snapshot) {
+	info, err := s.replica.ReplaceState(ctx, file, force, func(state *fsm.Snapshot) error {
 		replaced = s.backups.replaced.Save(state)
 		replaced.Replica = fsm.ReplicaName(s.replica.ReplicaID())
+		if replaced.GetFile() == "" && s.backups.replaced.IsOn() && !force {
+			return fmt.Errorf("%w: it could not be undone, since %s cannot save the present state: %s", fsm.ErrDestructive, replaced.GetReplica(), replaced.GetProblem())
+		}
+		return nil
 	})
 	return info, replaced, err
 }

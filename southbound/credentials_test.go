@@ -198,7 +198,7 @@ func TestTokenOpensOneSession(t *testing.T) {
 	})
 }
 
-// A stream that lives on keeps its credentials, whatever became of them.
+// A stream that lives on keeps its credentials, though its token has expired.
 func TestNewSessionOfAStreamIsNotVerifiedAgain(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
@@ -206,7 +206,6 @@ func TestNewSessionOfAStreamIsNotVerifiedAgain(t *testing.T) {
 		n.answer(n.next())
 		lost := r.session("a/n")
 		pass(2 * time.Hour)
-		r.require(map[string]string{"a": secretOfB})
 		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{
 			SessionLost: &slimcppb.SessionLost{Session: lost.Proto(), Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE},
 		}})

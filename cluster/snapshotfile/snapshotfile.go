@@ -19,13 +19,39 @@ import (
 // unguessable name in the same directory, and renamed at the end, which replaces a symbolic link
 // instead of following it. If path is not a regular file, such as a pipe, or is a process's open file,
 // such as /proc/self/fd/3, Write writes to it directly.
-func Write(path string, write func(io.Writer) error) (info fsm.SnapshotInfo, err error) {
+func Write(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
+	return writeIf(path, write, func(fsm.SnapshotInfo) error { return nil })
+}
+
+// Update is like Write, but does not replace a snapshot of another cluster, which may be all that is left
+// of that cluster. The error then wraps fsm.ErrOtherCluster.
+func Update(path string, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
+	return writeIf(path, write, func(next fsm.SnapshotInfo) error {
+		file, err := os.Open(path) //nolint:gosec // The user names the file.
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		defer file.Close()
+		// A file that is no valid snapshot has no cluster, and nothing could be restored from it.
+		if there, _ := inspectBackup(file); there.ClusterID != "" && there.ClusterID != next.ClusterID {
+			return fmt.Errorf("%s: %w: it is of %q, this cluster is %q", path, fsm.ErrOtherCluster, there.ClusterID, next.ClusterID)
+		}
+		return nil
+	})
+}
+
+// writeIf implements Write. It replaces a regular file only if mayReplace accepts the new snapshot.
+func writeIf(path string, write func(io.Writer) error, mayReplace func(fsm.SnapshotInfo) error) (info fsm.SnapshotInfo, err error) {
 	if there, err := os.Stat(path); err == nil && (!there.Mode().IsRegular() || isDescriptor(path)) {
 		return writeInPlace(path, write)
 	}
 	err = durable.Replace(path, func(file *os.File) (err error) {
-		info, err = writeAndVerify(file, write)
-		return err
+		if info, err = writeAndVerify(file, write); err != nil {
+			return err
+		}
+		return mayReplace(info)
 	})
 	return info, err
 }

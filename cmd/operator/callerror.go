@@ -97,10 +97,7 @@ func (e *callError) reason() string {
 func (e *callError) hint() string {
 	answer := status.Convert(e.cause)
 	switch answer.Code() {
-	case codes.Unauthenticated, codes.PermissionDenied:
-		if strings.Contains(answer.Message(), "requires the role") {
-			return "" // The server's message already has the advice.
-		}
+	case codes.Unauthenticated: // A replica that denies a caller says what to do.
 		return e.vocabulary.credentialsHint
 	case codes.Unimplemented:
 		if text := answer.Message(); strings.Contains(text, "unknown service slimcp.v1.") && !strings.Contains(text, "ClusterService") && !strings.Contains(text, "MonitorService") {

@@ -14,7 +14,6 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -138,7 +137,7 @@ func TestSecretFile(t *testing.T) {
 		for _, file := range []string{path, "-"} {
 			server := &stub{}
 			got := runWith(t, c.content, Options{}, "group", "add", "x", "--secret-file", file, "--server", serve(t, server))
-			want := &controlplanepb.AddDomainRequest{DomainName: "x", Secret: c.want}
+			want := &slimcppb.SetSecretRequest{Group: "x", Secret: c.want}
 			if got.code != ExitDone || !proto.Equal(server.lastRequest(), want) {
 				t.Errorf("%q from %s: exit code %d, asked %v, want %v", c.content, file, got.code, server.lastRequest(), want)
 			}

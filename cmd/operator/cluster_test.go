@@ -109,9 +109,25 @@ func (s *stub) FinalizeUpgrade(ctx context.Context, request *slimcppb.FinalizeUp
 // savedState is a snapshot of an empty state.
 func savedState(t *testing.T) []byte {
 	t.Helper()
-	store := fsm.New()
-	command := &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c1"}}}
-	store.Apply(5, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
+	return stateOf(t, "c1", nil)
+}
+
+// stateOf returns the snapshot of a new cluster. fleet may be nil.
+func stateOf(t *testing.T, clusterID string, fleet *slimcppb.FleetConfig) []byte {
+	t.Helper()
+	store, init := fsm.New(), &slimcppb.InitCluster{ClusterId: clusterID}
+	commands := []*slimcppb.Command{{Payload: &slimcppb.Command_InitCluster{InitCluster: init}}}
+	if fleet != nil {
+		init.ActiveSchema = fsm.SchemaVersion
+		commands = append(commands, &slimcppb.Command{
+			Generation: 1, Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}},
+		})
+	}
+	for _, result := range store.Apply(5, 2, &slimcppb.Entry{Commands: commands}) {
+		if result.Err != nil {
+			t.Fatal(result.Err)
+		}
+	}
 	var content strings.Builder
 	if err := store.Capture().Write(&content); err != nil {
 		t.Fatal(err)

@@ -55,7 +55,8 @@ func TestSpellings(t *testing.T) {
 		{SlimCP, "link add a b -s x -o json", "AddTopologyLink", &controlplanepb.AddTopologyLinkRequest{DomainA: "a", DomainB: "b", Segment: "x"}},
 		{SlimCP, "link rm a b", "RemoveTopologyLink", &controlplanepb.RemoveTopologyLinkRequest{DomainA: "a", DomainB: "b", Segment: "default"}},
 		{SlimCP, "segment remove x", "RemoveSegment", &controlplanepb.RemoveSegmentRequest{Name: "x"}},
-		{SlimCP, "group add x s3cret", "AddGroup", &controlplanepb.AddDomainRequest{DomainName: "x", Secret: "s3cret"}},
+		{SlimCP, "group add x s3cret", "SetSecret", &slimcppb.SetSecretRequest{Group: "x", Secret: "s3cret"}},
+		{SlimCP, "group add x s3cret --force", "SetSecret", &slimcppb.SetSecretRequest{Group: "x", Secret: "s3cret", Force: true}},
 		{SlimCP, "group remove x", "RemoveGroup", &controlplanepb.RemoveDomainRequest{DomainName: "x"}},
 		{SlimCP, "explain link a b", "ExplainLink", &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"}},
 		{SlimCP, "explain route org/ns/app a -o yaml", "ExplainRoute", &slimcppb.ExplainRouteRequest{Name: "org/ns/app", Group: "a"}},
@@ -215,7 +216,7 @@ func TestRefusals(t *testing.T) {
 		},
 		{
 			Slimctl, "c route ls", status.Error(codes.PermissionDenied, "no"),
-			"Error: list routes at " + address + ": PERMISSION_DENIED: no (give --basic-auth-creds, an auth block in the configuration file, or a valid token in ~/.slimctl/token)\n",
+			"Error: list routes at " + address + ": PERMISSION_DENIED: no\n",
 		},
 	}
 	for _, c := range cases {

@@ -77,22 +77,11 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 		problems = append(problems, preflight.SharedAuthorities(ctx, path, settings)...)
 	}
 	// A node keeps all its settings under "services", which a replica ignores as an unknown key.
-	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return p.Key == "services" }); at >= 0 && !hasListener(ctx, path) {
-		problems[at].Text = "this is a SLIM node's file, which only the node can check; a replica that got it would be open to everybody"
+	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return p.Key == "services" }); at >= 0 && settings != nil && settings.IsNodesFile {
+		problems[at].Text = "this is a SLIM node's file, which only the node can check, and with which no replica starts"
 		return problems, " was not checked as a node's file"
 	}
 	return problems, " is valid"
-}
-
-// hasListener reports whether a file has the section of a replica's northbound or southbound listener.
-func hasListener(ctx context.Context, path string) bool {
-	var sections struct{ Northbound, Southbound any }
-	text, err := input.Read(ctx, path, input.Configuration)
-	if err != nil {
-		return false
-	}
-	root, _ := input.ParseYAML(text, input.Configuration)
-	return root != nil && root.Decode(&sections) == nil && (sections.Northbound != nil || sections.Southbound != nil)
 }
 
 func checkConfig(command *cobra.Command, path string, strict bool) error {

@@ -14,13 +14,12 @@ func TestConfigCheck(t *testing.T) {
 		want        []string
 	}{
 		{"{}", "--strict", ExitDone, []string{"x.yaml is valid"}},
-		{"", "", ExitDone, []string{"warning: x.yaml:1: the file is empty", "is open", "is valid"}},
-		{"", "--strict", ExitFailed, []string{"the file is empty", "1 warning(s)"}},
+		{"", "", ExitFailed, []string{"error: x.yaml:1: the file is empty", "write {}"}},
 		{misspelled, "", ExitDone, []string{"warning: x.yaml:1: reconciler.worker", "did you mean workers?", "is valid"}},
 		{misspelled, "--strict -o json", ExitFailed, []string{`"valid": false`, `"line": 1,`, `"severity": "WARNING"`}},
 		{policy, "", ExitFailed, []string{"error: x.yaml:1: northbound.auth.policy"}},
 		{misspelled + "topolgy: {}\n" + policy, "", ExitFailed, []string{"did you mean topology?", "2 error(s) and 1 warning(s)"}},
-		{"services: {slim/0: {node_id: a}}", "", ExitDone, []string{"x.yaml:1: services: this is a SLIM node's file", "would be open", "x.yaml was not checked"}},
+		{"services: {slim/0: {node_id: a}}", "", ExitDone, []string{"x.yaml:1: services: this is a SLIM node's file", "no replica starts", "x.yaml was not checked"}},
 		{"services: {slim/0: {node_id: a}}", "--strict", ExitFailed, []string{"a SLIM node's file"}},
 		{"services: {}\nsouthbound: {endpoint: '127.0.0.1:1', tls: {insecure: true}}", "", ExitDone, []string{"services: unknown key", "x.yaml is valid"}},
 		{"a: [", "", ExitFailed, []string{"not YAML"}},

@@ -37,7 +37,7 @@ func (t *commandTree) evictionCommands(title, argument string, known candidateFu
 		group, id := whom(args[0])
 		return submitAndPrint(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
-	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word)
+	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word+", or a restart would forget the eviction")
 	evicted := func(command *cobra.Command, _ string) []string {
 		evictions, _ := t.fetchEvictions(command)
 		return mapSlice(filterSlice(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)

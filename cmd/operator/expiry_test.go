@@ -111,7 +111,7 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 		"only lines": {Converged: true, Warnings: own[0].GetMessages()},
 	} {
 		s.fleet = fleet
-		got := runLine(t, server, "status", ExitDone).stdout
+		got := runLine(t, server, "status --strict=false", ExitDone).stdout
 		if strings.Count(got, "warning: cp-1: its own note") != 1 || strings.Count(got, "warning: cp-3: a restart would fail") != 1 {
 			t.Errorf("an answer with %s gives:\n%s", name, got)
 		}

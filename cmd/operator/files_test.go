@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -180,13 +181,13 @@ func TestUpstreamsHelpAndEndlessTimeout(t *testing.T) {
 
 func TestRestoreDryRunSendsNothing(t *testing.T) {
 	isolate(t)
-	s := &stub{}
+	s := &stub{snapshot: stateOf(t, "other", nil)}
 	server := serve(t, s)
 	writeFile(t, "saved", string(savedState(t)))
 	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", ExitFailed).stderr, "another cluster", "--force")
 	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", ExitDone).stdout, "Would replace", "Nothing was changed")
-	if s.snapshot != nil || s.lastMethod() != "ClusterStatus" {
-		t.Errorf("%s was called", s.lastMethod())
+	if slices.Contains(s.methods, "RestoreSnapshot") {
+		t.Errorf("the calls were %q", s.methods)
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 )
 
@@ -31,7 +30,7 @@ func (t *commandTree) generateCommand() *cobra.Command {
 			"Without the flag, a new directory gets one hub, the group \"hub\".\n\n" +
 			"With --kubernetes the replicas are pods, and no HOST is named. The command then writes a Secret and values for the chart slim-cp. " +
 			"Only --address publishes a port, and only that for sites.\n\n" +
-			"Run it again to add a replica, an administrator or a reader, to remove one, or to renew the certificates. " +
+			"Run it again to add a replica or a user, to remove one, or to renew the certificates. " +
 			"It never overwrites a CA, an encryption key or a file that you have edited.\n\n" +
 			"Put your own settings into " + clusterfiles.SettingsFile + " in the directory. Each run merges them into the file of every replica. " +
 			"It warns of a port that they open, and of settings that belong in " + clusterfiles.TopologyFile + ".",
@@ -57,10 +56,11 @@ func (t *commandTree) generateCommand() *cobra.Command {
 	flags.StringVar(&dir, "dir", defaultClusterDir, "the `directory` of the files; not needed inside a generated one")
 	flags.StringSliceVar(&request.Hubs, "hubs", nil, "link every group with these `groups`, such as hub-a,hub-b; a later run names all hubs again")
 	flags.StringSliceVar(&request.Addresses, "address", nil, "add a `HOST` by which sites reach the replicas, such as a load balancer")
-	flags.StringSliceVar(&request.Operators, "admin", nil, "add an administrator of this `name` (the first is admin by default)")
-	flags.Var(flags.Lookup("admin").Value, "operator", "the same as --admin: this `name` gets the role admin, not the role operator")
+	flags.StringSliceVar(&request.Admins, "admin", nil, "add an administrator of this `name` (the first is admin by default)")
+	flags.StringSliceVar(&request.Operators, "operator", nil, "add a user of this `name` with the role operator, who can also ping and drain")
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or revoke the access of that user")
+	flags.BoolVar(&request.Force, "force", false, "also add a user who was removed, whose old certificate then works again")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
 	flags.BoolVar(&request.Kubernetes, "kubernetes", false, "write the files of a cluster in Kubernetes; later runs remember it")
 	flags.StringVar(&request.Placement.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
@@ -117,11 +117,6 @@ func (t *commandTree) generate(command *cobra.Command, dir string, request clust
 	}
 	if err != nil {
 		return err
-	}
-	for _, name := range request.Operators {
-		if command.Flags().Changed("operator") && result.Roles[name] == caller.Admin.String() {
-			result.Warnings = append(result.Warnings, "--operator is the same as --admin: "+name+" has the role admin, not the role operator")
-		}
 	}
 	defer warn(command, result.Warnings...) // Print warnings last, so that they do not scroll away.
 	return printGenerated(command, dir, request, result)

@@ -33,7 +33,7 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"", "This is the existing cluster", []string{"No file has changed."}},
 		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "administrator's: admin, alice, and any other", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
-			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob only when",
+			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "As root on cp-1, cp-2, cp-3:", "Give bob the folder operators/bob, with which",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
 		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
@@ -228,16 +228,17 @@ func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
 	wantOutcome(t, invite(""), ExitFailed, "invitations.yaml has no addresses")
 }
 
-func TestGenerateWarnsThatOperatorMakesAnAdministrator(t *testing.T) {
+func TestGenerateGivesEachFlagItsRole(t *testing.T) {
 	isolate(t)
-	wantNoParts(t, generateLine(t, "cp-1 --admin alice").stderr, "--operator")
-	wantParts(t, generateLine(t, "--operator carol").stderr, "--operator", "carol has the role admin")
+	got := generateLine(t, "admin --admin alice --operator carol --reader bob") // A host may be called admin.
+	wantOutcome(t, got, ExitDone)
+	wantParts(t, got.stdout, "- admin: alice\n", "- operator: carol ", "- reader: bob\n")
 }
 
-func TestGenerateAddsAdministratorsByEitherFlag(t *testing.T) {
+func TestGenerateLeavesAnAdministratorWhomOperatorNames(t *testing.T) {
 	isolate(t)
-	// A host could be called admin before there was such a flag.
-	got := generateLine(t, "admin --admin alice --operator carol --reader bob")
-	wantOutcome(t, got, ExitDone)
-	wantParts(t, got.stdout, "- admin: alice, carol", "- reader: bob")
+	wantOutcome(t, generateLine(t, "cp-1 --admin alice,carol"), ExitDone)
+	got := generateLine(t, "--operator carol,dave")
+	wantParts(t, got.stdout, "- admin: alice, carol\n", "- operator: dave ")
+	wantParts(t, got.stderr, "carol is an administrator, and stays one")
 }

@@ -23,7 +23,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	text.WriteString(generatedSummary(dir, request, result))
 	// Print who has access after a renewal of certificates too. Renewed files are copied to every
 	// replica, and may come from an older copy of the directory with older roles.
-	namesSomebody := len(result.Grants) > 0 && len(request.Operators)+len(request.Readers) > 0
+	namesSomebody := len(result.Grants) > 0 && len(request.Users()) > 0
 	if result.AccessChanged || result.HasOpenPorts || request.Renew || namesSomebody {
 		text.WriteString("\n" + accessSummary(result))
 	}
@@ -203,14 +203,14 @@ func stepsUseContextOf(result clusterfiles.Result, name string) bool {
 }
 
 // nonAdminSteps returns the printed steps that hand out the folders of users who are not
-// administrators. These steps come last, because a replica that has not yet loaded any roles treats
-// such a user as an administrator.
+// administrators. These steps come last, because a replica that has not yet loaded its new roles may
+// refuse such a user.
 func nonAdminSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Operators {
 		folder, role := clusterfiles.OperatorFolder(name), result.Roles[name]
 		if role != "" && !stepsUseContextOf(result, name) && result.Changed(folder) {
 			steps = append(steps, nextStep{
-				fmt.Sprintf(`Give %s the folder %s only when this shows the role %s, and "cluster status" has no warning about roles`, name, folder, role),
+				fmt.Sprintf("Give %s the folder %s, with which this shows the role %s", name, folder, role),
 				[]string{contextVariables(name) + " slim-cp whoami"},
 			})
 		}

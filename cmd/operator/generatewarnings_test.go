@@ -169,7 +169,7 @@ func TestGenerateLetsReplicasTakeALowPort(t *testing.T) {
 }
 
 func TestGenerateSaysWhatItRemoves(t *testing.T) {
-	generateWith(t, onMachines+" --operator admin,alice --reader erin --address lb.example.org", "northbound: {roles: {operator: {names: [erin, by-hand]}}}")
+	generateWith(t, onMachines+" --admin admin,alice --reader erin --address lb.example.org", "northbound: {roles: {operator: {names: [erin, by-hand]}}}")
 	wantParts(t, generateLine(t, "--remove alice,lb.example.org").stdout, "Removed the operator alice.\n", "Removed the address lb.example.org.\n")
 
 	refused := generateLine(t, "--remove erin")
@@ -184,7 +184,7 @@ func TestGenerateSaysWhatItRemoves(t *testing.T) {
 func TestGenerateLeavesTheShellWithAnAdministrator(t *testing.T) {
 	generateWith(t, onMachines+" --reader erin", "northbound: {roles: {operator: {names: [erin]}}}")
 	got := generateLine(t, "--renew").stdout
-	wantParts(t, got, "export SLIM_CP_CONTEXT=admin", "operators/erin only when this shows the role operator", "cannot invite")
+	wantParts(t, got, "export SLIM_CP_CONTEXT=admin", "operators/erin, with which this shows the role operator", "cannot invite")
 	wantNoParts(t, got, "export SLIM_CP_CONTEXT=erin")
 }
 
@@ -200,10 +200,12 @@ func TestGenerateTakesAReferenceAtTheStartOfAPath(t *testing.T) {
 	for settings, want := range map[string]string{
 		`audit: {changes_file: $HOME/audit}`:     "only a shell",
 		`audit: {changes_file: "~/${env:FILE}"}`: "only a shell",
-		`cluster: {colour: "${env:COLOUR}"}`:     "unknown key",
+		`reconciler: {colour: "${env:COLOUR}"}`:  "unknown key",
 	} {
 		wantParts(t, generateWith(t, onMachines, settings).stderr, want)
 	}
+	writeFile(t, "slim-cluster/all-replicas.yaml", `cluster: {colour: "${env:COLOUR}"}`)
+	wantOutcome(t, generateLine(t, ""), ExitFailed, "cluster.colour: unknown key")
 }
 
 func TestGenerateWarnsOfANullThatRemovesNothing(t *testing.T) {

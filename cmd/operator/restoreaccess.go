@@ -11,8 +11,13 @@ import (
 const accessRemedy = `if you need later ones, apply your fleet's file afterwards with "slim-cp topology apply"`
 
 // accessWarnings returns warnings about how a restore changes the guard, the rules for names and the segments.
-func accessWarnings(running *slimcppb.GetFleetConfigResponse, saved *fsm.View) (warnings []string) {
-	for _, change := range fleetdoc.AccessChanges(running, fleetdoc.Show(saved)) {
+// running is nil if the cluster has not told its fleet configuration.
+func accessWarnings(running *slimcppb.GetFleetConfigResponse, file checkedSnapshot) (warnings []string) {
+	saved := fsm.New()
+	if running == nil || saved.Restore(file.reader()) != nil {
+		return []string{"the guard, the rules and the segments may differ from the snapshot's; " + accessRemedy}
+	}
+	for _, change := range fleetdoc.AccessChanges(running, fleetdoc.Show(saved.View())) {
 		warnings = append(warnings, "the restore changes "+change)
 	}
 	if len(warnings) > 0 {

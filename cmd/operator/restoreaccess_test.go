@@ -1,12 +1,15 @@
 package operator
 
 import (
+	"bytes"
 	"context"
+	"os"
 	"testing"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -17,13 +20,18 @@ type guardedFleet struct {
 	readError error
 }
 
-func (g guardedFleet) GetFleetConfig(context.Context, *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
+func fleetWithGuard() *slimcppb.FleetConfig {
 	fleet := fleetdoc.Defaults()
-	fleet.Guard = &slimcppb.Guard{Trusted: []string{"hub"}}
-	return &slimcppb.GetFleetConfigResponse{Config: fleet}, g.readError
+	fleet.RegistrationAuth, fleet.Guard = fsm.SharedSecret, &slimcppb.Guard{Trusted: []string{"hub"}}
+	fleet.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "*/*/*"}}}
+	return fleet
 }
 
-func TestRestoreAndItsDryRunWarnOfALostGuard(t *testing.T) {
+func (g guardedFleet) GetFleetConfig(context.Context, *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
+	return &slimcppb.GetFleetConfigResponse{Config: fleetWithGuard()}, g.readError
+}
+
+func TestRestoreWarnsOfALostGuard(t *testing.T) {
 	isolate(t)
 	writeFile(t, "saved", string(savedState(t)))
 	for warning, readError := range map[string]error{
@@ -32,8 +40,32 @@ func TestRestoreAndItsDryRunWarnOfALostGuard(t *testing.T) {
 		"may differ from the snapshot's":                                   status.Error(codes.Internal, "broken"),
 	} {
 		server := serve(t, guardedFleet{&stub{}, readError})
-		for _, line := range []string{"snapshot restore saved --force --dry-run", "snapshot restore saved --force"} {
-			wantParts(t, runLine(t, server, line, ExitDone).stderr, warning, "slim-cp topology apply")
+		wantParts(t, runLine(t, server, "snapshot restore saved --force", ExitDone).stderr, warning, "slim-cp topology apply")
+	}
+}
+
+func TestDryRunPredictsThatALostGuardNeedsForce(t *testing.T) {
+	isolate(t)
+	writeFile(t, "saved", string(savedState(t)))
+	server := serve(t, &stub{snapshot: stateOf(t, "c1", fleetWithGuard())})
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", ExitFailed).stderr, "needs --force", "removes the guard")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", ExitDone).stderr, "removes the guard", "slim-cp topology apply")
+}
+
+func TestSaveReplacesTheSnapshotOfAnotherClusterOnlyWithForce(t *testing.T) {
+	isolate(t)
+	other, own := stateOf(t, "other", nil), savedState(t)
+	server := serve(t, &stub{snapshot: own})
+	wantFile := func(want []byte) {
+		t.Helper()
+		if got, err := os.ReadFile("saved"); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("the file has other content: %v", err)
 		}
 	}
+	writeFile(t, "saved", string(other))
+	wantParts(t, runLine(t, server, "snapshot save saved", ExitFailed).stderr, "other", "--force")
+	wantFile(other)
+	runLine(t, server, "snapshot save saved --force", ExitDone)
+	wantFile(own)
+	runLine(t, server, "snapshot save saved", ExitDone)
 }

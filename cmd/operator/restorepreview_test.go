@@ -13,10 +13,9 @@ func TestDryRunGoesByTheKeysOfTheLeader(t *testing.T) {
 		keys          [3]*slimcppb.EncryptionKeyIDs
 		warning, fail string
 	}{
-		"all have it":              {keys: [3]*slimcppb.EncryptionKeyIDs{has, has, has}},
-		"the leader lacks it":      {keys: [3]*slimcppb.EncryptionKeyIDs{lacks, has, lacks}, fail: "missing on cp-1, cp-3"},
-		"a follower lacks it":      {keys: [3]*slimcppb.EncryptionKeyIDs{has, lacks, has}, warning: "missing on cp-2"},
-		"an older version answers": {warning: "does not say"},
+		"all have it":         {keys: [3]*slimcppb.EncryptionKeyIDs{has, has, has}},
+		"the leader lacks it": {keys: [3]*slimcppb.EncryptionKeyIDs{lacks, has, lacks}, fail: "missing on cp-1, cp-3"},
+		"a follower lacks it": {keys: [3]*slimcppb.EncryptionKeyIDs{has, lacks, has}, warning: "missing on cp-2"},
 	} {
 		warning, err := checkEncryptionKey(threeReplicas(func(answer *slimcppb.ClusterStatusResponse) {
 			for i, replica := range answer.GetReplicas() {

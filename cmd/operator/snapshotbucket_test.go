@@ -4,7 +4,10 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/bucket"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/hung"
 	"github.com/slim-cp/slim-cp/test/s3stub"
@@ -39,5 +42,17 @@ func TestClusterStatusNamesTheReplicaWhoseScheduleFails(t *testing.T) {
 	})
 	if len(lines) != 1 || !strings.HasPrefix(lines[0], "cp-2 cannot save") {
 		t.Errorf("the lines are %q", lines)
+	}
+}
+
+// bucketWith fills s3://backups with an empty state under each index, stored an hour apart.
+func bucketWith(t *testing.T, indexes ...uint64) {
+	storage, content := s3stub.New(t), savedState(t)
+	storage.Start()
+	storage.SetEnvironment(t)
+	for i, index := range indexes {
+		stored := time.Now().Add(time.Duration(i) * time.Hour)
+		url := bucket.ObjectURL("s3://backups", content, fsm.SnapshotInfo{ClusterID: "c1", Index: index}, stored, false)
+		storage.Store(url, content, stored)
 	}
 }

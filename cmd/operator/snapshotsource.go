@@ -16,13 +16,11 @@ import (
 
 // checkedSnapshot is an open snapshot that has been verified, and can be read repeatedly.
 type checkedSnapshot struct {
-	source string // the file's path, or the object's URL
-	// isChosen is true if slim-cp has chosen the object, as the newest below a path.
-	isChosen bool
-	content  io.ReaderAt
-	size     int64
-	info     fsm.SnapshotInfo
-	close    func()
+	source  string // the file's path, or the object's URL
+	content io.ReaderAt
+	size    int64
+	info    fsm.SnapshotInfo
+	close   func()
 }
 
 func (f checkedSnapshot) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }

@@ -27,6 +27,7 @@ import (
 type stub struct {
 	controlplanepb.UnimplementedControlPlaneServiceServer
 	slimcppb.UnimplementedClusterServiceServer
+	slimcppb.UnimplementedSiteServiceServer
 
 	empty bool
 	// fail, if set, is the answer to every call.
@@ -283,6 +284,10 @@ func (s *stub) AddDomain(ctx context.Context, request *controlplanepb.AddDomainR
 	return &controlplanepb.AddDomainResponse{}, s.note(ctx, "AddDomain", request)
 }
 
+func (s *stub) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest) (*slimcppb.SiteChange, error) {
+	return &slimcppb.SiteChange{}, s.note(ctx, "SetSecret", request)
+}
+
 func (s *stub) AddGroup(ctx context.Context, request *controlplanepb.AddDomainRequest) (*controlplanepb.AddDomainResponse, error) {
 	return &controlplanepb.AddDomainResponse{}, s.note(ctx, "AddGroup", request)
 }
@@ -341,6 +346,7 @@ func (s *stub) PreviewFleetConfig(_ context.Context, _ *slimcppb.PreviewFleetCon
 type services interface {
 	controlplanepb.ControlPlaneServiceServer
 	slimcppb.ClusterServiceServer
+	slimcppb.SiteServiceServer
 }
 
 // serve starts the stub on a loopback port and returns its address.
@@ -357,6 +363,7 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	server := grpc.NewServer(options...)
 	controlplanepb.RegisterControlPlaneServiceServer(server, s)
 	slimcppb.RegisterClusterServiceServer(server, s)
+	slimcppb.RegisterSiteServiceServer(server, s)
 	if fleet, ok := s.(slimcppb.FleetServiceServer); ok {
 		slimcppb.RegisterFleetServiceServer(server, fleet)
 	}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -14,7 +15,10 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/logging"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // onTerminal runs a command line on a pseudo-terminal and returns what that received.
@@ -54,11 +58,18 @@ func TestColourIsForTerminals(t *testing.T) {
 	}
 }
 
+// defaultFleet has the configuration of savedState, so that a restore has nothing to warn of.
+type defaultFleet struct{ fleetStub }
+
+func (*defaultFleet) GetFleetConfig(context.Context, *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
+	return fleetdoc.Show(fsm.New().View()), nil
+}
+
 func TestProgressIsForTerminals(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	state := savedState(t)
-	options := Options{Server: serve(t, &fleetStub{stub: stub{snapshot: state}, moving: 3})}
+	options := Options{Server: serve(t, &defaultFleet{fleetStub{stub: stub{snapshot: state}, moving: 3}})}
 	for _, c := range [][2]string{
 		{"snapshot save s", fmt.Sprintf(`\rSaving: %d B\r +\rSaved s`, len(state))},
 		{"snapshot restore s", fmt.Sprintf(`\rRestoring: %d B of %[1]d B sent\r +\rRestored s`, len(state))},

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -88,6 +89,9 @@ func loadConfig(ctx context.Context, file string) (*config.Config, error) {
 	}
 	if err != nil {
 		return nil, err
+	}
+	if settings.IsNodesFile {
+		return nil, fmt.Errorf("%s is a SLIM node's file, with which a replica would keep no state and admit every node: name the replica's file", cmp.Or(file, defaultFile))
 	}
 	if problems := settings.Unserved(); len(problems) > 0 {
 		return nil, config.Errors(problems)

@@ -1,2 +1,2 @@
-# Nothing but defaults.
-# warning: 1: the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, and admits every operator and node. Write {} if you want all defaults
+# The rest was cut off.
+# error: 1: the file is empty, as after a failed copy or template: write {} if you want all defaults, with which a replica keeps no state and admits every node

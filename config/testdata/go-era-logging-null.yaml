@@ -1,3 +1,3 @@
 logging:
 # warning: 1: logging: a key of the control plane before 1.5, no longer read: write tracing
-# warning: 1: the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, and admits every operator and node. Write {} if you want all defaults
+# error: 1: the file is empty, as after a failed copy or template: write {} if you want all defaults, with which a replica keeps no state and admits every node

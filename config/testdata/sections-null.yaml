@@ -8,4 +8,4 @@ sessions:
 limits:
 cluster:
 admin:
-# warning: 1: the file is empty, so a replica that starts with it is open: it listens in plaintext on all addresses, and admits every operator and node. Write {} if you want all defaults
+# error: 1: the file is empty, as after a failed copy or template: write {} if you want all defaults, with which a replica keeps no state and admits every node

@@ -72,9 +72,9 @@ func (d *directory) updateReplicaFile(ctx context.Context, replica Replica, want
 		return d.writeNewBeside(ctx, wanted.file)
 	}
 	d.replicasWithOtherRoles = append(d.replicasWithOtherRoles, replica.Name)
-	if len(c.newReaders) > 0 {
-		d.refusals = append(d.refusals, fmt.Sprintf("%s was edited and would not make %s a reader: %s",
-			d.path(wanted.name), strings.Join(c.newReaders, ", "), advice))
+	if len(c.newNonAdmins) > 0 {
+		d.refusals = append(d.refusals, fmt.Sprintf("%s was edited and would not give %s the new role: %s",
+			d.path(wanted.name), strings.Join(c.newNonAdmins, ", "), advice))
 	} else if len(c.newlyNamed) > 0 {
 		d.refusals = append(d.refusals, fmt.Sprintf("%s was edited and grants other roles than a new replica would: %s", d.path(wanted.name), advice))
 	}

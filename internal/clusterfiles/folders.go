@@ -10,6 +10,8 @@ import (
 	"text/template"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/caller"
 )
 
 const (
@@ -135,11 +137,15 @@ func (d *directory) updateKeys(ctx context.Context, folder keyFolder, from sourc
 	return names, d.putOrWriteBeside(ctx, copies...)
 }
 
-func (d *directory) updateOperator(ctx context.Context, name string, from sources, renew bool) error {
+func (d *directory) updateOperator(ctx context.Context, name, role string, from sources, renew bool) error {
 	folder := OperatorFolder(name)
 	wanted := leaf{
 		pathStem: folder + "/operator", issuer: from.operatorCA, subject: name,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	}
+	// A replica whose file lists no roles takes every other certificate of this CA for an administrator's.
+	if lower, err := caller.ParseRole(role); err == nil && lower != caller.Admin {
+		wanted.units = []string{caller.RoleUnit(lower)}
 	}
 	if err := d.updateLeaf(ctx, wanted, renew); err != nil {
 		return err

@@ -46,17 +46,22 @@ func OperatorFolder(name string) string { return "operators/" + name }
 type Request struct {
 	Hosts     []string
 	Addresses []string // further hosts that lead to the replicas, such as a load balancer
-	Operators []string // names that become administrators
-	Readers   []string
-	Remove    []string // replicas, addresses and operators to remove; their folders stay
-	Hubs      []string // the complete list of hubs; empty leaves the topology as it is
-	Renew     bool
+	// Admins, Operators and Readers are the users who get these roles.
+	Admins, Operators, Readers []string
+	Remove                     []string // replicas, addresses and operators to remove; their folders stay
+	Hubs                       []string // the complete list of hubs; empty leaves the topology as it is
+	Renew                      bool
+	// Force adds a user who was removed before.
+	Force bool
 	// Kubernetes is true to create a new cluster of pods. Placement and Pods also apply to an existing
 	// cluster of pods, and may be zero.
 	Kubernetes bool
 	Placement  Kubernetes
 	Pods       int
 }
+
+// Users returns all names to which the request gives a role.
+func (r *Request) Users() []string { return slices.Concat(r.Admins, r.Operators, r.Readers) }
 
 // Normalize validates the hosts and names, and converts each host to its canonical form.
 func (r *Request) Normalize() (err error) {
@@ -69,15 +74,16 @@ func (r *Request) Normalize() (err error) {
 	if r.Addresses, err = parseHosts(r.Addresses); err != nil {
 		return err
 	}
-	for _, name := range r.Readers {
-		if slices.Contains(r.Operators, name) {
-			return fmt.Errorf("%.80q cannot be both an administrator and a reader", name)
+	named := slices.Concat(union(r.Admins), union(r.Operators), union(r.Readers))
+	for i, name := range named {
+		if slices.Contains(named[:i], name) {
+			return fmt.Errorf("%.80q cannot have two roles", name)
 		}
 	}
 	if r.Pods < 0 || r.Pods > maxPods {
 		return fmt.Errorf("%d replicas: accepted are 1 to %d", r.Pods, maxPods)
 	}
-	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs), r.Placement.validate())
+	return cmp.Or(checkOperators(r.Users()), checkHubs(r.Hubs), r.Placement.validate())
 }
 
 // Result describes the directory after a run.
@@ -195,7 +201,7 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 		return Result{}, err
 	}
 	for _, name := range d.inventory.Operators {
-		if err := d.updateOperator(ctx, name, from, request.Renew); err != nil {
+		if err := d.updateOperator(ctx, name, roleOf(sample.settings, name), from, request.Renew); err != nil {
 			return Result{}, err
 		}
 		d.warnOfUnlistedCertificate(ctx, name, sample.settings)
@@ -222,7 +228,7 @@ func (d *directory) result(c inventoryChange, from sources, settings *yaml.Node)
 	result := Result{
 		IsNewCluster: !d.generatedBefore, Replicas: d.inventory.Replicas, Added: c.added, Retired: c.retired, ReplicasToRestart: d.replicasToRestart,
 		Operators: d.inventory.Operators, ReplicasWithOtherRoles: d.replicasWithOtherRoles, NewHubs: d.newHubs,
-		AccessChanged: d.accessChanged || len(c.newReaders) > 0 || len(c.removedOperators) > 0,
+		AccessChanged: d.accessChanged || len(c.newNonAdmins) > 0 || len(c.removedOperators) > 0,
 		SiteAddresses: withPort(d.inventory.hostsForSites(), from.port("southbound")),
 		IssuedCerts:   d.issuedCerts, KeptCerts: d.keptCerts, Warnings: union(d.warnings),
 		Kubernetes: d.inventory.Kubernetes, Published: len(d.inventory.Addresses) > 0,

@@ -126,7 +126,7 @@ func TestEachKindOfHost(t *testing.T) {
 
 func TestBadNamesAreRefused(t *testing.T) {
 	t.Chdir(t.TempDir())
-	requests := []Request{{}, {Hosts: []string{"a", "A."}}, {Hosts: []string{"a"}, Operators: []string{"../x"}}}
+	requests := []Request{{}, {Hosts: []string{"a", "A."}}, {Hosts: []string{"a"}, Admins: []string{"../x"}}}
 	for _, host := range []string{
 		"", "..", "a/b", "a,b", "a b", "a\n", `a"`, "-a", "*.example", "${env:X}", "bücher.example", "a:1", "https://a",
 		"[::1]:1", "0.0.0.0", "::", "fe80::1%eth0", "10.0.0.256", strings.Repeat("a", 64), strings.Repeat("a.", 130),
@@ -162,7 +162,7 @@ func TestLaterRunsChangeOnlyWhatTheyMust(t *testing.T) {
 		added   int
 	}{
 		"the same": {three, "", 0},
-		"operator": {Request{Operators: []string{"alice@example.org"}}, "inventory.json", 5},
+		"operator": {Request{Admins: []string{"alice@example.org"}}, "inventory.json", 5},
 		"replica":  {Request{Hosts: []string{"cp-4"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 8},
 		"remove":   {Request{Remove: []string{"cp-3"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 0},
 		"address":  {Request{Addresses: []string{"lb"}}, "inventory.json invitations.yaml server.key server.pem slim-cp.yaml", 0},

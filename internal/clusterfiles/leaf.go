@@ -18,13 +18,15 @@ type leaf struct {
 	pathStem string
 	issuer   ca
 	subject  string
-	hosts    []string
-	usages   []x509.ExtKeyUsage
+	// units are the subject's organizational units.
+	units  []string
+	hosts  []string
+	usages []x509.ExtKeyUsage
 }
 
 func (l leaf) template() *x509.Certificate {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: l.subject}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: l.usages,
+		Subject: pkix.Name{CommonName: l.subject, OrganizationalUnit: l.units}, KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: l.usages,
 	}
 	for _, host := range union(l.hosts) {
 		if ip := net.ParseIP(host); ip != nil {

@@ -35,8 +35,12 @@ func (d *directory) checkRoles(settings *yaml.Node, request Request, own handwri
 		}
 	}
 	for _, name := range request.Operators {
-		// Only warn if the shared settings give a new administrator a lower role, since that is the way
-		// to get a certificate with the role operator.
+		if role := roleOf(settings, name); role != roleOperator && d.inventory.Roles[name] != roleAdmin {
+			return fmt.Errorf("%s cannot get the role operator: northbound.roles in %s gives that name the role %s", name, shared, role)
+		}
+	}
+	for _, name := range request.Admins {
+		// Only warn if the shared settings give a new administrator a lower role, which opens nothing.
 		if role := roleOf(settings, name); role != roleAdmin {
 			d.warnf("%s is no administrator: northbound.roles in %s gives that name the role %s", name, shared, role)
 		}

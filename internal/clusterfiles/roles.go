@@ -67,7 +67,7 @@ func (v *inventory) assignRoles(request Request, own handwrittenRoles, c *invent
 	if v.Roles == nil {
 		// A cluster of pods always gets roles: "helm rollback" can restore any earlier values, so no
 		// values may ever make everybody an administrator.
-		if len(request.Readers)+len(c.removedOperators)+len(own.shared) == 0 && v.Kubernetes == nil {
+		if len(request.Readers)+len(request.Operators)+len(c.removedOperators)+len(own.shared) == 0 && v.Kubernetes == nil {
 			return
 		}
 		v.Roles = map[string]string{}
@@ -77,19 +77,28 @@ func (v *inventory) assignRoles(request Request, own handwrittenRoles, c *invent
 			}
 		}
 	}
-	for _, name := range request.Operators {
+	for _, name := range request.Admins {
 		v.Roles[name] = roleAdmin
 	}
-	for _, name := range request.Readers {
-		if v.Roles[name] != roleReader || !v.everHadFolder(name) {
-			c.newReaders = append(c.newReaders, name)
+	for _, name := range slices.Concat(request.Operators, request.Readers) {
+		role := request.lowerRoleOf(name)
+		if v.Roles[name] != role || !v.everHadFolder(name) {
+			c.newNonAdmins = append(c.newNonAdmins, name)
 		}
-		v.Roles[name] = roleReader
+		v.Roles[name] = role
 	}
 	maps.DeleteFunc(v.Roles, func(name, _ string) bool {
 		listed := slices.ContainsFunc(own.shared, func(grant Grant) bool { return slices.Contains(grant.Names, name) })
 		return listed || slices.Contains(c.removedOperators, name)
 	})
+}
+
+// lowerRoleOf returns the role of a name among the request's operators and readers.
+func (r *Request) lowerRoleOf(name string) string {
+	if slices.Contains(r.Operators, name) {
+		return roleOperator
+	}
+	return roleReader
 }
 
 // sharedRoles returns the roles that the shared settings give to the generated listener.

@@ -173,7 +173,7 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 			problems = append(problems, config.Problem{Text: text, Warning: true})
 		}
 	}
-	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] })
+	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] && !problem.IsUnknownKey })
 	problems = slices.Concat(problems, malformed, d.clusterWideProblems(wanted.settings))
 	for i := range problems {
 		problems[i].File, problems[i].Line = d.path(SettingsFile), 0

@@ -110,7 +110,7 @@ func TestDoubtfulSharedSettingsGetAWarning(t *testing.T) {
 	for settings, want := range map[string]string{
 		`southbound: {endpoint: "192.0.2.1:50052"}`: "every replica would listen on 192.0.2.1",
 		"encryption: {$patch: delete}":              "cannot open secrets",
-		"limts: {links: 1}":                         "limts",
+		"tracng: {log_level: debug}":                "tracng",
 	} {
 		share(t, settings)
 		wantTexts(t, warningsOf(generate(t, Request{})), SettingsFile, want)
@@ -123,13 +123,13 @@ func TestSharedSettingsMayNameWhatOnlyTheMachinesHave(t *testing.T) {
 	withOperators(t)
 	share(t, `encryption: {keys: ["${env:OLD_KEY}"]}
 southbound: {tls: {source: {type: pem, cert: "${file:/run/a.pem}", key: "${file:/run/a.key}"}}}
-cluster: {snapshots: {retian: 3}}`)
+reconciler: {wokers: 3}`)
 	result := generate(t, Request{})
 	wantTexts(t, contents(t)["replicas/cp-1/slim-cp.yaml"], "${env:OLD_KEY}", "${file:/etc/slim-cp/key-1}", "${file:/run/a.key}")
 	if len(result.Warnings) != 1 {
 		t.Errorf("want one warning: %q", result.Warnings)
 	}
-	wantTexts(t, warningsOf(result), SettingsFile, "retian")
+	wantTexts(t, warningsOf(result), SettingsFile, "wokers")
 }
 
 func TestAddressesFollowThePortsOfTheSharedSettings(t *testing.T) {

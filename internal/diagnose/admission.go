@@ -5,15 +5,14 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // clockRemedy is the remedy for a registration token that has expired or is not yet valid. The finding
-// about a refused registration has no impact, like all findings of this file: an unauthenticated client
-// must not be able to set off an operator's pager.
+// about a refused registration has no impact: an unauthenticated client must not be able to set off an
+// operator's pager.
 
 const clockRemedy = "check the token's age and the clocks of node and replica, then restart the node unless it has a sidecar"
 
@@ -81,11 +80,13 @@ type admissionChecker struct {
 	secretByGroup map[string]*slimcppb.GroupSecret
 	keys          keyring.Keyring
 	now           time.Time
+	// validities caches validityOf, by group and fingerprint.
+	validities map[[2]string]keyring.Validity
 }
 
 func (c *checker) newAdmissionChecker(fleet *slimcppb.FleetConfig) admissionChecker {
 	a := admissionChecker{
-		view: c.view, keys: c.keys, now: c.now,
+		view: c.view, keys: c.keys, now: c.now, validities: map[[2]string]keyring.Validity{},
 		authKind: cmp.Or(fleet.GetRegistrationAuth(), fsm.NoAuth), secretByGroup: map[string]*slimcppb.GroupSecret{},
 	}
 	for _, secret := range fleet.GetSecrets() {
@@ -111,8 +112,8 @@ func (a admissionChecker) checkGroupCredentials(group string) (all Findings) {
 // checkCredentials returns a finding if the node's credentials are outdated or use its group's old secret. It
 // returns nil if they are fine, as far as the cluster can know.
 func (a admissionChecker) checkCredentials(node *fsm.Node) *Finding {
-	session, connected := node.CommandSession()
-	if !connected || node.State != fsm.NodePresent || a.authKind == fsm.NoAuth {
+	isKnown := node.Connected() || node.Credential() != ""
+	if !isKnown || node.State != fsm.NodePresent || a.authKind == fsm.NoAuth {
 		return nil
 	}
 	outdated := func(why string) *Finding {
@@ -120,9 +121,9 @@ func (a admissionChecker) checkCredentials(node *fsm.Node) *Finding {
 	}
 	// A registration from before schema 6 has no stored credential. Assume that it presented the kind
 	// that is required now.
-	kind, fingerprint, _ := strings.Cut(cmp.Or(session.Credential, a.view.Fleet().GetRegistrationAuth()), ":")
+	kind, fingerprint, _ := strings.Cut(cmp.Or(node.Credential(), a.view.Fleet().GetRegistrationAuth()), ":")
 	secret := a.secretByGroup[node.Group]
-	switch until := time.Unix(0, secret.GetOld().GetUntilUnixNanos()); {
+	switch {
 	case kind != a.authKind:
 		return outdated("it has presented no token for registration_auth " + a.authKind)
 	case kind != fsm.SharedSecret:
@@ -130,22 +131,30 @@ func (a admissionChecker) checkCredentials(node *fsm.Node) *Finding {
 	case secret == nil:
 		return outdated("its group has no secret").
 			withRemedy(`give the cluster the node's secret, with "slim-cp group add" or in the topology's file`)
-	case fingerprint == "" || a.matchesFingerprint(secret, fingerprint):
-		return nil
-	case secret.GetOld() == nil || !a.matchesFingerprint(secret.GetOld(), fingerprint):
-		return outdated("its group has another secret")
-	case secret.GetOld().GetUntilUnixNanos() == 0:
-		return nodeFinding(slimcppb.Reason_REASON_OLD_SECRET, node, "node %s uses the old secret of its group", node.ID)
-	case until.After(a.now):
-		return nodeFinding(slimcppb.Reason_REASON_OLD_SECRET, node,
-			"node %s uses the old secret of its group, which ends at %s", node.ID, until.UTC().Format(time.RFC3339))
 	}
-	return outdated("the old secret of its group has ended")
+	until := secret.GetOld().GetUntilUnixNanos()
+	switch validity := a.validityOf(secret, fingerprint); {
+	case validity == keyring.Old && until == 0:
+		return nodeFinding(slimcppb.Reason_REASON_OLD_SECRET, node, "node %s uses the old secret of its group", node.ID)
+	case validity == keyring.Old:
+		return nodeFinding(slimcppb.Reason_REASON_OLD_SECRET, node,
+			"node %s uses the old secret of its group, which ends at %s", node.ID, time.Unix(0, until).UTC().Format(time.RFC3339))
+	case validity != keyring.Revoked:
+		return nil // A missing encryption key has a warning of its own.
+	case a.keys.Fingerprint(secret.GetOld()) == fingerprint:
+		return outdated("the old secret of its group has ended")
+	}
+	return outdated("its group has another secret")
 }
 
-// matchesFingerprint reports whether a secret has the given fingerprint. It also returns true if the
-// secret cannot be decrypted, since a missing encryption key has a warning of its own.
-func (a admissionChecker) matchesFingerprint(secret *slimcppb.GroupSecret, fingerprint string) bool {
-	value, err := a.keys.Decrypt(secret)
-	return err != nil || auth.Fingerprint(value) == fingerprint
+// validityOf returns the validity of a node's secret. It decrypts a group's secret only once for all nodes
+// that have the same one.
+func (a admissionChecker) validityOf(secret *slimcppb.GroupSecret, fingerprint string) keyring.Validity {
+	key := [2]string{secret.GetGroup(), fingerprint}
+	validity, known := a.validities[key]
+	if !known {
+		validity = a.keys.ValidityUnder(secret, fingerprint, a.now)
+		a.validities[key] = validity
+	}
+	return validity
 }

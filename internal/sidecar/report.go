@@ -69,7 +69,7 @@ func (a *attachAttempt) watchFiles(ctx context.Context, end context.CancelCauseF
 			return
 		case <-a.sidecar.fileWritten:
 		case <-ticks:
-			if a.refreshLinkTrust(ctx) {
+			if a.refreshLinkTrust(ctx) || a.hasNewSecret(ctx) {
 				end(errNewSecret)
 				return
 			}
@@ -80,4 +80,11 @@ func (a *attachAttempt) watchFiles(ctx context.Context, end context.CancelCauseF
 			a.up.send(note.NewAckMessage(&slimcppb.SidecarNote{Report: report}))
 		}
 	}
+}
+
+// hasNewSecret reports whether the sidecar's settings have the secret that the replica has named as the
+// group's new one.
+func (a *attachAttempt) hasNewSecret(ctx context.Context) bool {
+	wanted, has := a.newSecret.Load(), a.sidecar.options.HasSecret
+	return wanted != nil && *wanted != "" && has != nil && has(ctx, *wanted)
 }

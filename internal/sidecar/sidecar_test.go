@@ -101,6 +101,7 @@ func withLinks(t *testing.T, trust *links.Trust, play func(*testing.T, *rig)) {
 		r.Sidecar = sidecar.New(sidecar.Options{
 			Logger:    hclog.NewNullLogger(),
 			LinkTrust: trust,
+			HasSecret: func(_ context.Context, fingerprint string) bool { return fingerprint == "second" },
 			Traffic:   r.traffic.Load,
 			Connect: func(context.Context, ...grpc.DialOption) (*grpc.ClientConn, error) {
 				return grpc.NewClient("passthrough:///replica", grpc.WithTransportCredentials(plain),
@@ -227,13 +228,27 @@ func TestRefusedSidecarPausesAndTakesNothingAway(t *testing.T) {
 	})
 }
 
-func TestEachEvictionTakesTheLinksAway(t *testing.T) {
+func TestSidecarRegistersAgainOnceItHasTheSecretThatTheTermsName(t *testing.T) {
 	withRig(t, func(t *testing.T, r *rig) {
 		node, _ := r.connect(&controllerpb.RegisterNodeRequest{})
-		for range 2 {
+		replica, _ := r.accept()
+		attach(replica, node)
+		for want, secret := range []string{"third", "second"} {
+			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Terms: &slimcppb.HoldTerms{NewSecret: secret}}))
+			if pass(5 * time.Second); len(r.streams) != want {
+				t.Fatalf("the terms with the %s secret lead to %d new streams, want %d", secret, len(r.streams), want)
+			}
+		}
+	})
+}
+
+func TestEachEvictionOrRevocationTakesTheLinksAway(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		node, _ := r.connect(&controllerpb.RegisterNodeRequest{})
+		for _, cause := range []*slimcppb.SidecarNote{{Evicted: true}, {SecretRevoked: true}, {Evicted: true}} {
 			replica, _ := r.accept()
 			attach(replica, node)
-			replica.send(note.NewAckMessage(&slimcppb.SidecarNote{Evicted: true}))
+			replica.send(note.NewAckMessage(cause))
 			if m := node.next(); !m.GetConfigCommand().GetReconcile() {
 				t.Fatalf("the node is sent %v", m)
 			}

@@ -14,7 +14,7 @@ import (
 // those of version 0.1.0.
 func TestUnchangedFileKeepsItsFingerprint(t *testing.T) {
 	for file, want := range map[string]string{
-		"": "8fa1645084c0a452",
+		"{}": "8fa1645084c0a452",
 		"topology: {links: [{group: a, neighbors: [b]}]}\nsessions: {failover_grace: 2s}": "84a76fda07755efe",
 		"enforce_node_connection: {timeout: 700}":                                         "cb419dcc43b35c9f",
 		"enforce_node_connection: {backoff: 100, keepalive: {timeout: 3s}}":               "bba94fc5c475892c",

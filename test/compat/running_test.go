@@ -345,7 +345,7 @@ func (s shell) runRisks(t *testing.T) {
 		ask(t, r, &list, "name", "list")
 		return len(list.Names) == groups
 	})
-	r.MustOperate(t, "status", "--wait")
+	r.MustOperate(t, "status", "--wait", "--strict=false")
 	s.run(t, r, "slim-cp status --strict")
 	s.run(t, r, "slim-cp topology show")
 }

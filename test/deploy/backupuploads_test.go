@@ -159,7 +159,7 @@ func TestChartWarnsOfAKeyForUploadsInItsConfigMap(t *testing.T) {
 		settings: false,
 		strings.Replace(settings, "${file:/etc/slim-cp-s3/s3-key.secret}", "literal", 1): true,
 	} {
-		notes := run(t, "helm", "install", "cp", chart, "--dry-run=client", "--values", write(t, t.TempDir(), "values.yaml", values))
+		notes := run(t, "helm", "install", "cp", chart, callers, "--dry-run=client", "--values", write(t, t.TempDir(), "values.yaml", values))
 		if got := strings.Contains(notes, "secret_access_key is in a ConfigMap"); got != warns {
 			t.Errorf("warning: %v, with\n%s", got, values)
 		}

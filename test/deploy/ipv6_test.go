@@ -45,7 +45,7 @@ func TestChartFormsAClusterOnIPv6Only(t *testing.T) {
 		pod := "slim-control-" + strconv.Itoa(n)
 		hosts += fmt.Sprintf("fd00::1%d %s.slim-control-replicas.%s.svc\n", n, pod, namespace)
 		// Only the mount points differ from a pod's.
-		write(t, folder, fmt.Sprint(n, ".yaml"), strings.NewReplacer("/db/", folder+"/"+pod+"-", "/tls/", folder+"/").Replace(rendered.configFile(pod)))
+		write(t, folder, fmt.Sprint(n, ".yaml"), strings.NewReplacer("/db/", folder+"/"+pod+"-", "/tls/", folder+"/", "/tmp/slim-cp.sock", "/run/"+pod).Replace(rendered.configFile(pod)))
 	}
 	write(t, folder, "hosts", hosts)
 	// The replicas end with the shell, which is the first process of their namespace.

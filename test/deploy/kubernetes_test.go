@@ -23,6 +23,7 @@ import (
 
 const (
 	chart     = "deploy/helm/slim-cp"
+	callers   = "--values=test/deploy/testdata/callers.yaml"
 	namespace = "control"
 
 	statefulSet = "StatefulSet/slim-control"
@@ -35,7 +36,7 @@ type objects map[string]any
 
 func render(t *testing.T, args ...string) objects {
 	t.Helper()
-	return parseObjects(t, run(t, append([]string{"helm", "template", "cp", chart, "--namespace", namespace}, args...)...))
+	return parseObjects(t, run(t, append([]string{"helm", "template", "cp", chart, callers, "--namespace", namespace}, args...)...))
 }
 
 // parseObjects fails if a key stands twice.

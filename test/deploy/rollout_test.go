@@ -27,13 +27,13 @@ type rollout struct {
 func startRollout(t *testing.T, api apiServer, namespace string) rollout {
 	t.Helper()
 	r := rollout{t, api, namespace}
-	run(t, api.helm("install", "cp", chart, "--namespace", namespace, "--create-namespace")...)
+	run(t, api.helm("install", "cp", chart, callers, "--namespace", namespace, "--create-namespace")...)
 	r.awaitSet("replicas", "3")
 	return r
 }
 
 func (r rollout) upgrade(values string, flags ...string) (string, error) {
-	return try(r.api.helm(append([]string{"upgrade", "cp", chart, "--namespace", r.namespace, "--set", values}, flags...)...)...)
+	return try(r.api.helm(append([]string{"upgrade", "cp", chart, callers, "--namespace", r.namespace, "--set", values}, flags...)...)...)
 }
 
 func (r rollout) accepts(values string, flags ...string) string {

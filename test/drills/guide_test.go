@@ -205,16 +205,27 @@ func (g *guideLab) killAllReplicas() {
 	g.follow("deploy.md", "Check")
 }
 
-// restore takes back a later secret of a site, which shows that the snapshot has the one that the site uses.
+// restore brings back a snapshot in the middle of a change of a site's secret, which must go on.
 func (g *guideLab) restore(site *computer) {
 	g.follow("backup.md", "Save a snapshot")
 	g.enter(g.desk, page.Section(g.t, "sites.md", "Change a secret")[0].Text)
-	g.await("the warning of the old secret", func() bool { return g.finds("OLD_SECRET") })
-	if printed := g.follow("backup.md", "Restore into a running cluster"); !strings.Contains(printed, site.name) {
-		g.t.Errorf("the restore does not name the group whose secret it takes back:\n%s", printed)
+	if printed := g.follow("backup.md", "Restore into a running cluster"); strings.Contains(printed, "Warning") {
+		g.t.Errorf("an ordinary restore warns:\n%s", printed)
 	}
-	g.await("the snapshot's secrets", func() bool { return !g.finds("OLD_SECRET") && !g.finds("CREDENTIALS_OUTDATED") })
+	g.await("the warning of the old secret", func() bool { return g.finds("OLD_SECRET") })
+	g.takeNewSecret(site)
+	g.shell(g.desk, "slim-cp group add berlin --secret-file new.secret")
 	g.shell(g.desk, "slim-cp ping hub-a "+site.name)
+}
+
+// takeNewSecret gives a site the file new.secret, and waits until it has registered with that.
+func (g *guideLab) takeNewSecret(site *computer) {
+	g.shell(g.desk, fmt.Sprintf("cp new.secret %q", site.path("home")))
+	g.enter(site, page.Section(g.t, "sites.md", "Change a secret")[1].Text)
+	g.await("the new secret of "+site.name, func() bool {
+		printed, err := g.try(g.desk, "slim-cp status -o json --expect-groups "+site.name)
+		return err == nil && !strings.Contains(printed, "OLD_SECRET")
+	})
 }
 
 func (g *guideLab) finds(reason string) bool {
@@ -230,19 +241,24 @@ func (g *guideLab) evictCutOffSite(hub, site *computer, itsApp *process.Process)
 		g.t.Fatal("the site gets no replies even before its eviction")
 	}
 	g.follow("sites.md", "Remove a site")
-	deadline := time.Now().Add(evictionTime)
-	g.await("the time that an eviction may take", func() bool { return time.Now().After(deadline) })
-	if g.getsReplies(itsApp, hub.name) {
-		g.t.Error("the evicted site gets replies")
-	}
+	g.expectSilenced(hub, site, itsApp)
 	g.expectRefusal(site, hub, site.linkKey())
+}
+
+// expectSilenced checks that soon no message of a site reaches the hub, and none comes back.
+func (g *guideLab) expectSilenced(hub, site *computer, itsApp *process.Process) {
+	deadline := time.Now().Add(evictionTime)
+	g.await("the time that a site may still send", func() bool { return time.Now().After(deadline) })
+	if g.getsReplies(itsApp, hub.name) {
+		g.t.Errorf("%s gets replies", site.name)
+	}
 
 	// The hub's routes alone would stop the replies, but not the site's own messages.
 	g.lab.traffic.update()
 	name := site.name + ">" + hub.name
 	late := g.lab.traffic.flows[name].between(deadline, time.Now())
 	if len(late) == 0 || slices.ContainsFunc(late, func(m message) bool { return m.copies > 0 }) {
-		g.t.Errorf("the evicted site has sent %d messages: want some, and none to arrive", len(late))
+		g.t.Errorf("%s has sent %d messages: want some, and none to arrive", site.name, len(late))
 	}
 	delete(g.lab.traffic.flows, name)
 }

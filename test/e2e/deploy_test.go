@@ -39,7 +39,7 @@ func TestDeployGuide(t *testing.T) {
 	s.want("grep -v registration_auth fleet.yaml | slim-cp topology apply - --dry-run --force", "takes no nodes until that file is changed")
 
 	s.shell(workstation, "slim-cp config generate --operator alice")
-	s.want("mv operators/alice moved; SLIM_CP_CONTEXTS_FILE=moved/contexts.yaml slim-cp whoami --context alice", "alice", "admin")
+	s.want("mv operators/alice moved; SLIM_CP_CONTEXTS_FILE=moved/contexts.yaml slim-cp whoami --context alice", "alice", "operator")
 	s.want("unset ${!SLIM_CP_@}; ! slim-cp node list --server cp-1.example.org:50051 --tls.ca_file ca.pem", "certificate")
 	for _, stem := range []string{"replicas/cp-1/server", "replicas/cp-1/cluster"} {
 		s.want("! slim-cp node list --tls.cert_file "+stem+".pem --tls.key_file "+stem+".key", "UNAVAILABLE")

@@ -16,7 +16,7 @@ func TestDevPingNeedsARoute(t *testing.T) {
 	if banner := dev.Text(process.Stdout); !strings.Contains(banner, "Messages are simulated") {
 		t.Errorf("it does not say that messages are simulated:\n%s", banner)
 	}
-	wantAtDesk(t, d, `"$CP" status`, 0, "4 of 4 nodes connected, 4 with a sidecar")
+	wantAtDesk(t, d, `"$CP" status`, 4, "4 of 4 nodes connected, 4 with a sidecar")
 	wantAtDesk(t, d, `"$CP" ping group-1/node-1 group-1/node-2`, 0, "10 of 10 answered")
 	wantAtDesk(t, d, `"$CP" ping group-1 group-2`, 4, "0 of 10 answered")
 	d.Run(t, `"$CP" link add group-1 group-2; "$CP" status --wait`)

@@ -72,12 +72,10 @@ func TestEncryptionOfSecrets(t *testing.T) {
 		}
 		eventually(t, "nothing is pending", func() bool { return len(asked.Status(t).GetNotes()) == 0 })
 	}
-	fails(t, asked, 1, []string{"needs key"}, "snapshot", "restore", filepath.Join(saved, "old"))
-	if generation := asked.Status(t).GetGeneration(); generation != 1 {
-		t.Errorf("a refused restore made generation %d", generation)
+	for _, name := range []string{"old", "redacted"} { // The key of the first is gone, but the present secrets stay.
+		asked.MustOperate(t, "snapshot", "restore", filepath.Join(saved, name))
+		registers(asked)
 	}
-	asked.MustOperate(t, "snapshot", "restore", filepath.Join(saved, "redacted"))
-	registers(asked)
 	for _, r := range replicas {
 		r.Kill(t)
 		wantPrivate(t, r.Member.DataDir)

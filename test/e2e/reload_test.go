@@ -146,8 +146,8 @@ func TestHangupWithABadFileChangesNothing(t *testing.T) {
 	wantLinks(t, o, 2)
 }
 
-// A file that is being written is empty for a moment: what is active stays, at a
-// start too, until an operator says that he means it.
+// A file that is being written is empty for a moment, and then lacks its topology: what is active stays,
+// at a start too, until an operator says that he means it.
 func TestHangupWithAnEmptyFileTakesNothingAway(t *testing.T) {
 	t.Parallel()
 	e := startEditable(t, mesh)
@@ -159,8 +159,9 @@ func TestHangupWithAnEmptyFileTakesNothingAway(t *testing.T) {
 	if err := os.WriteFile(e.file, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	e.reload(t, "ERROR", "pending", "it removes the whole topology")
+	e.reload(t, "ERROR", "the file is empty")
 	e.edit(t, "")
+	e.reload(t, "ERROR", "pending", "it removes the whole topology")
 	e.restart(t)
 	f.wantDelivery(t)
 	if after := linkIDs(t, o); !slices.Equal(before, after) {

@@ -47,22 +47,23 @@ func (e *ensemble) wantRefusal(line string, texts ...string) {
 	}
 }
 
-func TestARestoreOfTheWrongFileIsWarnedOfAndCanBeUndone(t *testing.T) {
+func TestARestoreOfTheWrongFileIsRefusedAndAForcedOneCanBeUndone(t *testing.T) {
 	e, _ := formUploading(t)
 	empty := filepath.Join(t.TempDir(), "empty.snapshot")
 	e.operate("b", "snapshot", "save", empty)
 	e.addLinkedSites()
-	e.says([]string{"snapshot", "restore", "--dry-run", empty},
-		"takes the secrets from these groups: berlin, hub", "takes all links from these groups: berlin, hub",
-		"Nothing was changed", "!To undo")
+	for _, flags := range []string{"", "--dry-run"} {
+		e.wantRefusal("snapshot restore "+empty+" "+flags, "takes the last link of groups berlin, hub", "--force")
+	}
+	e.says([]string{"snapshot", "restore", "--dry-run", "--force", empty}, "takes the last link", "Nothing was changed", "!To undo")
 	for _, place := range []string{"file", "url"} {
 		e.operate("b", "segment", "add", "made-just-before-"+place)
 		var answer struct{ Replaced map[string]string }
-		printed := e.operate(e.followers()[0].name, "snapshot", "restore", empty, "-o", "json")
+		printed := e.operate(e.followers()[0].name, "snapshot", "restore", empty, "--force", "-o", "json")
 		if err := json.Unmarshal([]byte(printed), &answer); err != nil {
 			t.Fatal(err)
 		}
-		if e.shows("snapshot inspect "+backups, "secrets: 0"); answer.Replaced["replica"] != e.leader().name {
+		if e.shows("snapshot inspect "+backups, "links: 0"); answer.Replaced["replica"] != e.leader().name {
 			t.Errorf("the answer is %v", answer)
 		}
 		e.shows("snapshot inspect "+answer.Replaced[place], "links: 1", "secrets: 2")
@@ -87,9 +88,8 @@ func TestTheNewestObjectNeedsForceToCutOffAConnectedGroup(t *testing.T) {
 	object := bucket.ObjectURL(stale, []byte(empty.String()), info, time.Now(), false)
 	storage.Store(object, []byte(empty.String()), time.Now())
 	for _, flags := range []string{"", "--dry-run"} {
-		e.wantRefusal("snapshot restore "+stale+" "+flags, "would cut off connected groups: berlin, hub", "--force")
+		e.wantRefusal("snapshot restore "+stale+" "+flags, "takes the last link of groups berlin, hub", "--force")
 	}
-	e.says([]string{"snapshot", "restore", "--dry-run", object}, "takes all links", "Nothing was changed")
 
 	info.ClusterID = "rebuilt"
 	other := bucket.ObjectURL(stale, []byte("damaged"), info, time.Now(), false)
@@ -100,7 +100,7 @@ func TestTheNewestObjectNeedsForceToCutOffAConnectedGroup(t *testing.T) {
 	if generation := e.view().Generation(); generation != 1 {
 		t.Fatalf("a refused restore has made generation %d", generation)
 	}
-	e.says([]string{"snapshot", "restore", "--force", stale + "/" + e.view().ClusterID()}, "Restored "+object, "secrets: 0")
+	e.says([]string{"snapshot", "restore", "--force", stale + "/" + e.view().ClusterID()}, "Restored "+object, "links: 0", "secrets: 2")
 }
 
 func TestTheStatusHasTheReasonOfAFailedUploadButNoKey(t *testing.T) {

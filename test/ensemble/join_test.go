@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/test/authority"
 )
 
@@ -134,18 +135,27 @@ func TestReplacementDoesNotLetTheEvictedMachineBackIn(t *testing.T) {
 	e.says([]string{"group", "allow", "berlin"}, "every machine that has the group's secret")
 }
 
-func TestRestoreNamesTheSecretsThatItTakesBack(t *testing.T) {
+func TestARestoreLeavesEachSiteItsPresentSecret(t *testing.T) {
 	e := formInviting(t, secretsFile("hub: "+hubSecret))
-	for _, group := range []string{"berlin", "oslo", "rome"} {
+	for _, group := range []string{"berlin", "rome"} {
 		e.operate("a", "group", "add", group, oldSecret)
 	}
 	e.operate("a", "group", "add", "rome", newSecret, "--keep-old", "1h")
 	backup := filepath.Join(t.TempDir(), "backup")
 	e.operate("a", "snapshot", "save", backup)
-	for _, group := range []string{"berlin", "paris", "rome"} {
+	groups := []string{"berlin", "paris", "rome"}
+	for _, group := range groups {
 		e.operate("a", "group", "add", group, newSecret)
 	}
-	restore := []string{"snapshot", "restore", backup}
-	e.says(restore, "Restored", "groups: berlin, paris, rome.", "slim-cp group add GROUP --secret-file", "!"+newSecret)
-	e.eventually("a restore that takes nothing back", func() error { return e.prints(restore, []string{"Restored", "!Warning"}) })
+	e.says([]string{"snapshot", "restore", backup}, "Restored", "!Warning")
+	for _, group := range groups {
+		for id, secret := range map[string]string{"site": newSecret, "thief": oldSecret} {
+			e.prove(group, id, secret, func(options *dataplane.NodeOptions) {
+				options.TLS = e.ca.Trust()
+				options.TLS.ServerName = "127.0.0.1"
+			})
+		}
+		e.shows("node show "+group+"/site", "CONNECTED")
+		e.shows("status", "node "+group+"/thief from", "was refused")
+	}
 }

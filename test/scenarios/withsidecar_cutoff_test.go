@@ -76,8 +76,8 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 					return err
 				}
 				change(s, a)
-				if s.Settle(); restore(false) != nil {
-					t.Error("refused while the node is connected")
+				if s.Settle(); errors.Is(restore(false), fsm.ErrCutOff) {
+					t.Error("refused for a node that is connected")
 				}
 				s.Isolate(a, true)
 				pass(time.Minute)

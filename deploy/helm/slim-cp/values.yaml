@@ -1,5 +1,6 @@
 # "slim-cp config generate --kubernetes" writes values for a cluster that is closed to strangers.
-# These defaults are upstream's, and leave the Service open. Upstream's keys mean the same here.
+# With values of your own, say in config who may call: the chart does not render until then.
+# Upstream's keys mean the same here.
 
 # Three replicas survive one failure, five survive two.
 # Before you lower it, run "slim-cp cluster remove" for the pods that will go.
@@ -24,7 +25,9 @@ nameOverride: ""
 fullnameOverride: slim-control
 
 # The configuration file (docs/config.md). Its strings are Helm templates: write {{ "{{" }} for {{.
-# Without northbound or southbound, each port of the Service gets a plaintext listener.
+# Operators: give northbound, with auth or tls.client_ca. Or set networkPolicy.enabled, and each
+# port of service.north gets a plaintext listener.
+# Nodes: give topology.registration_auth, and each port of service.south gets a listener. Or give southbound.
 # The chart fills in the sections cluster, database and admin.
 config:
   topology: {}
@@ -39,12 +42,11 @@ tls:
   # Set it if you deploy with "helm template" or Argo CD, which would make a new one each time.
   clusterSecret: ""
 
-# A northbound listener on the pod's loopback address. It gives the role admin to
-# "kubectl exec", "kubectl port-forward" and every container of the pod.
+# A northbound listener on a Unix socket, which gives the role admin to "kubectl exec".
 localListener:
   enabled: true
   port: 50055
-  socket: false # true: a Unix socket in place of the port, which no port-forward reaches
+  socket: true # false: the port on loopback, and so also "kubectl port-forward" and every container of the pod
 
 # A Secret whose files config names, such as that of "slim-cp config generate --kubernetes".
 extraSecret:

@@ -1,7 +1,7 @@
 # Adds a sidecar to each pod of upstream's node chart. docs/kubernetes-values.md has the commands.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [chart.yaml] # the output of "helm template" with values.yaml
+resources: [chart.yaml, networkpolicy.yaml] # chart.yaml is the output of "helm template" with values.yaml
 images: [{name: slim-cp, newName: slim-cp, newTag: 0.10.0}] # where you pushed the result of "make image"
 patches:
   - path: patch.yaml

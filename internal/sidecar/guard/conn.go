@@ -36,6 +36,12 @@ func (c *conn) Close() error {
 	return c.Conn.Close()
 }
 
+func (c *conn) LinkID() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.authorizer.linkID
+}
+
 // inspect parses the neighbour's next bytes, and returns the bytes to write to the node.
 func (c *conn) inspect(p []byte, out *messages.Output) ([]byte, error) {
 	c.mu.Lock()

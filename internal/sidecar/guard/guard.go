@@ -50,10 +50,17 @@ func (g *Guard) SetTerms(terms *slimcppb.GuardTerms) {
 	}
 }
 
+// Link is a connection to the node that a Guard protects.
+type Link interface {
+	net.Conn
+	// LinkID returns the id that the neighbour has given the link, or "" before its first message.
+	LinkID() string
+}
+
 // Protect wraps a connection to the node, so that the messages which a group writes to it are
 // authorized. The caller must close the result. The guard may close it earlier, together with remote,
 // the group's side of the link.
-func (g *Guard) Protect(node net.Conn, group string, remote io.Closer) net.Conn {
+func (g *Guard) Protect(node net.Conn, group string, remote io.Closer) Link {
 	c := &conn{
 		Conn: node, remote: remote,
 		authorizer: authorizer{group: group, refusals: g.refusals, logTextBySubscription: map[NameHashes]string{}},

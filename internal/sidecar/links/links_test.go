@@ -163,7 +163,24 @@ func TestUnknownClientsOnlyRaiseACounter(t *testing.T) {
 	})
 }
 
-func TestOnlyAnEvictionClosesAConnection(t *testing.T) {
+func TestARevokedKeyClosesItsConnectionsUnlessAnotherClusterSaysSo(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		list := func(cluster, secretOfA, secretOfB string) {
+			hub.SetNeighbours(&slimcppb.NeighbourList{ClusterId: cluster, Neighbours: []*slimcppb.Neighbour{neighbour("a", secretOfA), neighbour("b", secretOfB)}})
+		}
+		list("c1", "first", "first")
+		ofA, ofB := a.dial(hub), b.dial(hub)
+		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))
+		list("c1", "second", "first")
+		expect(t, "only the revoked key is cut off", !reachesNode(ofA) && reachesNode(ofB))
+		list("rebuilt", "first", "older")
+		hub.Refresh()
+		expect(t, "a rebuilt cluster revokes nothing", reachesNode(ofB))
+	})
+}
+
+// The lists of 0.9.0 name no cluster and no proven links.
+func TestWithAnOlderListOnlyAnEvictionClosesAConnection(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, b *site) {
 		ofA, ofB := a.dial(hub), b.dial(hub)
 		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))

@@ -1,6 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-resources: [secret.yaml, chart.yaml{{if .HasLinksService}}, links.yaml{{end}}] # chart.yaml is the output of "helm template" with values.yaml.
+resources: [secret.yaml, chart.yaml{{if .HasLinksService}}, links.yaml{{end}}, networkpolicy.yaml] # chart.yaml is the output of "helm template" with values.yaml.
 {{- if .Sidecar}}
 patches:
   - path: patch.yaml

@@ -1,5 +1,6 @@
 # Your own values for the chart slim-site. "slim-cp group join" never changes this file.
 #
-# replicaCount: 1
+# networkPolicy:
+#   applications: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: agents}}}]
 # sidecar:
 #   resources: {requests: {cpu: 500m}}

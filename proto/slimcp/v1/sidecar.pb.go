@@ -211,8 +211,10 @@ type SidecarNote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To the sidecar: the cluster keeps the node's links and routes when this stream ends.
 	Terms *HoldTerms `protobuf:"bytes,1,opt,name=terms,proto3" json:"terms,omitempty"`
-	// To the sidecar: the node is evicted.
+	// To the sidecar: the node must give up its links, since it is evicted or its secret is revoked.
 	Evicted bool `protobuf:"varint,2,opt,name=evicted,proto3" json:"evicted,omitempty"`
+	// With evicted: the cause is the secret.
+	SecretRevoked bool `protobuf:"varint,32,opt,name=secret_revoked,json=secretRevoked,proto3" json:"secret_revoked,omitempty"`
 	// To the replica: the node's own stream has ended, so the node has dropped the links that it dialled.
 	NodeGone bool `protobuf:"varint,3,opt,name=node_gone,json=nodeGone,proto3" json:"node_gone,omitempty"`
 	// To the sidecar, in a command. The acknowledgement carries the result.
@@ -310,6 +312,13 @@ func (x *SidecarNote) GetTerms() *HoldTerms {
 func (x *SidecarNote) GetEvicted() bool {
 	if x != nil {
 		return x.Evicted
+	}
+	return false
+}
+
+func (x *SidecarNote) GetSecretRevoked() bool {
+	if x != nil {
+		return x.SecretRevoked
 	}
 	return false
 }
@@ -885,7 +894,13 @@ type NeighbourList struct {
 	// The keys by which neighbours authenticate the sidecar's own group.
 	OwnKeys [][]byte `protobuf:"bytes,3,rep,name=own_keys,json=ownKeys,proto3" json:"own_keys,omitempty"`
 	// The guard's configuration. Only a sidecar that accepts links for a trusted group gets it.
-	Guard         *GuardTerms `protobuf:"bytes,4,opt,name=guard,proto3" json:"guard,omitempty"`
+	Guard *GuardTerms `protobuf:"bytes,4,opt,name=guard,proto3" json:"guard,omitempty"`
+	// The cluster that sends the list. A key is revoked only by the cluster that has listed it, since a
+	// rebuilt one knows no newer secrets than its snapshot has.
+	ClusterId string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The ids of the links whose dialling node has registered with the current secret of its group. Such
+	// a link outlasts the key with which it was dialled. Only a sidecar that accepts links gets them.
+	ProvenLinks   []string `protobuf:"bytes,6,rep,name=proven_links,json=provenLinks,proto3" json:"proven_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -948,11 +963,25 @@ func (x *NeighbourList) GetGuard() *GuardTerms {
 	return nil
 }
 
+func (x *NeighbourList) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *NeighbourList) GetProvenLinks() []string {
+	if x != nil {
+		return x.ProvenLinks
+	}
+	return nil
+}
+
 // Neighbour is a group that the topology links with the sidecar's.
 type Neighbour struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	Keys  [][]byte               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`   // two while an old secret is valid
+	Keys  [][]byte               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`   // that of the current secret, and then that of an old one while it is valid
 	Hosts []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"` // where its sidecars accept links
 	// True if the replica cannot decrypt a secret of the group. The keys of the previous list then
 	// stay valid.
@@ -1036,8 +1065,11 @@ type HoldTerms struct {
 	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // The replica answers a StopRequest.
 	TakesTraffic    bool                   `protobuf:"varint,5,opt,name=takes_traffic,json=takesTraffic,proto3" json:"takes_traffic,omitempty"`          // The replica accepts a TrafficReport.
 	ConfirmsRoutes  bool                   `protobuf:"varint,6,opt,name=confirms_routes,json=confirmsRoutes,proto3" json:"confirms_routes,omitempty"`    // Whichever replica leads answers RouteQueries.
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The fingerprint of the group's secret, if the sidecar has registered with the old one and gets no
+	// list of neighbours.
+	NewSecret     string `protobuf:"bytes,7,opt,name=new_secret,json=newSecret,proto3" json:"new_secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldTerms) Reset() {
@@ -1110,6 +1142,13 @@ func (x *HoldTerms) GetConfirmsRoutes() bool {
 		return x.ConfirmsRoutes
 	}
 	return false
+}
+
+func (x *HoldTerms) GetNewSecret() string {
+	if x != nil {
+		return x.NewSecret
+	}
+	return ""
 }
 
 // Greeting identifies the replica that a stream has reached (protocol H8).
@@ -1368,11 +1407,12 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xc6\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xed\n" +
 	"\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
-	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
+	"\aevicted\x18\x02 \x01(\bR\aevicted\x12%\n" +
+	"\x0esecret_revoked\x18  \x01(\bR\rsecretRevoked\x12\x1b\n" +
 	"\tnode_gone\x18\x03 \x01(\bR\bnodeGone\x12'\n" +
 	"\x04ping\x18\x04 \x01(\v2\x13.slimcp.v1.PingStepR\x04ping\x126\n" +
 	"\vping_result\x18\x05 \x01(\v2\x15.slimcp.v1.PingResultR\n" +
@@ -1431,20 +1471,23 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x06digest\x18\x01 \x01(\v2\x11.slimcp.v1.DigestR\x06digest\x12)\n" +
 	"\x05peers\x18\x02 \x01(\v2\x13.slimcp.v1.PeerSumsR\x05peers\"'\n" +
 	"\tMTLSOffer\x12\x1a\n" +
-	"\blistener\x18\x01 \x01(\tR\blistener\"\xa7\x01\n" +
+	"\blistener\x18\x01 \x01(\tR\blistener\"\xe9\x01\n" +
 	"\rNeighbourList\x124\n" +
 	"\n" +
 	"neighbours\x18\x01 \x03(\v2\x14.slimcp.v1.NeighbourR\n" +
 	"neighbours\x12\x18\n" +
 	"\aevicted\x18\x02 \x03(\tR\aevicted\x12\x19\n" +
 	"\bown_keys\x18\x03 \x03(\fR\aownKeys\x12+\n" +
-	"\x05guard\x18\x04 \x01(\v2\x15.slimcp.v1.GuardTermsR\x05guard\"\x92\x01\n" +
+	"\x05guard\x18\x04 \x01(\v2\x15.slimcp.v1.GuardTermsR\x05guard\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x05 \x01(\tR\tclusterId\x12!\n" +
+	"\fproven_links\x18\x06 \x03(\tR\vprovenLinks\"\x92\x01\n" +
 	"\tNeighbour\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
 	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\x12\x1c\n" +
-	"\tevictions\x18\x05 \x01(\x04R\tevictions\"\xd7\x01\n" +
+	"\tevictions\x18\x05 \x01(\x04R\tevictions\"\xf6\x01\n" +
 	"\tHoldTerms\x12\x17\n" +
 	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
 	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\x12\x17\n" +
@@ -1452,7 +1495,9 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\vsteps_aside\x18\x04 \x01(\bR\n" +
 	"stepsAside\x12#\n" +
 	"\rtakes_traffic\x18\x05 \x01(\bR\ftakesTraffic\x12'\n" +
-	"\x0fconfirms_routes\x18\x06 \x01(\bR\x0econfirmsRoutes\"?\n" +
+	"\x0fconfirms_routes\x18\x06 \x01(\bR\x0econfirmsRoutes\x12\x1d\n" +
+	"\n" +
+	"new_secret\x18\a \x01(\tR\tnewSecret\"?\n" +
 	"\bGreeting\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x14\n" +

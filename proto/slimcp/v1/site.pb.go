@@ -73,7 +73,9 @@ type SetSecretRequest struct {
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Secret string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// How long the previous secret stays valid; 0: it ends now.
-	KeepOldNanos  int64 `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"`
+	KeepOldNanos int64 `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"`
+	// Without this, the call is refused if it would end a secret on which a node's session or links rest.
+	Force         bool `protobuf:"varint,4,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -129,6 +131,13 @@ func (x *SetSecretRequest) GetKeepOldNanos() int64 {
 	return 0
 }
 
+func (x *SetSecretRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
+}
+
 type RemoveSecretRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
@@ -175,10 +184,11 @@ func (x *RemoveSecretRequest) GetGroup() string {
 
 // One of group and node_id is set.
 type EvictRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	NodeId        string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Force         bool                   `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"` // evict even a node or group that the cluster does not know
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	NodeId string                 `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Evict even a node or group that the cluster does not know, or if a restart would forget the eviction.
+	Force         bool `protobuf:"varint,3,opt,name=force,proto3" json:"force,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -846,11 +856,12 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\x1aproto/slimcp/v1/site.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\"\n" +
 	"\n" +
 	"SiteChange\x12\x14\n" +
-	"\x05notes\x18\x01 \x03(\tR\x05notes\"f\n" +
+	"\x05notes\x18\x01 \x03(\tR\x05notes\"|\n" +
 	"\x10SetSecretRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\tR\x06secret\x12$\n" +
-	"\x0ekeep_old_nanos\x18\x03 \x01(\x03R\fkeepOldNanos\"+\n" +
+	"\x0ekeep_old_nanos\x18\x03 \x01(\x03R\fkeepOldNanos\x12\x14\n" +
+	"\x05force\x18\x04 \x01(\bR\x05force\"+\n" +
 	"\x13RemoveSecretRequest\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"S\n" +
 	"\fEvictRequest\x12\x14\n" +

@@ -1128,9 +1128,10 @@ type LostSession struct {
 	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
 	LostUnixNanos int64                  `protobuf:"varint,3,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"`
 	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`       // Schema 6.
-	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`       // Schema 6.
-	Goodbye       bool                   `protobuf:"varint,7,opt,name=goodbye,proto3" json:"goodbye,omitempty"` // Schema 8.
+	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`            // Schema 6.
+	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`            // Schema 6.
+	Goodbye       bool                   `protobuf:"varint,7,opt,name=goodbye,proto3" json:"goodbye,omitempty"`      // Schema 8.
+	Credential    string                 `protobuf:"bytes,8,opt,name=credential,proto3" json:"credential,omitempty"` // Schema 12.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1212,6 +1213,13 @@ func (x *LostSession) GetGoodbye() bool {
 		return x.Goodbye
 	}
 	return false
+}
+
+func (x *LostSession) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
 }
 
 // EvictionRecord bars a node or a group from registering. Schema 6.
@@ -2663,7 +2671,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\blink_key\x18\x15 \x01(\bR\alinkKey\x12\x1c\n" +
 	"\tduplicate\x18\x16 \x01(\bR\tduplicate\x12\x1b\n" +
 	"\thalf_open\x18\x17 \x01(\bR\bhalfOpen\x12\x18\n" +
-	"\ademoted\x18\x18 \x01(\bR\ademoted\"\xee\x01\n" +
+	"\ademoted\x18\x18 \x01(\bR\ademoted\"\x8e\x02\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
@@ -2671,7 +2679,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04away\x18\x05 \x01(\bR\x04away\x12\x12\n" +
 	"\x04held\x18\x06 \x01(\bR\x04held\x12\x18\n" +
-	"\agoodbye\x18\a \x01(\bR\agoodbye\"|\n" +
+	"\agoodbye\x18\a \x01(\bR\agoodbye\x12\x1e\n" +
+	"\n" +
+	"credential\x18\b \x01(\tR\n" +
+	"credential\"|\n" +
 	"\x0eEvictionRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +

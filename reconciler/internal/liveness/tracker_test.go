@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"bytes"
 	"maps"
 	"testing"
 	"testing/synctest"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
@@ -88,7 +90,7 @@ func TestNewGracesOrPathsHaveAbsentNodesChecked(t *testing.T) {
 	tracker := New(Options{View: log.View, CheckAfter: func(id string, _ time.Duration) { checked = id }})
 	log.MustApply(&slimcppb.SessionLost{Session: statetest.Session("a/x")})
 	tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
-	for what, changes := range map[string]fsm.Changes{"graces": {Fleet: true}, "paths": {Trees: true}} {
+	for what, changes := range map[string]fsm.Changes{"graces": {Fleet: true}, "paths": {Trees: true}, "secrets": {Secrets: true}} {
 		checked = ""
 		if tracker.Follow(changes, log.View()); checked != "a/x" {
 			t.Errorf("after a change of %s, %q is checked", what, checked)
@@ -150,5 +152,38 @@ func TestNodesThatConnectTogetherHaveAnAbsentSiblingCheckedOnce(t *testing.T) {
 	tracker.Follow(changes, log.View())
 	if want := map[string]int{"a/n1": 1, "b/n1": 1}; !maps.Equal(checks, want) {
 		t.Errorf("the checks are %v, want %v", checks, want)
+	}
+}
+
+func TestTheGraceOfANodeEndsWithItsSecret(t *testing.T) {
+	secret := func(letter string) *slimcppb.GroupSecret {
+		return &slimcppb.GroupSecret{Group: "a", Secret: bytes.Repeat([]byte(letter), fsm.MinSecretBytes)}
+	}
+	for keepOld, want := range map[time.Duration]time.Duration{0: 0, time.Minute: time.Minute, 2 * time.Hour: time.Hour} {
+		synctest.Test(t, func(t *testing.T) {
+			log, session := statetest.New(t, nil), statetest.Session("a/x")
+			log.MustApply(&slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Graces: &slimcppb.Graces{DepartureMs: 3_600_000}}})
+			log.MustApply(&slimcppb.AddGroup{Secret: secret("1")})
+			credential := fsm.SharedSecret + ":" + auth.Fingerprint(secret("1").GetSecret())
+			log.MustApply(&slimcppb.RegisterNode{Session: session, Group: "a", Node: "x", TokenHash: []byte{1}, Credential: credential})
+			log.MustApply(&slimcppb.SessionLost{Session: session, Reason: slimcppb.LossReason_LOSS_REASON_ENDED})
+			log.MustApply(&slimcppb.AddGroup{Secret: secret("2"), KeepOldNanos: int64(keepOld)})
+
+			start, departed := time.Now(), make(chan time.Time, 8)
+			var tracker *Tracker
+			tracker = New(Options{
+				View: log.View, Logger: hclog.NewNullLogger(),
+				CheckAfter: func(id string, delay time.Duration) { time.AfterFunc(delay, func() { tracker.Check(id) }) },
+				Propose: func(_ string, command *slimcppb.Command) {
+					if command.GetDepartNode() != nil {
+						departed <- time.Now()
+					}
+				},
+			})
+			tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
+			if got := (<-departed).Sub(start); got != want {
+				t.Errorf("with the old secret kept for %v, it departs after %v, want %v", keepOld, got, want)
+			}
+		})
 	}
 }

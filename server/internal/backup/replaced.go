@@ -38,10 +38,13 @@ func NewReplacedStates(settings config.Snapshots, uploader *Uploader, logger hcl
 	return &ReplacedStates{settings: settings, queueUpload: uploader.queueReplaced, logger: logger}
 }
 
+// IsOn reports whether the replica is meant to save the states that restores replace.
+func (r *ReplacedStates) IsOn() bool { return r.settings.Interval > 0 }
+
 // Save saves a state and starts its upload. It returns where the state is, or why it is not saved. It waits
 // for the directory for at most replacedWait, and never for the storage.
 func (r *ReplacedStates) Save(state *fsm.Snapshot) *slimcppb.ReplacedState {
-	if r.settings.Interval <= 0 {
+	if !r.IsOn() {
 		return &slimcppb.ReplacedState{Problem: "scheduled snapshots are off"}
 	}
 	content, info, err := encodeVerified(state.Write)

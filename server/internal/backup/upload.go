@@ -53,8 +53,6 @@ type Uploader struct {
 	logger   hclog.Logger
 	put      func(ctx context.Context, to config.S3, url string, content []byte) error
 	failures atomic.Uint64
-	// warnOfPlaintext warns once that secrets are uploaded without encryption.
-	warnOfPlaintext func()
 
 	mu       sync.Mutex
 	settings config.S3
@@ -80,10 +78,6 @@ func NewUploader(replica Replica, settings config.Snapshots, logger hclog.Logger
 	return &Uploader{
 		replica: replica, interval: settings.Interval, logger: logger, settings: settings.S3,
 		put: putInBucket, wakeUp: make(chan struct{}, 1), endAttempt: func() {},
-		warnOfPlaintext: sync.OnceFunc(func() {
-			logger.Warn("the uploaded snapshots have secrets that are not encrypted: " +
-				"set encryption.keys, or let nobody else read the bucket")
-		}),
 	}
 }
 
@@ -119,6 +113,9 @@ func (u *Uploader) Reload(settings config.S3) {
 	}
 	u.settings = settings
 }
+
+// IsOn reports whether the replica uploads its state.
+func (u *Uploader) IsOn() bool { return u.isOn(u.Settings()) }
 
 func (u *Uploader) isOn(settings config.S3) bool { return u.interval > 0 && settings.URL != "" }
 
@@ -174,6 +171,8 @@ func (u *Uploader) attempt(ctx context.Context) (succeeded bool) {
 	switch {
 	case errors.Is(err, cluster.ErrNoLeader): // only a warning, since the storage is not at fault
 		u.logger.Warn("no snapshot to upload", "url", settings.URL, "error", err)
+	case errors.Is(err, errPlaintext):
+		u.logger.Error("no snapshot is uploaded", "url", settings.URL, "error", err)
 	case err != nil:
 		u.logger.Error("upload of a snapshot failed: check the storage and cluster.snapshots.s3", "url", settings.URL, "error", err)
 	}
@@ -224,17 +223,22 @@ func (u *Uploader) uploadPresent(ctx context.Context, settings config.S3) error 
 	if err != nil {
 		return err
 	}
-	return u.send(ctx, settings, u.prepare(content, info, false))
+	next, err := prepare(content, info, false)
+	if err != nil {
+		return err
+	}
+	return u.send(ctx, settings, next)
 }
 
-// plaintextKind is the kind under which fsm.SnapshotInfo counts the secrets that are not encrypted.
-const plaintextKind = "plaintext secrets"
+// errPlaintext refuses the upload of a state with a secret that is not encrypted.
+var errPlaintext = errors.New("the state has secrets in plaintext, which whoever reads the bucket would get: set encryption.keys, and restart the replicas")
 
-func (u *Uploader) prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) upload {
-	if slices.ContainsFunc(info.Secrets, func(count fsm.RecordCount) bool { return count.Kind == plaintextKind }) {
-		u.warnOfPlaintext()
+// prepare names the upload of a state, or refuses it.
+func prepare(content []byte, info fsm.SnapshotInfo, isBeforeRestore bool) (upload, error) {
+	if info.HasPlaintextSecret() {
+		return upload{}, errPlaintext
 	}
-	return upload{name: bucket.ObjectURL("", content, info, time.Now(), isBeforeRestore), content: content}
+	return upload{name: bucket.ObjectURL("", content, info, time.Now(), isBeforeRestore), content: content}, nil
 }
 
 func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) error {
@@ -251,10 +255,10 @@ func (u *Uploader) send(ctx context.Context, settings config.S3, next upload) er
 func (u *Uploader) queueReplaced(content []byte, info fsm.SnapshotInfo) (url string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if !u.isOn(u.settings) || len(u.queued) == maxQueuedUploads {
+	next, err := prepare(content, info, true)
+	if err != nil || !u.isOn(u.settings) || len(u.queued) == maxQueuedUploads {
 		return ""
 	}
-	next := u.prepare(content, info, true)
 	u.queued = append(u.queued, next)
 	sleep.Wake(u.wakeUp)
 	return next.url(u.settings)

@@ -200,18 +200,22 @@ func TestEveryReplicaUploadsSoonAfterARestore(t *testing.T) {
 	})
 }
 
-func TestSecretsThatAreNotEncryptedAreWarnedOfOnce(t *testing.T) {
+func TestAStateWithAPlaintextSecretIsNotUploaded(t *testing.T) {
 	withUploads(t, hourly, func(t *testing.T, u *uploads) {
-		for i, want := range []int{0, 1, 1} {
-			if u.after(t, time.Hour-checkInterval, i+1, ""); strings.Count(u.log.String(), "not encrypted") != want {
-				t.Fatalf("after upload %d the log is %s", i+1, u.log.String())
-			}
-			secret := &slimcppb.GroupSecret{Group: "berlin", Secret: bytes.Repeat([]byte("s"), 32)}
+		setSecret := func(keyID string) {
+			secret := &slimcppb.GroupSecret{Group: "berlin", Secret: bytes.Repeat([]byte("s"), 80), KeyId: keyID}
 			fleet := fleetdoc.Defaults()
 			fleet.RegistrationAuth, fleet.Secrets = fsm.SharedSecret, []*slimcppb.GroupSecret{secret}
 			set := &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}
 			u.cluster.Commit(&slimcppb.Command{Payload: set})
 		}
+		setSecret("")
+		u.after(t, time.Hour, 0, "set encryption.keys")
+		if url := u.queueReplaced(nil, u.cluster.View().Snapshot().Info()); url != "" {
+			t.Errorf("the state before a restore goes to %s", url)
+		}
+		setSecret("key")
+		u.after(t, 10*time.Minute, 1, "")
 	})
 }
 

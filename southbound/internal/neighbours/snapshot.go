@@ -40,6 +40,8 @@ type groupKeys struct {
 	// current and old are the keys from the group's current and previous secret. A key is nil if this
 	// replica cannot decrypt its secret.
 	current, old []byte
+	// fingerprint is that of the current secret, or empty if this replica cannot decrypt it.
+	fingerprint string
 }
 
 // next returns the snapshot for a newer view or time. It reuses the keys and the graph, which are
@@ -78,7 +80,7 @@ func (e *listSnapshot) next(view *fsm.View, ring keyring.Keyring, now time.Time)
 }
 
 func deriveKeys(secret fsm.Secret, ring keyring.Keyring) groupKeys {
-	keys := groupKeys{secret: secret}
+	keys := groupKeys{secret: secret, fingerprint: ring.Fingerprint(secret.Proto())}
 	public := func(stored *slimcppb.GroupSecret) []byte {
 		if value, err := ring.Decrypt(stored); err == nil {
 			if key, err := linkkey.Derive(secret.Group, value); err == nil {
@@ -108,7 +110,7 @@ func (e *listSnapshot) list(audience Audience) *slimcppb.NeighbourList {
 	if list, ok := e.lists[audience]; ok {
 		return list
 	}
-	list := &slimcppb.NeighbourList{OwnKeys: e.entry(audience.Group).GetKeys()}
+	list := &slimcppb.NeighbourList{OwnKeys: e.entry(audience.Group).GetKeys(), ClusterId: e.view.ClusterID()}
 	if audience.AcceptsLinks {
 		// List all evicted groups, not only neighbours, since a group that has left the topology may
 		// still have a connection.
@@ -122,9 +124,26 @@ func (e *listSnapshot) list(audience Audience) *slimcppb.NeighbourList {
 		if entry := e.entry(group); audience.AcceptsLinks || len(entry.GetHosts()) > 0 {
 			list.Neighbours = append(list.Neighbours, entry)
 		}
+		if id := e.provenLink(group, audience); id != "" {
+			list.ProvenLinks = append(list.ProvenLinks, id)
+		}
 	}
 	e.lists[audience] = list
 	return list
+}
+
+// provenLink returns the id of the link that a group has dialled to the audience, if the dialling node
+// has registered with the group's current secret, and else "".
+func (e *listSnapshot) provenLink(group string, audience Audience) string {
+	link, exists := e.view.LinkBetween(group, audience.Group)
+	if !audience.AcceptsLinks || !exists || link.SourceGroup != group {
+		return ""
+	}
+	current := e.keysByGroup[group].fingerprint
+	if source, known := e.view.Node(link.SourceNode); !known || current == "" || fsm.SecretFingerprint(source.Credential()) != current {
+		return ""
+	}
+	return link.ID
 }
 
 func (e *listSnapshot) entry(group string) *slimcppb.Neighbour {
@@ -133,7 +152,7 @@ func (e *listSnapshot) entry(group string) *slimcppb.Neighbour {
 	}
 	keys := e.keysByGroup[group]
 	valid := [][]byte{keys.current}
-	if until := keys.secret.Old.GetUntilUnixNanos(); keys.secret.Old != nil && (until == 0 || e.createdAt.UnixNano() < until) {
+	if keyring.HasValidOld(keys.secret.Proto(), e.createdAt) {
 		valid = append(valid, keys.old)
 	}
 	entry := &slimcppb.Neighbour{Group: group, Hosts: e.hosts(group), Evictions: e.view.EvictionCount(group)}
@@ -168,6 +187,7 @@ func sameList(a, b *slimcppb.NeighbourList) bool {
 		return a == b
 	}
 	return slices.EqualFunc(a.GetOwnKeys(), b.GetOwnKeys(), bytes.Equal) &&
+		slices.Equal(a.GetProvenLinks(), b.GetProvenLinks()) &&
 		slices.Equal(a.GetEvicted(), b.GetEvicted()) && sameTerms(a.GetGuard(), b.GetGuard()) &&
 		slices.EqualFunc(a.GetNeighbours(), b.GetNeighbours(), sameNeighbour)
 }

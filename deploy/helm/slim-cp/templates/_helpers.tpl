@@ -132,6 +132,7 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{- with get $.Values $section }}{{ include "slim-cp.checkKeys" (list (print $section ".") .) }}{{ end }}
 {{- end }}
 {{- include "slim-cp.checkSouthbound" . }}
+{{- include "slim-cp.checkCallers" . }}
 {{- if (.Values.autoscaling).enabled }}
 {{- fail "autoscaling.enabled: an autoscaler would stop voters and lose the quorum: set replicaCount to 3 or 5" }}
 {{- end }}
@@ -181,5 +182,20 @@ unknown keys pass, since upstream's files and parent charts have some.
 {{- range (include "slim-cp.ports" . | fromYaml).south }}{{ $ports = append $ports (int .port) }}{{ end }}
 {{- if not (regexMatch (printf `"endpoint":"[^"]*(:%s|[$][{][^"]*})"` (join "|:" $ports)) $listeners) }}
 {{- fail (printf "config.southbound: no endpoint has a port of service.south (%s), so no node could connect: use the same port in both" (join ", " $ports)) }}
+{{- end }}
+{{- end }}
+
+{{/* Refuses to open a port to every pod unless the values say so. */}}
+{{- define "slim-cp.checkCallers" -}}
+{{- $config := .Values.config | default dict }}
+{{- $missing := list }}
+{{- if not (or $config.northbound .Values.networkPolicy.enabled) }}
+{{- $missing = append $missing `any pod could change links and groups: give config.northbound with auth or tls.client_ca, or set networkPolicy.enabled. To leave it open, write config.northbound: {endpoint: "0.0.0.0:50051", tls: {insecure: true}}` }}
+{{- end }}
+{{- if not (or ($config.topology).registration_auth $config.southbound) }}
+{{- $missing = append $missing `any pod could register a node in any group: set config.topology.registration_auth.type to shared_secret or spire, or to none to leave it open` }}
+{{- end }}
+{{- with $missing }}
+{{- fail (printf `the values do not say who may call, so %s. "slim-cp config generate --kubernetes" writes values that do` (join "; and " .)) }}
 {{- end }}
 {{- end }}

@@ -25,3 +25,54 @@ labels: {{ include "slim-site.selector" $root | fromJson | merge $labels | toJso
 {{- define "slim-site.port" -}}
 {{ splitList ":" . | last | atoi }}
 {{- end }}
+
+{{/* The number of pods. */}}
+{{- define "slim-site.replicas" -}}
+{{- $count := ternary 1 (int .Values.replicaCount) (kindIs "invalid" .Values.replicaCount) -}}
+{{ ternary (min 1 $count) $count (not (not .Values.pairedHub)) }}
+{{- end }}
+
+{{/* "true" if the site has a NetworkPolicy, else empty. */}}
+{{- define "slim-site.hasPolicy" -}}
+{{ if ne (toString (.Values.networkPolicy).enabled) "false" }}true{{ end }}
+{{- end }}
+
+{{/* "true" if only its own pod reaches the port for applications. A paired hub has no peer that needs it. */}}
+{{- define "slim-site.isClosed" -}}
+{{ if and .Values.pairedHub (include "slim-site.hasPolicy" .) (not (.Values.networkPolicy).applications) }}true{{ end }}
+{{- end }}
+
+{{/* The tolerations, as JSON. The only pod of a site must not wait five minutes for a machine that has failed. */}}
+{{- define "slim-site.tolerations" -}}
+{{- $all := .Values.tolerations | default list }}
+{{- if and (not .Values.links.externalEndpoint) (eq (include "slim-site.replicas" .) "1") }}
+{{- $keys := list }}
+{{- range $all }}{{ $keys = append $keys (.key | default "") }}{{ end }}
+{{- range list "node.kubernetes.io/unreachable" "node.kubernetes.io/not-ready" }}
+{{- if not (or (has . $keys) (has "" $keys)) }}
+{{- $all = append $all (dict "key" . "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 10) }}
+{{- end }}
+{{- end }}
+{{- end -}}
+{{ toJson $all }}
+{{- end }}
+
+{{/*
+Refuses to take pods or callers from a running site by a default. Takes the root, and the live Deployment,
+which is empty at an installation and when Helm asks no cluster.
+*/}}
+{{- define "slim-site.checkUpgrade" -}}
+{{- $root := first . }}
+{{- $live := last . }}
+{{- if or $live $root.Release.IsUpgrade }}
+{{- $missing := list }}
+{{- $pods := dig "spec" "replicas" 2 $live | int }}
+{{- if and (kindIs "invalid" $root.Values.replicaCount) (not $root.Values.pairedHub) (gt $pods 1) }}
+{{- $missing = append $missing (printf "replicaCount: set %d to keep the site's pods, or 1, the default" $pods) }}
+{{- end }}
+{{- if and (kindIs "invalid" ($root.Values.networkPolicy).enabled) (ne (dig "metadata" "annotations" "slim-cp/network-policy" "" $live) "true") }}
+{{- $missing = append $missing "networkPolicy.enabled: set false to let every pod reach the site as it does now, or true and name the applications of other namespaces, and all of a paired hub, in networkPolicy.applications" }}
+{{- end }}
+{{- with $missing }}{{ fail (join "; " .) }}{{ end }}
+{{- end }}
+{{- end }}

@@ -31,7 +31,7 @@ services:
         port: {{ include "slim-site.port" .Values.node.listen }}
     dataplane:
       servers:
-        - endpoint: {{ quote .Values.node.listen }}
+        - endpoint: {{ if include "slim-site.isClosed" . }}"127.0.0.1:{{ include "slim-site.port" .Values.node.listen }}"{{ else }}{{ quote .Values.node.listen }}{{ end }}
           tls: {insecure: true}
           keepalive: {max_connection_age: 100y, time: 5s, timeout: 5s}
         {{- if and $links.externalEndpoint $links.certificateSecret }}

@@ -18,19 +18,21 @@
 {{- $_ := set $affinity "podAntiAffinity" (set $anti "preferredDuringSchedulingIgnoredDuringExecution" $terms) }}
 {{- end }}
 {{- /* Under another group the new pods would be refused, or two groups would become peers. */}}
-{{- $before := ((lookup "apps/v1" "Deployment" .Release.Namespace (include "slim-site.name" .)).metadata).annotations | default dict }}
+{{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "slim-site.name" .) | default dict }}
+{{- $before := ($live.metadata).annotations | default dict }}
 {{- with get $before "slim-cp/group" }}
 {{- if ne . $.Values.group }}
 {{- fail (printf "group: this release is the site %q: give each site a namespace of its own, and apply the secret.yaml of %q here again if you have replaced it" . .) }}
 {{- end }}
-{{- end -}}
+{{- end }}
+{{- include "slim-site.checkUpgrade" (list . $live) -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   {{- include "slim-site.metadata" (list . "") | nindent 2 }}
-  annotations: {slim-cp/group: {{ quote .Values.group }}}
+  annotations: {slim-cp/group: {{ quote .Values.group }}, slim-cp/network-policy: {{ include "slim-site.hasPolicy" . | default "false" | quote }}}
 spec:
-  replicas: {{ if $paired }}{{ min 1 (int .Values.replicaCount) }}{{ else }}{{ int .Values.replicaCount }}{{ end }}
+  replicas: {{ include "slim-site.replicas" . }}
   minReadySeconds: {{ int .Values.minReadySeconds }}
   strategy:
     {{- if $paired }}
@@ -54,7 +56,10 @@ spec:
       {{- with $affinity }}
       affinity: {{ toJson . }}
       {{- end }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- with include "slim-site.tolerations" . | fromJsonArray }}
+      tolerations: {{ toJson . }}
+      {{- end }}
+      {{- range $key := list "imagePullSecrets" "nodeSelector" "priorityClassName" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -108,7 +113,9 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports: [{name: applications, containerPort: {{ $port }}}]
+          {{- if not (include "slim-site.isClosed" .) }}
           readinessProbe: {tcpSocket: {port: {{ $port }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 30}
+          {{- end }}
           # It restarts the node after its sidecar. The peers have dropped the pod by then, and take back only a new node.
           livenessProbe: {httpGet: {path: "/livez?include=paired", port: {{ $admin }}}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 5}
           # The sidecar says goodbye when the node then ends. The hook returns at once, since the peers have

@@ -1,0 +1,110 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func tenantSegments() []*slimcppb.Segment {
+	return []*slimcppb.Segment{linksSegment("a", [2]string{"hub", "a"}), linksSegment("b", [2]string{"hub", "b"})}
+}
+
+// guardedFleet returns the configuration of two tenants with every protection.
+func guardedFleet() *slimcppb.FleetConfig {
+	config := fleetWith(SharedSecret, []string{"a", "b", "hub"}, tenantSegments()...)
+	config.Guard = &slimcppb.Guard{Trusted: []string{"hub"}}
+	config.Names = &slimcppb.NameRules{Rules: []*slimcppb.NameRule{{Match: "$group/*/*", Announce: &slimcppb.GroupList{Groups: []string{"$group"}}}}}
+	return config
+}
+
+func (h *history) setConfig(config *slimcppb.FleetConfig) {
+	h.t.Helper()
+	h.must(configCommand(config, ""))
+}
+
+func TestARestoreThatCutsOrWeakensNeedsForce(t *testing.T) {
+	for want, older := range map[string]func(*slimcppb.FleetConfig){
+		"":                         func(c *slimcppb.FleetConfig) { c.Limits = &slimcppb.Limits{Groups: 77} },
+		"the last link of group b": func(c *slimcppb.FleetConfig) { c.Topology.Segments = c.Topology.Segments[:1] },
+		"from shared_secret to none": func(c *slimcppb.FleetConfig) {
+			c.RegistrationAuth, c.Secrets, c.Guard = NoAuth, nil, nil
+		},
+		"removes the guard":            func(c *slimcppb.FleetConfig) { c.Guard = nil },
+		"lets the guard only report":   func(c *slimcppb.FleetConfig) { c.Guard.Report = true },
+		"lets the guard trust group a": func(c *slimcppb.FleetConfig) { c.Guard.Trusted = []string{"a", "hub"} },
+		"into one segment": func(c *slimcppb.FleetConfig) {
+			c.Topology.Segments = []*slimcppb.Segment{linksSegment("all", [2]string{"hub", "*"})}
+		},
+		"the rule for $group/*/* forbids": func(c *slimcppb.FleetConfig) { c.Names.Rules[0].Announce = nil },
+	} {
+		h, config := newHistoryOf(t, SchemaVersion), guardedFleet()
+		older(config)
+		h.setConfig(config)
+		file := snapshotBytes(t, h.store)
+		h.setConfig(fleetWith(NoAuth, nil))
+		for _, group := range []string{"hub", "a", "b"} {
+			h.register(group, "n")
+		}
+		h.setConfig(guardedFleet())
+
+		_, err := RewriteSnapshot(io.Discard, bytes.NewReader(file), h.view(), RestoreOptions{Now: h.clock})
+		if errors.Is(err, ErrDestructive) != (want != "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
+		if warnings := strings.Join(h.restore(file).RestoreWarnings(), "\n"); !strings.Contains(warnings, want) || want == "" && warnings != "" {
+			t.Errorf("the forced restore warns %q, want %q", warnings, want)
+		}
+	}
+}
+
+func TestARestoreThatProtectsMoreNeedsNoForce(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	h.setConfig(guardedFleet())
+	file := snapshotBytes(t, h.store)
+	h.setConfig(fleetWith(NoAuth, nil, tenantSegments()...))
+	if info, _ := h.rewrite(file, RestoreOptions{Now: h.clock}); len(info.RestoreWarnings()) > 0 {
+		t.Errorf("the warnings are %q", info.RestoreWarnings())
+	}
+}
+
+func TestARestoreBringsNoUnguardedTenantsToSidecars(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	h.setConfig(fleetWith(NoAuth, nil, tenantSegments()...))
+	file := snapshotBytes(t, h.store)
+	h.setConfig(fleetWith(NoAuth, nil, linksSegment("all", [2]string{"hub", "*"})))
+	h.rewrite(file, RestoreOptions{Now: h.clock})
+
+	h.registerWithSidecar("hub", "n", false)
+	if _, err := RewriteSnapshot(io.Discard, bytes.NewReader(file), h.view(), RestoreOptions{Now: h.clock}); !errors.Is(err, ErrDestructive) {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestTheLastLinkOfAGroupInUseIsALoss(t *testing.T) {
+	for name, c := range map[string]struct {
+		hub    string
+		change func(h *history, a SessionName)
+		want   string
+	}{
+		"misspelt hub":              {"hbu", nil, "a hub other"},
+		"another hub":               {"other", nil, ""},
+		"a node that has no stream": {"hbu", func(h *history, a SessionName) { h.must(lostCommand(a)) }, "hub other"},
+	} {
+		h := newHistoryOf(t, SchemaVersion)
+		h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"hub", "*"})))
+		h.register("hub", "n")
+		h.register("other", "n")
+		if a := h.register("a", "n"); c.change != nil {
+			c.change(h, a)
+		}
+		change := h.view().FleetChange(fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{c.hub, "*"})), nil)
+		equal(t, name, strings.Join(change.Isolated, " "), c.want)
+		equal(t, name+": needs force", len(change.CommandLosses()) > 0, c.want != "")
+		equal(t, name+": losses for a replica's file", len(change.Losses()), 0)
+	}
+}

@@ -1,0 +1,93 @@
+package fsm
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func secretOfLetter(group, letter string) *slimcppb.GroupSecret {
+	return &slimcppb.GroupSecret{Group: group, Secret: bytes.Repeat([]byte(letter), MinSecretBytes)}
+}
+
+// secretSetters give a group a secret through the API, and through the fleet configuration.
+var secretSetters = map[string]func(h *history, secret *slimcppb.GroupSecret){
+	"API": func(h *history, secret *slimcppb.GroupSecret) {
+		h.setConfig(fleetWith(SharedSecret, nil))
+		h.must(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{Secret: secret}}})
+	},
+	"file": func(h *history, secret *slimcppb.GroupSecret) {
+		h.setConfig(&slimcppb.FleetConfig{RegistrationAuth: SharedSecret, Secrets: []*slimcppb.GroupSecret{secret}})
+	},
+}
+
+// letterOfSecret returns the first letter of a group's secret, or "".
+func (h *history) letterOfSecret(group string) string {
+	secret, _ := h.view().Secret(group)
+	return string(secret.Value[:min(1, len(secret.Value))])
+}
+
+func TestARestoreKeepsThePresentSecrets(t *testing.T) {
+	for first, setFirst := range secretSetters {
+		for second, setSecond := range secretSetters {
+			h := newHistoryOf(t, SchemaVersion)
+			setFirst(h, secretOfLetter("a", "1"))
+			file := snapshotBytes(t, h.store)
+			setSecond(h, secretOfLetter("a", "2"))
+			want := h.letterOfSecret("a") // A secret of the API hides that of the file.
+			info := h.restore(file)
+			equal(t, first+", then "+second, h.letterOfSecret("a"), want)
+			equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
+		}
+	}
+}
+
+func TestARestoreRevivesNoRemovedSecret(t *testing.T) {
+	h, add := newHistoryOf(t, SchemaVersion), secretSetters["API"]
+	add(h, secretOfLetter("removed", "1"))
+	file := snapshotBytes(t, h.store)
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: "removed"}}})
+	add(h, secretOfLetter("later", "2"))
+	h.restore(file)
+	equal(t, "the removed secret", h.letterOfSecret("removed"), "")
+	equal(t, "the later secret", h.letterOfSecret("later"), "2")
+}
+
+func TestARebuiltClusterKeepsOnlySecretsThatNodesHaveProved(t *testing.T) {
+	lost, add := newHistoryOf(t, SchemaVersion), secretSetters["API"]
+	add(lost, secretOfLetter("proved", "1"))
+	add(lost, secretOfLetter("unused", "1"))
+
+	h := &history{t: t, store: New(), clock: lost.clock, spoken: map[SessionName]uint64{}}
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "rebuilt", ActiveSchema: SchemaVersion}}})
+	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
+	add(h, secretOfLetter("proved", "2"))
+	add(h, secretOfLetter("unused", "2"))
+	register := registerCommand(h.sessionName(), "proved", "n", "")
+	register.GetRegisterNode().Credential, register.GetRegisterNode().TokenHash = SharedSecret+":fingerprint", []byte{1}
+	h.must(register)
+
+	warnings := strings.Join(h.restore(snapshotBytes(t, lost.store)).RestoreWarnings(), "\n")
+	equal(t, "the proved secret", h.letterOfSecret("proved"), "2")
+	equal(t, "the unused secret", h.letterOfSecret("unused"), "1")
+	if !strings.Contains(warnings, "cannot know") || !strings.Contains(warnings, "present secret of group unused") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}
+
+func TestANodeWithoutASessionKeepsItsCredential(t *testing.T) {
+	for schema, want := range map[uint32]string{lastCredentialSchema - 1: "", lastCredentialSchema: "abc"} {
+		h := newHistoryOf(t, schema)
+		session := h.sessionName()
+		register := registerCommand(session, "a", "n", "")
+		register.GetRegisterNode().Credential = SharedSecret + ":abc"
+		h.must(register)
+		file := snapshotBytes(t, h.store)
+		h.must(lostCommand(session))
+		equal(t, "after the loss", SecretFingerprint(mustNode(t, h.view(), "a/n").Credential()), want)
+		h.restore(file)
+		equal(t, "after a restore", SecretFingerprint(mustNode(t, h.view(), "a/n").Credential()), want)
+	}
+}

@@ -1,0 +1,66 @@
+package northbound
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"google.golang.org/grpc/metadata"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// This file refuses segments that keep groups apart without a guard (protocol T4).
+
+// ownUserAgent is the first word of the user agent of the command slim-cp.
+const ownUserAgent = "slim-cp"
+
+// maxSuggestedHubs bounds the groups that a refusal suggests to trust. With more, it cannot tell the hubs.
+const maxSuggestedHubs = 8
+
+// canGuard reports whether a fleet has sidecars, or its sites get them by invitations. Only a sidecar can guard.
+func (s *Service) canGuard(view *fsm.View, fleet *slimcppb.FleetConfig) bool {
+	return s.whyCannotInvite == "" && fleet.GetRegistrationAuth() == fsm.SharedSecret || view.HasSidecars()
+}
+
+// checkConfigIsGuarded refuses a fleet configuration that adds tenants without a guard.
+func (s *Service) checkConfigIsGuarded(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) error {
+	if wanted.GetGuard() != nil || !s.canGuard(view, wanted) {
+		return nil
+	}
+	return unguardedError(view.UnguardedByConfig(wanted, rendered), wanted, "add to the file")
+}
+
+// checkEditIsGuarded refuses a command's change of one segment that adds tenants without a guard. These
+// calls are upstream's, so only slim-cp's own command is refused.
+func (s *Service) checkEditIsGuarded(ctx context.Context, view *fsm.View, segment string, edit func([][2]string) [][2]string) error {
+	isOwnCommand := slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, "user-agent"), func(agent string) bool {
+		return strings.HasPrefix(agent, ownUserAgent+" ")
+	})
+	if !isOwnCommand || view.Guard() != nil || !s.canGuard(view, view.Fleet()) {
+		return nil
+	}
+	return unguardedError(view.UnguardedByEdit(segment, edit), view.Fleet(), `first apply the output of "slim-cp topology show" with`)
+}
+
+// unguardedError returns the refusal of unguarded tenants, with the lines that a file lacks. It returns nil for nil.
+func unguardedError(tenancy *fsm.Tenancy, fleet *slimcppb.FleetConfig, how string) error {
+	if tenancy == nil {
+		return nil
+	}
+	who, hubs := "groups", "HUB"
+	if tenancy.Apart != nil {
+		who = "groups " + strings.Join(tenancy.Apart, " and ")
+	}
+	if count := len(tenancy.Hubs); count > 0 && count <= maxSuggestedHubs {
+		hubs = strings.Join(tenancy.Hubs, ", ")
+	}
+	lines := fmt.Sprintf("the line `guard: {trusted: [%s], mode: enforce}`", hubs)
+	if len(fleet.GetNames().GetRules()) == 0 {
+		lines += " and the line `names: {rules: [{match: \"$group/*/*\", announce: [$group]}]}`"
+	}
+	return errorWithText(errState, "segments would keep %s apart, but without a guard either can take the names and messages of the other: "+
+		"%s %s. With mode: report the guard only reports, and that risk stays. See docs/tenants.md", who, how, lines)
+}

@@ -137,7 +137,7 @@ func (g guided) rollSites() {
 		name, commands string
 		nodes          int
 	}{
-		{"give a hub two pods", upgradeSite("hub-a", "--set pairedHub=false"), guidedNodes + 1},
+		{"give a hub two pods", upgradeSite("hub-a", "--set pairedHub=false,replicaCount=2"), guidedNodes + 1},
 		{"roll a hub of two pods", restartSite("hub-a", "3m"), guidedNodes + 1},
 		{"pair that hub again", upgradeSite("hub-a", "--set pairedHub=true"), guidedNodes},
 		{"roll the site", restartSite("berlin", "3m"), guidedNodes},

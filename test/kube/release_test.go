@@ -86,10 +86,13 @@ func (r release) guide(heading string) (script string) {
 	return script
 }
 
-func (r release) install(chart, values string) {
+// callers are the least values that say who may call. The lab enforces no policy.
+const callers = " --set networkPolicy.enabled=true,config.topology.registration_auth.type=none"
+
+func (r release) install(chartAndFlags, values string) {
 	r.t.Helper()
 	write(r.t, r.folder, "values.yaml", values)
-	r.run("helm install slim-cp " + chart + " --wait --values values.yaml --set image.repository=" + image + ",image.tag=lab")
+	r.run("helm install slim-cp " + chartAndFlags + " --wait --values values.yaml --set image.repository=" + image + ",image.tag=lab")
 }
 
 // installOlder installs the chart of an earlier commit.

@@ -28,6 +28,9 @@ func isOwnPath(path string) bool {
 	return slices.ContainsFunc(ownPaths, func(own string) bool { return inSection(path, own) })
 }
 
+// allKeys has a row for each key path.
+var allKeys = sync.OnceValue(func() []Key { return expandListenerKeys(Keys()) })
+
 // ownKey is a key that only slim-cp has.
 type ownKey struct {
 	path      string
@@ -37,7 +40,7 @@ type ownKey struct {
 // ownKeys lists the keys of each name that upstream uses nowhere, the outermost first.
 var ownKeys = sync.OnceValue(func() map[string][]ownKey {
 	byName, upstreamNames := map[string][]ownKey{}, []string{"name", "links"} // The table of keys has no rows for a segment's.
-	for _, row := range expandListenerKeys(Keys()) {
+	for _, row := range allKeys() {
 		parts := strings.Split(row.Name, ".")
 		for i, name := range parts {
 			key := ownKey{strings.Join(parts[:i+1], "."), i < len(parts)-1}
@@ -71,8 +74,11 @@ func (v value) ownKeyMeantBy(key string, child value, known fields) (elsewhere s
 	for name := range ownKeys() {
 		names[name] = ignore
 	}
-	for i, own := range ownKeys()[closestKey(key, names)] {
-		if child.couldBe(own) && (i == 0 || v.hasSectionOf(own)) {
+	name := closestKey(key, names)
+	for i, own := range ownKeys()[name] {
+		// A word that only resembles a key, as "old" does "hold", needs that key's section as a second sign.
+		isLikely := i == 0 && (own.isSection || name == normalizeKey(key) || strings.Contains(name, "_"))
+		if child.couldBe(own) && (isLikely || v.hasSectionOf(own)) {
 			return own.path, true
 		}
 	}

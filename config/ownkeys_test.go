@@ -34,12 +34,28 @@ func TestOwnKeysThatAreMisplacedOrMisspeltAreRefused(t *testing.T) {
 	}
 }
 
+func TestKeysWithTheWrongIndentationAreRefused(t *testing.T) {
+	const north = `northbound: {endpoint: "127.0.0.1:1", tls: {insecure: true}`
+	for file, want := range map[string]string{
+		"topology:\nlinks: [{group: a, neighbors: [b]}]": "it belongs at topology.links",
+		"segments: [{name: a}]":                          "it belongs at topology.segments",
+		"southbound:\nendpoint: 127.0.0.1:1":             "it belongs at southbound.endpoint",
+		"admin:\nenabled: false":                         "it belongs at admin.enabled",
+		north + ", database: {type: raft, path: d}}":     "it belongs at the top level",
+		"config: {" + north + "}}":                       "its sections belong at the top level",
+	} {
+		if _, err := config.Parse("x.yaml", []byte(file)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", file, err, want)
+		}
+	}
+}
+
 // Upstream ignores them, so its users' files may have any of these.
 func TestOtherUnknownKeysAreAccepted(t *testing.T) {
 	for _, file := range []string{
 		"region: eu", "url: https://a.example", "mode: production", "name: mine", "format: 2", "owner: {team: a}",
 		"reconciler: {interval: 1s}", "limits: {comment: later}", "x-sessions: {hold: 1h}",
-		"snapshots: &reused {retain: 3}",
+		"snapshots: &reused {retain: 3}", "links: none", "x-old: {database: {type: raft}}", "old: {database: {}}\ndatabase: {type: in_memory}",
 	} {
 		settings, err := config.Parse("x.yaml", []byte(file))
 		if err != nil {

@@ -49,11 +49,14 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 	hint := cmp.Or(didYouMean(key, known), nestingHint(key, known))
 	p, protects := v.securitySectionMeantBy(key, child.node)
 	elsewhere, isOwn := v.ownKeyMeantBy(key, child, known)
+	indentation := v.indentationHint(key, child)
 	switch {
 	case closestKey(key, fields{"names": ignore}) != "" && !strings.HasPrefix(key, "x-") && child.readObject().has("rules"):
 		child.fail("unknown key, without which no rule is enforced; the rules belong at names.rules")
 	case isMeantAsGuard(key, child):
 		child.fail("unknown key, without which no tenant is guarded against; write guard, at the top level")
+	case indentation != "":
+		child.fail("unknown key; " + indentation)
 	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.path, "topology"):
 		if protects && hint == "" {
 			hint = p.correctPathHint(child.path)

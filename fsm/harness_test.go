@@ -55,7 +55,7 @@ func (h *history) apply(commands ...*slimcppb.Command) []Result {
 			command.Generation = h.store.state.meta.Generation
 		}
 	}
-	logged := Batch{Index: uint64(len(h.log) + 1), Term: testTerm, Entry: &slimcppb.Entry{Commands: commands}}
+	logged := Batch{Index: max(uint64(len(h.log)), h.view().Index()) + 1, Term: testTerm, Entry: &slimcppb.Entry{Commands: commands}}
 	h.log = append(h.log, logged)
 	return h.store.ApplyBatch([]Batch{logged})[0]
 }

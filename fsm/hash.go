@@ -41,7 +41,7 @@ func (s *Snapshot) ContentHash() [sha256.Size]byte {
 			if state := record.GetState(); state != nil {
 				record.Record = &slimcppb.SnapshotRecord_State{State: &slimcppb.StateRecord{
 					TreesRevision: state.GetTreesRevision(), FleetRevision: state.GetFleetRevision(),
-					ImportedDatabase: state.GetImportedDatabase(),
+					ImportedDatabase: state.GetImportedDatabase(), ForeignIndex: state.GetForeignIndex(),
 				}}
 			}
 			if !yield(record) {

@@ -191,7 +191,7 @@ func (l *loader) finish(external bool) error {
 	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.stateRecord.GetLeaderTerm(), l.stateRecord.GetLeaderReplica(), l.stateRecord.GetLeaderBoot()
 	m.TreesRevision, m.FleetRevision = l.stateRecord.GetTreesRevision(), l.stateRecord.GetFleetRevision()
 	m.TreesChangedAt = timeFromProto(l.stateRecord.GetTreesChangedUnixNanos())
-	m.ImportedDatabase = l.stateRecord.GetImportedDatabase()
+	m.ImportedDatabase, m.ForeignIndex = l.stateRecord.GetImportedDatabase(), l.stateRecord.GetForeignIndex()
 	l.tables.membershipKeys, l.tables.lockouts = l.stateRecord.GetMembershipKeys(), l.stateRecord.GetLockouts()
 	l.tables.invitations, l.tables.nameLimit = l.stateRecord.GetInvitations(), l.stateRecord.GetNameLimit()
 	for kind, size := range l.tables.tableSizes() {

@@ -66,7 +66,7 @@ func TestARestoreThatProtectsMoreNeedsNoForce(t *testing.T) {
 	h := newHistoryOf(t, SchemaVersion)
 	h.setConfig(guardedFleet())
 	file := snapshotBytes(t, h.store)
-	h.setConfig(fleetWith(NoAuth, nil, tenantSegments()...))
+	h.setConfig(fleetWith(SharedSecret, []string{"a", "b", "hub"}, tenantSegments()...))
 	if info, _ := h.rewrite(file, RestoreOptions{Now: h.clock}); len(info.RestoreWarnings()) > 0 {
 		t.Errorf("the warnings are %q", info.RestoreWarnings())
 	}

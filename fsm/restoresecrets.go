@@ -11,26 +11,31 @@ import (
 // This file decides which secrets the groups have after a restore (protocol X3). The sites have the
 // present secrets, and whoever has an older one was meant to be out, so the present ones stay.
 
-// groupsKeepingSecret returns the groups whose present secret outlasts the restore of the snapshot t. With a
-// snapshot of another cluster, only those that a node has proved do: the others may come from the restore
-// of a wrong file.
+// groupsKeepingSecret returns the groups whose present secret outlasts the restore of the snapshot t. A
+// secret that may have come with the restore of a wrong file does so only if a node has proved it.
 func (t *tables) groupsKeepingSecret(present *tables) []string {
-	groups := present.SecretGroups()
-	if t.ClusterID() == present.ClusterID() {
-		return groups
-	}
-	return slices.DeleteFunc(groups, func(group string) bool {
-		return !present.AnyMember(group, func(node *Node) bool { return SecretFingerprint(node.Credential()) != "" })
+	return slices.DeleteFunc(present.SecretGroups(), func(group string) bool {
+		secret, _ := present.Secret(group)
+		isDoubtful := t.ClusterID() != present.ClusterID() || max(t.meta.Index, secret.Index) <= present.meta.ForeignIndex
+		return isDoubtful && !present.AnyMember(group, func(node *Node) bool { return SecretFingerprint(node.Credential()) != "" })
 	})
 }
 
-// groupsWithRemovedSecret returns the groups whose secret in the snapshot t was removed later. A removal
-// evicts the group, and the count of evictions still shows that after "group allow".
-func (t *tables) groupsWithRemovedSecret(present *tables) []string {
-	return slices.DeleteFunc(t.SecretGroups(), func(group string) bool {
-		_, hasSecret := present.Secret(group)
-		wasEvicted := t.Evicted(group, "") || present.EvictionCount(group) > t.EvictionCount(group)
-		return hasSecret || !present.Evicted(group, "") && (!wasEvicted || t.ClusterID() != present.ClusterID())
+// wasSecretRemoved reports whether a group's secret in the snapshot t was removed later. A removal evicts
+// the group, and the count of evictions still shows that after "group allow".
+func (t *tables) wasSecretRemoved(present *tables, group string) bool {
+	if _, hasSecret := present.Secret(group); hasSecret {
+		return false
+	}
+	wasEvicted := t.Evicted(group, "") || present.EvictionCount(group) > t.EvictionCount(group)
+	return present.Evicted(group, "") || wasEvicted && t.ClusterID() == present.ClusterID()
+}
+
+// groupsWithUnknownSecret returns the groups that get their secret from the snapshot t, since the present
+// state does not say what has become of it.
+func (t *tables) groupsWithUnknownSecret(present *tables) []string {
+	return slices.DeleteFunc(withoutGroups(t.SecretGroups(), t.groupsKeepingSecret(present)), func(group string) bool {
+		return t.wasSecretRemoved(present, group)
 	})
 }
 
@@ -39,13 +44,11 @@ func (t *tables) groupsWithRemovedSecret(present *tables) []string {
 func (t *tables) mergeSecrets(present *View, convert SecretImporter) error {
 	kept := t.groupsKeepingSecret(&present.tables)
 	isKept := func(group string) bool { _, found := slices.BinarySearch(kept, group); return found }
-	removed := t.groupsWithRemovedSecret(&present.tables)
-	for _, group := range slices.Concat(kept, removed) {
+	outdated := withoutGroups(t.SecretGroups(), t.groupsWithUnknownSecret(&present.tables))
+	for _, group := range outdated {
 		t.secrets.delete(&Secret{Group: group})
 	}
-	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool {
-		return isKept(secret.GetGroup()) || slices.Contains(removed, secret.GetGroup())
-	})
+	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool { return slices.Contains(outdated, secret.GetGroup()) })
 	if err := t.importSecrets(present, convert); err != nil {
 		return err
 	}

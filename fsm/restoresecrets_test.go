@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"strings"
 	"testing"
 
@@ -55,14 +57,47 @@ func TestARestoreRevivesNoRemovedSecret(t *testing.T) {
 	equal(t, "the later secret", h.letterOfSecret("later"), "2")
 }
 
+func (h *history) anotherCluster() *history {
+	other := &history{t: h.t, store: New(), clock: h.clock, spoken: map[SessionName]uint64{}}
+	other.must(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "other", ActiveSchema: SchemaVersion}}})
+	other.must(leaderCommand(testTerm, "cp-1", "boot-1"))
+	return other
+}
+
+func TestUndoingTheRestoreOfAnotherClusterDropsItsSecrets(t *testing.T) {
+	h, add := newHistoryOf(t, SchemaVersion), secretSetters["API"]
+	staging := h.anotherCluster()
+	for _, group := range []string{"both", "later", "staging"} {
+		add(staging, secretOfLetter(group, "s"))
+	}
+	add(h, secretOfLetter("both", "p"))
+	undo := snapshotBytes(t, h.store)
+	h.restore(snapshotBytes(t, staging.store))
+	afterwards := snapshotBytes(t, h.store)
+	h.restore(afterwards)
+	equal(t, "after an ordinary restore", h.letterOfSecret("staging"), "s")
+	add(h, secretOfLetter("later", "l"))
+	h.restore(undo)
+	equal(t, "the secrets", h.letterOfSecret("both")+h.letterOfSecret("later")+h.letterOfSecret("staging"), "pl")
+}
+
+func TestASecretThatWentWithTheAuthenticationComesBackOnlyByForce(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	secretSetters["file"](h, secretOfLetter("a", "1"))
+	file := snapshotBytes(t, h.store)
+	h.setConfig(fleetWith(NoAuth, nil))
+	if _, err := RewriteSnapshot(io.Discard, bytes.NewReader(file), h.view(), RestoreOptions{}); !errors.Is(err, ErrDestructive) {
+		t.Errorf("got %v", err)
+	}
+	equal(t, "it cannot know", h.restore(file).HasUnknownSecrets, true)
+}
+
 func TestARebuiltClusterKeepsOnlySecretsThatNodesHaveProved(t *testing.T) {
 	lost, add := newHistoryOf(t, SchemaVersion), secretSetters["API"]
 	add(lost, secretOfLetter("proved", "1"))
 	add(lost, secretOfLetter("unused", "1"))
 
-	h := &history{t: t, store: New(), clock: lost.clock, spoken: map[SessionName]uint64{}}
-	h.must(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "rebuilt", ActiveSchema: SchemaVersion}}})
-	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
+	h := lost.anotherCluster()
 	add(h, secretOfLetter("proved", "2"))
 	add(h, secretOfLetter("unused", "2"))
 	register := registerCommand(h.sessionName(), "proved", "n", "")

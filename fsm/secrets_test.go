@@ -28,7 +28,7 @@ func written(t *testing.T, snapshot *Snapshot) []byte {
 // restoredFrom returns the state that a restore of a file would give.
 func (h *history) restoredFrom(file []byte, secrets SecretImporter) (*View, error) {
 	var rewritten bytes.Buffer
-	if _, err := RewriteSnapshot(&rewritten, bytes.NewReader(file), h.view(), RestoreOptions{Secrets: secrets}); err != nil {
+	if _, err := RewriteSnapshot(&rewritten, bytes.NewReader(file), h.view(), RestoreOptions{Secrets: secrets, Force: true}); err != nil {
 		return nil, err
 	}
 	store := New()

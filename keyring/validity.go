@@ -18,7 +18,7 @@ const (
 	Current
 	// Old means that the group has a newer secret, and this one is still accepted.
 	Old
-	// Revoked means that it was replaced or removed, or has expired.
+	// Revoked means that the group no longer has it.
 	Revoked
 )
 

@@ -76,7 +76,7 @@ func (s *Service) checkNoNodeLosesSecret(view *fsm.View, secret *slimcppb.GroupS
 	}
 	way := "to change the secret without a loss, give --keep-old"
 	if present, _ := view.Secret(secret.GetGroup()); keepOld > 0 || keyring.HasValidOld(present.Proto(), now) {
-		way = `a group has two secrets at most, so give those nodes the group's present secret first`
+		way = "a group has two secrets at most, and only its present one can be kept: give that to those nodes first"
 	}
 	return errorWithText(errNeedsForce, "%s: %s; to lock out whoever has it, give --force", revocationText(ids), way)
 }

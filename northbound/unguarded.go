@@ -62,5 +62,5 @@ func unguardedError(tenancy *fsm.Tenancy, fleet *slimcppb.FleetConfig, how strin
 		lines += " and the line `names: {rules: [{match: \"$group/*/*\", announce: [$group]}]}`"
 	}
 	return errorWithText(errState, "segments would keep %s apart, but without a guard either can take the names and messages of the other: "+
-		"%s %s. With mode: report the guard only reports, and that risk stays. See docs/tenants.md", who, how, lines)
+		"%s %s. To see first what they would refuse, write mode: report under both guard and names; the risk stays until you enforce them. See docs/tenants.md", who, how, lines)
 }

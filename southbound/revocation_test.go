@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
 )
 
 // withSecret registers a node of the group a that has no sidecar.
@@ -176,6 +177,22 @@ func TestARefusedSidecarKeepsItsLinksUnlessItsLastSecretIsRevoked(t *testing.T) 
 		if got := r.withSidecar(secretOfB).lastNote((*slimcppb.SidecarNote).GetEvicted); got != nil {
 			t.Errorf("the note is %v", got)
 		}
+	})
+}
+
+func TestASecretThatWasRevokedBeforeTheUpgradeCostsNoLinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		playOn(t, replicaWithSchema(11), southbound.Options{}, func(t *testing.T, r *rig) {
+			r.require(map[string]string{"a": secretOfA})
+			r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
+				Session: &slimcppb.SessionName{ReplicaId: "older", BootId: "b", Counter: 1}, Group: "a", Node: "1",
+				TokenHash: []byte{1}, Credential: "shared_secret:" + auth.Fingerprint([]byte(secretOfA)),
+			}}})
+			r.changeSecretOfA(secretOfB, 0)
+			if got := r.withSidecar(secretOfA).lastNote((*slimcppb.SidecarNote).GetEvicted); got != nil {
+				t.Errorf("the note is %v", got)
+			}
+		})
 	})
 }
 

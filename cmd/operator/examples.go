@@ -13,7 +13,7 @@ slim-cp status
 slim-cp status --wait --timeout 2m        # in a script, after a change
 slim-cp status --group berlin --verbose   # every finding about one group
 slim-cp status --wait --expect-groups berlin,paris --expect-nodes 4
-slim-cp status --strict --wait   # for a pager
+slim-cp status --wait   # for a pager
 slim-cp status --stale   # without a leader
 slim-cp node list
 slim-cp node list --sort -status          # those that are not connected first

@@ -76,7 +76,7 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 		lines = append(lines, fmt.Sprintf("This is the existing cluster in %s, with %s: %s.", dir, size, hosts(result.Replicas)))
 	}
 	for _, name := range result.RemovedOperators {
-		lines = append(lines, "Removed the operator "+name+".")
+		lines = append(lines, "Removed the user "+name+".")
 	}
 	for _, host := range result.RemovedAddresses {
 		lines = append(lines, "Removed the address "+host+".")

@@ -170,7 +170,7 @@ func TestGenerateLetsReplicasTakeALowPort(t *testing.T) {
 
 func TestGenerateSaysWhatItRemoves(t *testing.T) {
 	generateWith(t, onMachines+" --admin admin,alice --reader erin --address lb.example.org", "northbound: {roles: {operator: {names: [erin, by-hand]}}}")
-	wantParts(t, generateLine(t, "--remove alice,lb.example.org").stdout, "Removed the operator alice.\n", "Removed the address lb.example.org.\n")
+	wantParts(t, generateLine(t, "--remove alice,lb.example.org").stdout, "Removed the user alice.\n", "Removed the address lb.example.org.\n")
 
 	refused := generateLine(t, "--remove erin")
 	wantOutcome(t, refused, ExitFailed, "erin cannot be removed", "all-replicas.yaml")

@@ -72,7 +72,9 @@ func (s Site) CheckKeepsSettings(ctx context.Context) error {
 	return nil
 }
 
-// settingLines returns the lines of a file that are no comments.
+// settingLines returns the lines of a file without its comments, and without a kustomization's list of files.
 func settingLines(content []byte) []string {
-	return slices.DeleteFunc(strings.Split(string(content), "\n"), func(line string) bool { return strings.HasPrefix(strings.TrimSpace(line), "#") })
+	return slices.DeleteFunc(strings.Split(string(content), "\n"), func(line string) bool {
+		return strings.HasPrefix(strings.TrimSpace(line), "#") || strings.HasPrefix(line, "resources:")
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,7 +54,7 @@ func TestNewRefusalsSpareWhatIsActive(t *testing.T) {
 	first.MustOperate(t, "group", "add", "globex", strings.Repeat("another secret ", 3))
 
 	stop := watchKept(t, sites.Network, joinedSites["acme"], joinedSites["globex"])
-	for _, r := range u.replicas {
+	for _, r := range slices.Backward(u.replicas) {
 		u.restart(t, r, present, func() {})
 	}
 	wantActive(t, u.operate(t, first, "cluster", "finalize-upgrade"), present.schema(t))

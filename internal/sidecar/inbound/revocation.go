@@ -27,8 +27,11 @@ type connection struct {
 	link guard.Link // nil until the node has been dialled
 	// inheritedKey is the group's current key of the last time that the cluster named the link as proven.
 	inheritedKey string
-	// isSpared is true while the key is missing from the list, but was not revoked.
-	isSpared bool
+	// barredKey is the group's current key of the last time that another connection claimed the link.
+	barredKey string
+	// sparedUnder is set while the key is missing from the list, but was not revoked. It is the group's
+	// current key of that time.
+	sparedUnder *string
 	// unlinkedAt is since when the group has been no neighbour, or zero.
 	unlinkedAt time.Time
 }
@@ -52,7 +55,7 @@ func (g *Gate) setLink(conn net.Conn, link guard.Link) {
 }
 
 // DisconnectRevoked closes the connections that rest on no key of the list. With spare, the list revokes
-// nothing: such connections stay until they have had a valid key again.
+// nothing: such connections stay until the group gets another key.
 func (g *Gate) DisconnectRevoked(list *slimcppb.NeighbourList, spare bool) {
 	neighbours, proven := map[string]*slimcppb.Neighbour{}, map[string]bool{}
 	for _, neighbour := range list.GetNeighbours() {
@@ -69,16 +72,8 @@ func (g *Gate) DisconnectRevoked(list *slimcppb.NeighbourList, spare bool) {
 	}
 	for conn, c := range g.connections {
 		neighbour, own := neighbours[c.Group], c.claim()
-		keys, isSoleClaim := neighbour.GetKeys(), claims[own] == 1
-		if isSoleClaim && proven[own.linkID] && len(keys) > 0 {
-			c.inheritedKey = string(keys[0])
-		}
-		isValid := slices.ContainsFunc(keys, func(key []byte) bool {
-			return string(key) == c.Key || isSoleClaim && string(key) == c.inheritedKey
-		})
-		c.isSpared = !isValid && (spare || c.isSpared)
 		switch {
-		case isValid, c.isSpared, neighbour.GetKeysIncomplete():
+		case neighbour.GetKeysIncomplete() && !spare, c.mayStay(neighbour.GetKeys(), proven[own.linkID], claims[own] > 1, spare):
 			c.unlinkedAt = time.Time{}
 		case neighbour != nil:
 			g.closeConn(conn, "its secret is no longer valid")
@@ -88,4 +83,26 @@ func (g *Gate) DisconnectRevoked(list *slimcppb.NeighbourList, spare bool) {
 			g.closeConn(conn, "it is no neighbour any more")
 		}
 	}
+}
+
+// mayStay updates what a connection rests on, and reports whether that is enough. keys are the valid keys
+// of its group, the current one first.
+func (c *connection) mayStay(keys [][]byte, isProven, isContested, spare bool) bool {
+	var current string
+	if len(keys) > 0 {
+		current = string(keys[0])
+	}
+	if isContested {
+		c.inheritedKey, c.barredKey = "", current
+	} else if isProven && current != c.barredKey {
+		c.inheritedKey = current
+	}
+	isValid := slices.ContainsFunc(keys, func(key []byte) bool { return string(key) == c.Key || string(key) == c.inheritedKey })
+	switch {
+	case !isValid && spare:
+		c.sparedUnder = &current
+	case isValid, c.sparedUnder != nil && *c.sparedUnder != current:
+		c.sparedUnder = nil
+	}
+	return isValid || c.sparedUnder != nil
 }

@@ -63,6 +63,26 @@ func TestALinkIDThatTwoConnectionsClaimProvesNothing(t *testing.T) {
 	expect(t, "each has only its own key", site.isClosed && thief.isClosed && !current.isClosed)
 }
 
+func TestAConnectionWhoseLinkWasContestedInheritsOnlyALaterKey(t *testing.T) {
+	for want, keys := range map[bool][]string{true: {"second", "first"}, false: {"first"}} {
+		r := newRevocations()
+		conn, other := r.admit("first", "link"), r.admit(keys[0], "link")
+		r.DisconnectRevoked(listOf("link", keys...), false)
+		delete(r.connections, other)
+		r.DisconnectRevoked(listOf("link", "second", "first"), false)
+		r.DisconnectRevoked(listOf("link", "second"), false)
+		expect(t, "only a contest during the change of keys closes it", conn.isClosed == want)
+	}
+}
+
+func TestASparedConnectionEndsWhenItsGroupGetsAnotherKey(t *testing.T) {
+	r := newRevocations()
+	conn := r.admit("first", "link")
+	r.DisconnectRevoked(listOf("none", "second"), true)
+	r.DisconnectRevoked(listOf("none", "third"), false)
+	expect(t, "it is closed", conn.isClosed)
+}
+
 func TestAListThatRevokesNothingSparesConnections(t *testing.T) {
 	r := newRevocations()
 	conn := r.admit("first", "link")

@@ -505,6 +505,7 @@ type StateRecord struct {
 	Lockouts              []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
 	Invitations           []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
 	NameLimit             *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
+	ForeignIndex          uint64                 `protobuf:"varint,32,opt,name=foreign_index,json=foreignIndex,proto3" json:"foreign_index,omitempty"`           // the index at the last restore of another cluster's snapshot. Schema 12.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -621,6 +622,13 @@ func (x *StateRecord) GetNameLimit() *NameLimit {
 		return x.NameLimit
 	}
 	return nil
+}
+
+func (x *StateRecord) GetForeignIndex() uint64 {
+	if x != nil {
+		return x.ForeignIndex
+	}
+	return 0
 }
 
 // MembershipKey is a random key by which replicas prove that they are members.
@@ -2600,7 +2608,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xb5\x04\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xda\x04\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2616,7 +2624,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\blockouts\x18\x14 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\x127\n" +
 	"\vinvitations\x18\x15 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\x123\n" +
 	"\n" +
-	"name_limit\x18\x1e \x01(\v2\x14.slimcp.v1.NameLimitR\tnameLimit\";\n" +
+	"name_limit\x18\x1e \x01(\v2\x14.slimcp.v1.NameLimitR\tnameLimit\x12#\n" +
+	"\rforeign_index\x18  \x01(\x04R\fforeignIndex\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +

@@ -75,6 +75,9 @@ rollout replaces it. The list of replicas is no part of the name: scaling restar
   {{ end }}
   {{ $key := print $side "bound" }}
   {{ $_ := set $config $key (get $config $key | default $defaults) }}
+  {{ range get $config $key }}
+    {{ if not .endpoint }}{{ fail (printf "config.%s: a listener needs an endpoint, such as %q" $key (first $defaults).endpoint) }}{{ end }}
+  {{ end }}
 {{ end }}
 {{ if $values.tls.southboundSecret }}
   {{ $source := dict "type" "file" "cert" "/tls/southbound/tls.crt" "key" "/tls/southbound/tls.key" }}

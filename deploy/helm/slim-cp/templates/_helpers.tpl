@@ -185,14 +185,23 @@ unknown keys pass, since upstream's files and parent charts have some.
 {{- end }}
 {{- end }}
 
+{{/* "true" if each of the listeners asks for credentials, or says that it does not. */}}
+{{- define "slim-cp.namesCallers" -}}
+{{- $named := not (not .) }}
+{{- range ternary (list .) (. | default list) (kindIs "map" .) }}
+{{- if not (or .auth (.tls).client_ca (.tls).useSpiffe (.tls).insecure) }}{{ $named = false }}{{ end }}
+{{- end }}
+{{- if $named }}true{{ end }}
+{{- end }}
+
 {{/* Refuses to open a port to every pod unless the values say so. */}}
 {{- define "slim-cp.checkCallers" -}}
 {{- $config := .Values.config | default dict }}
 {{- $missing := list }}
-{{- if not (or $config.northbound .Values.networkPolicy.enabled) }}
-{{- $missing = append $missing `any pod could change links and groups: give config.northbound with auth or tls.client_ca, or set networkPolicy.enabled. To leave it open, write config.northbound: {endpoint: "0.0.0.0:50051", tls: {insecure: true}}` }}
+{{- if not (or (include "slim-cp.namesCallers" $config.northbound) .Values.networkPolicy.enabled) }}
+{{- $missing = append $missing `any pod could change links and groups: set networkPolicy.enabled, or give config.northbound an endpoint, tls, and auth or tls.client_ca. To leave it open, write config.northbound: {endpoint: "0.0.0.0:50051", tls: {insecure: true}}` }}
 {{- end }}
-{{- if not (or ($config.topology).registration_auth $config.southbound) }}
+{{- if not (or ($config.topology).registration_auth (include "slim-cp.namesCallers" $config.southbound)) }}
 {{- $missing = append $missing `any pod could register a node in any group: set config.topology.registration_auth.type to shared_secret or spire, or to none to leave it open` }}
 {{- end }}
 {{- with $missing }}

@@ -73,6 +73,6 @@ which is empty at an installation and when Helm asks no cluster.
 {{- if and (kindIs "invalid" ($root.Values.networkPolicy).enabled) (ne (dig "metadata" "annotations" "slim-cp/network-policy" "" $live) "true") }}
 {{- $missing = append $missing "networkPolicy.enabled: set false to let every pod reach the site as it does now, or true and name the applications of other namespaces, and all of a paired hub, in networkPolicy.applications" }}
 {{- end }}
-{{- with $missing }}{{ fail (join "; " .) }}{{ end }}
+{{- with $missing }}{{ fail (print (ternary "" "Helm cannot see the running site, so it assumes the defaults of 0.9.0. " (not (empty $live))) (join "; " .)) }}{{ end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,52 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"sync"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// This file recognizes keys with the wrong indentation. If they were ignored, their section would get its
+// defaults: a listener on all addresses, a state in memory, or no topology.
+
+// topLevelSections are the sections that upstream's control plane has too, and whose defaults matter.
+var topLevelSections = []string{"database", "northbound", "southbound", "topology"}
+
+// indentationHint returns where an unknown key of this map belongs if only its indentation is wrong, and else "".
+func (v value) indentationHint(key string, child value) string {
+	if isRemark(key) || child.node.Anchor != "" || key == "services" {
+		return ""
+	}
+	isMissing := func(section string) bool { return !v.topLevel.hasValue(section) }
+	isNested := child.node.Kind != yaml.ScalarNode
+	if v.path != "" {
+		if isNested && slices.Contains(topLevelSections, key) && isMissing(key) {
+			return "it belongs at the top level"
+		}
+		return ""
+	}
+	for _, section := range sectionsByKey()[key] {
+		if isMissing(section) && (v.topLevel.has(section) || isNested && section == "topology") {
+			return "it belongs at " + section + "." + key
+		}
+	}
+	inner := child.readObject()
+	if slices.ContainsFunc(topLevelSections, func(section string) bool { return inner.hasValue(section) && isMissing(section) }) {
+		return "its sections belong at the top level"
+	}
+	return ""
+}
+
+// sectionsByKey lists the top-level sections that have a key of each name.
+var sectionsByKey = sync.OnceValue(func() map[string][]string {
+	sections := map[string][]string{}
+	for _, row := range allKeys() {
+		parts := strings.Split(listIndex.ReplaceAllString(row.Name, ""), ".")
+		if len(parts) > 1 && !slices.Contains(sections[parts[1]], parts[0]) {
+			sections[parts[1]] = append(sections[parts[1]], parts[0])
+		}
+	}
+	return sections
+})

@@ -142,6 +142,14 @@ func (s shell) run(t *testing.T, r *process.Replica, line string, values ...stri
 	s.note(line, stdout)
 }
 
+// force is run for a command line to which the changelog's upgrade step adds --force.
+func (s shell) force(t *testing.T, r *process.Replica, line string) {
+	t.Helper()
+	code, stdout, _ := process.Run(t, s.spec(r, line+" --force"), commandTime)
+	s.surface.Add(line, fmt.Sprint("exit=", code))
+	s.note(line, stdout)
+}
+
 // await is run for a command that may end otherwise at first. It notes only the run with this exit code.
 func (s shell) await(t *testing.T, r *process.Replica, want int, line string) {
 	t.Helper()
@@ -269,8 +277,9 @@ func (s shell) runAll(t *testing.T) {
 		"slim-cp topology apply -c secrets.yaml --dry-run", "slim-cp topology apply -c secrets.yaml",
 		"slim-cp group add g "+secretOf("g"), "slim-cp group remove g",
 		"slimctl controller group add g "+secretOf("g"), "slimctl controller group remove g",
-		"slimctl controller domain add g "+secretOf("g"), "slimctl controller domain list", "slimctl controller domain remove g",
-		"slim-cp snapshot restore saved", "slim-cp cluster finalize-upgrade", "slim-cp cluster demote cp-3", "slim-cp cluster promote cp-3",
+		"slimctl controller domain add g "+secretOf("g"), "slimctl controller domain list", "slimctl controller domain remove g")
+	s.force(t, first, "slim-cp snapshot restore saved") // It turns authentication off.
+	run("slim-cp cluster finalize-upgrade", "slim-cp cluster demote cp-3", "slim-cp cluster promote cp-3",
 		"slim-cp cluster transfer-leader cp-2", "slim-cp cluster remove cp-3", "slim-cp cluster allow cp-3")
 	s.run(t, second, "slim-cp cluster leave")
 	first.Stop(t)

@@ -172,7 +172,7 @@ func TestJoinThatFailedHalfwayCanBeRepeated(t *testing.T) {
 	if read(t, dir, "secret") == before {
 		t.Error("the secret was not replaced")
 	}
-	e.shows("status", "node berlin/1 could not register again")
+	e.shows("status", "node berlin/1 from", "token was not made with the group's secret")
 }
 
 func TestBadInvitationChangesNothing(t *testing.T) {

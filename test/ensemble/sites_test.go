@@ -107,10 +107,8 @@ func TestSecretChangesByCommandBesideAFile(t *testing.T) {
 	e.returns(site)
 
 	e.operate("a", "group", "add", "site", newSecret, "--keep-old", "1ms")
-	e.shows("status", "node site/1 could not register again: the old secret of its group has ended")
-	e.says([]string{"group", "add", "site", newSecret}, "node site/1 could not register again: its group has another secret", "!site/2")
-	e.shows("status", "node site/1 could not register again", "[CREDENTIALS_OUTDATED]")
-	e.shows("node show site/1", "could not register again")
+	e.shows("status", "2 of 3 nodes", "node site/1 from", "token was not made with the group's secret", "!node site/2")
+	e.says([]string{"group", "add", "site", newSecret}, "Secret of group 'site' set", "!site/2")
 	e.says([]string{"group", "remove", "site"}, "delete its secret in the file too")
 	e.shows("eviction list", "site", "a new secret")
 	e.shows("audit list -o wide", "add group", "keep_old=24h0m0s", "remove group", "!"+newSecret)

@@ -56,6 +56,7 @@ func TestOtherUnknownKeysAreAccepted(t *testing.T) {
 		"region: eu", "url: https://a.example", "mode: production", "name: mine", "format: 2", "owner: {team: a}",
 		"reconciler: {interval: 1s}", "limits: {comment: later}", "x-sessions: {hold: 1h}",
 		"snapshots: &reused {retain: 3}", "links: none", "x-old: {database: {type: raft}}", "old: {database: {}}\ndatabase: {type: in_memory}",
+		"reconciler: {database: {}}\ndatabase: {type: in_memory}",
 	} {
 		settings, err := config.Parse("x.yaml", []byte(file))
 		if err != nil {

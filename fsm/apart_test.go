@@ -32,3 +32,11 @@ func TestWhichSegmentsAddTenantsWithoutAGuard(t *testing.T) {
 		equal(t, name+", with a guard", h.view().UnguardedByConfig(wanted, nil) == nil, true)
 	}
 }
+
+func TestOnlyANewTemplateAddsTenants(t *testing.T) {
+	h, config := newHistoryOf(t, SchemaVersion), fleetWith(NoAuth, nil)
+	config.Topology.SegmentsTemplate = testTemplate
+	equal(t, "a new template needs a guard", h.view().UnguardedByConfig(config, nil) != nil, true)
+	h.must(templateCommand(h, config))
+	equal(t, "an unchanged template needs a guard", h.view().UnguardedByConfig(config, nil) != nil, false)
+}

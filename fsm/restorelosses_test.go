@@ -94,6 +94,7 @@ func TestTheLastLinkOfAGroupInUseIsALoss(t *testing.T) {
 		"misspelt hub":              {"hbu", nil, "a hub other"},
 		"another hub":               {"other", nil, ""},
 		"a node that has no stream": {"hbu", func(h *history, a SessionName) { h.must(lostCommand(a)) }, "hub other"},
+		"a drained node":            {"hbu", func(h *history, _ SessionName) { h.must(drainCommand("a/n", true)) }, "hub other"},
 	} {
 		h := newHistoryOf(t, SchemaVersion)
 		h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"hub", "*"})))
@@ -107,4 +108,35 @@ func TestTheLastLinkOfAGroupInUseIsALoss(t *testing.T) {
 		equal(t, name+": needs force", len(change.CommandLosses()) > 0, c.want != "")
 		equal(t, name+": losses for a replica's file", len(change.Losses()), 0)
 	}
+}
+
+func TestARestoreThatTurnsAuthenticationOnNeedsNoForce(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	h.setConfig(fleetWith(SharedSecret, nil))
+	file := snapshotBytes(t, h.store)
+	h.setConfig(fleetWith(NoAuth, nil))
+	info, _ := h.rewrite(file, RestoreOptions{Now: h.clock})
+	equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
+}
+
+func TestARestoreOfTheClustersOwnStateNeedsNoForce(t *testing.T) {
+	h, unguarded := newHistoryOf(t, SchemaVersion), guardedFleet()
+	unguarded.Guard = nil
+	h.setConfig(unguarded)
+	file := snapshotBytes(t, h.store)
+	h.setConfig(guardedFleet())
+	info, _ := h.rewrite(file, RestoreOptions{Now: h.clock, Own: true})
+	equal(t, "losses", strings.Join(info.Losses, ""), "it removes the guard")
+}
+
+func TestARestoreLinksByTheSegmentsThatItsTemplateHadRendered(t *testing.T) {
+	h, config := newHistoryOf(t, SchemaVersion), fleetWith(NoAuth, nil)
+	star := linksSegment(DefaultSegment, [2]string{"hub", "a"})
+	h.register("hub", "n")
+	h.register("a", "n")
+	h.must(templateCommand(h, config, star))
+	file := snapshotBytes(t, h.store)
+	h.setConfig(fleetWith(NoAuth, nil, star))
+	info, _ := h.rewrite(file, RestoreOptions{Now: h.clock})
+	equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
 }

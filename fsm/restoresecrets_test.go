@@ -126,3 +126,23 @@ func TestANodeWithoutASessionKeepsItsCredential(t *testing.T) {
 		equal(t, "after a restore", SecretFingerprint(mustNode(t, h.view(), "a/n").Credential()), want)
 	}
 }
+
+func TestARestoreKeepsANodesPresentCredential(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	session := h.registerWithSecret("a", "n", "older")
+	file := snapshotBytes(t, h.store)
+	h.lose(session)
+	h.registerWithSecret("a", "n", "newer")
+	h.restore(file)
+	equal(t, "the fingerprint", SecretFingerprint(mustNode(t, h.view(), "a/n").Credential()), "newer")
+}
+
+func TestAnEvictionThatHasEndedDropsNoSecretOfAnotherCluster(t *testing.T) {
+	lost := newHistoryOf(t, SchemaVersion)
+	secretSetters["API"](lost, secretOfLetter("a", "1"))
+	h := lost.anotherCluster()
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
+	h.must(&slimcppb.Command{Payload: &slimcppb.Command_Allow{Allow: &slimcppb.Allow{Group: "a"}}})
+	h.restore(snapshotBytes(t, lost.store))
+	equal(t, "the secret", h.letterOfSecret("a"), "1")
+}

@@ -95,6 +95,14 @@ func TestAFileWhoseSecretCutsANodeOffNeedsForce(t *testing.T) {
 	f.wantRefusal(t, operator.apply(t, config, true))
 }
 
+func TestAFilesSecretThatACommandsSecretHidesNeedsNoForce(t *testing.T) {
+	f := fleetWithSecret(t)
+	f.do(&slimcppb.AddGroup{Secret: secretOf("a", goodSecret+"command")})
+	f.registerWithSecret("a", "1", goodSecret+"command")
+	config := &slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret, Secrets: []*slimcppb.GroupSecret{secretOf("a", goodSecret+"new")}}
+	f.wantRefusal(t, f.operator(t).apply(t, config, false))
+}
+
 func topologyOf(authKind string, segments ...*slimcppb.Segment) *slimcppb.FleetConfig {
 	return &slimcppb.FleetConfig{RegistrationAuth: authKind, Topology: &slimcppb.Topology{Segments: segments}}
 }
@@ -140,6 +148,20 @@ func TestNewTenantsNeedAGuardWhereThereCanBeOne(t *testing.T) {
 	f.wantRefusal(t, operator.apply(t, reported, false))
 }
 
+func TestNewTenantsNeedAGuardOnceThereIsASidecar(t *testing.T) {
+	f := newFleet(t)
+	f.do(&slimcppb.RegisterNode{Session: &slimcppb.SessionName{ReplicaId: "r1", BootId: "b1", Counter: 1}, Group: "h", Node: "1", Held: true})
+	tenants := topologyOf(fsm.NoAuth, pairsSegment("1", "ha"), pairsSegment("2", "hb"))
+	f.wantRefusal(t, f.operator(t).apply(t, tenants, false), "groups a and b", "guard: {")
+}
+
+func TestTheAnswerToAForcedRestoreNamesItsLoss(t *testing.T) {
+	warning := snapshotInfo(fsm.SnapshotInfo{Losses: []string{"it removes the guard"}}).GetWarning()
+	if !strings.Contains(warning, "it removes the guard") {
+		t.Errorf("the warning is %q", warning)
+	}
+}
+
 func TestOnlySlimCPsOwnCommandsNeedAGuardForNewTenants(t *testing.T) {
 	f := fleetWithSecret(t)
 	as := func(program string, c change) func() error {
@@ -169,6 +191,8 @@ func TestAnEvictionThatARestartWouldForgetNeedsForce(t *testing.T) {
 		f.wantRefusal(t, evict, "database: {type: raft", "--force")
 		request.Force = true
 		f.wantRefusal(t, evict)
+		request.Force = false
+		f.wantRefusal(t, evict) // It is evicted already.
 	}
 }
 
@@ -194,5 +218,15 @@ func TestACertificatesOwnRoleCountsUntilTheListenerHasRoles(t *testing.T) {
 	}
 	if got := (Access{Grants: caller.Grants{{Role: caller.Admin, Names: bob.Names}}}).roleOf(bob); got != caller.Admin {
 		t.Errorf("after his promotion, bob is %v", got)
+	}
+}
+
+func TestOnlyTheNodeWithAnotherSecretIsOutdated(t *testing.T) {
+	f := fleetWithSecret(t)
+	f.registerWithSecret("a", "1", goodSecret)
+	f.registerWithSecret("a", "2", goodSecret+"other")
+	f.registerWithSecret("a", "3", goodSecret)
+	if found := f.findingsWith("its group has another secret"); len(found) != 1 || len(f.findingsWith("a/2")) != 1 {
+		t.Errorf("the findings are %v", found)
 	}
 }

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -28,5 +29,23 @@ func TestEditKeepsNoNewSecretOutAndOutlastsForce(t *testing.T) {
 	}
 	if save("third", true); read("node.yaml") == "edited" || read("node.yaml.old") != "edited" {
 		t.Error("the edit is still in use, or lost")
+	}
+}
+
+func TestOnlyAFileThatSaveWouldReplaceCanLoseSettings(t *testing.T) {
+	s := Site{Group: "a", NodeID: "n", Addresses: []string{"cp:1"}, Dir: t.TempDir(), Listen: "127.0.0.1:1", Secret: "first"}
+	if _, err := s.Save(false); err != nil {
+		t.Fatal(err)
+	}
+	other := s
+	other.Listen = "127.0.0.1:2"
+	if err := other.CheckKeepsSettings(t.Context()); !errors.Is(err, ErrDropsSettings) {
+		t.Errorf("with another address: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(s.Dir, "node.yaml"), []byte("edited"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.CheckKeepsSettings(t.Context()); err != nil {
+		t.Errorf("with an edited file: %v", err)
 	}
 }

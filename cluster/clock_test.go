@@ -9,7 +9,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
@@ -72,7 +71,7 @@ func TestANewLeaderMendsTheTimesThatTheLastOneLeft(t *testing.T) {
 		propose(t, a, register(1))
 		offset.Store(0)
 		pastTheNode := &slimcppb.Command_SetClockBack{SetClockBack: &slimcppb.SetClockBack{Position: 1}}
-		propose(t, a, &slimcppb.Command{Schema: fsm.WitnessSchema, Term: a.Raft().CurrentTerm(), Payload: pastTheNode})
+		propose(t, a, &slimcppb.Command{Term: a.Raft().CurrentTerm(), Payload: pastTheNode})
 		if _, left := a.View().TimeAhead(); !left {
 			t.Fatal("nothing is left to mend")
 		}

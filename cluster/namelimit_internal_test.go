@@ -17,7 +17,7 @@ func fleetWith(t *testing.T, names int, limit *slimcppb.NameLimit) *fsm.View {
 		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()})
 	}
 	for i, command := range []*slimcppb.Command{
-		{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.WitnessSchema}}},
+		{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}},
 		{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{Term: 2, ReplicaId: "cp-1", BootId: "boot"}}},
 		{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session, Group: "g", Node: "n"}}},
 		{Payload: &slimcppb.Command_Announce{Announce: announce}},

@@ -2,6 +2,7 @@ package cluster_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,7 +22,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
@@ -42,6 +43,8 @@ type ensemble struct {
 	register func(grpc.ServiceRegistrar) // adds a service between replicas
 	fencing  bool                        // replicas are fenced on purpose; else none may be
 	logger   hclog.Logger                // of the replicas; nil: quiet
+	// knownSchema, if not 0, is the newest schema of the replicas that start from now on.
+	knownSchema uint32
 }
 
 // newEnsemble connects replicas by TCP, or by pipes in a synctest bubble.
@@ -112,7 +115,7 @@ func (e *ensemble) open(name string, change ...func(*cluster.Options)) (*cluster
 	for _, change := range change {
 		change(&options)
 	}
-	store := fsm.New()
+	store := fsm.NewWithSchema(cmp.Or(e.knownSchema, fsm.SchemaVersion))
 	logger := e.logger
 	if logger == nil {
 		logger = quiet(e.tb)

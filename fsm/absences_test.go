@@ -4,14 +4,14 @@ import "testing"
 
 // The leader decided on an absence that has ended. The present one has had no grace yet.
 func TestLinksAreNotAvoidedForAnEarlierAbsence(t *testing.T) {
-	h, sessions := flowingRing(t, FlowSchema)
+	h, sessions := flowingRing(t, flowSchema)
 	h.lose(sessions["b"])
 	h.lose(h.register("b", "n1"))
 	h.refuse(avoidCommand("b/n1", sessions["b"], h.between("a", "b")), ErrStale)
 }
 
 func TestLinkStaysAvoidedWhileItsOtherEndIsAway(t *testing.T) {
-	h, sessions := flowingRing(t, FlowSchema)
+	h, sessions := flowingRing(t, flowSchema)
 	h.lose(sessions["b"])
 	h.must(avoidCommand("b/n1", sessions["b"], h.between("a", "b"), h.between("b", "c")))
 	resumed := registerCommand(h.sessionName(), "a", "n1", h.node("a/n1").Details[0].ExternalEndpoint)
@@ -21,7 +21,7 @@ func TestLinkStaysAvoidedWhileItsOtherEndIsAway(t *testing.T) {
 }
 
 func TestPassedTestIsForgottenWithItsEndpoint(t *testing.T) {
-	h, sessions := flowing(t, FlowSchema, chainPairs("a", "b"), "a", "b")
+	h, sessions := flowing(t, flowSchema, chainPairs("a", "b"), "a", "b")
 	link := h.between("a", "b")
 	tested := reconciledCommand("b/n1", sessions["b"], 0)
 	tested.GetNodeReconciled().TestedLinks = []string{link.ID}

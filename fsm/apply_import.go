@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// ImportSchema is the first schema that has the command ImportDatabase.
-const ImportSchema = 4
+// importSchema is the first schema that has the command ImportDatabase.
+const importSchema = 4
 
 // ImportedDatabase returns the SHA-256 of the upstream database that the cluster has imported, or "" if
 // it has imported none.
@@ -112,7 +112,7 @@ func isSHA256(text string) bool {
 func (v *validator) validateImport() {
 	switch hash := v.meta.ImportedDatabase; {
 	case hash == "":
-	case v.meta.ActiveSchema < ImportSchema:
+	case v.meta.ActiveSchema < importSchema:
 		v.addProblem("a database was imported, which schema %d does not know", v.meta.ActiveSchema)
 	case !isSHA256(hash):
 		v.addProblem("the hash of the imported database, %q, is not a SHA-256", shortenValue(hash))

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func testImport() *slimcppb.ImportDatabase {
@@ -62,7 +62,7 @@ func TestImportIsAllOrNothing(t *testing.T) {
 		"a segment twice": {func(_ *history, d *database) { d.Segments[1].Name = DefaultSegment }, ErrInvalid},
 		"short secret":    {func(_ *history, d *database) { d.Secrets[1].Secret = []byte("x") }, ErrInvalid},
 		"config mode":     {func(h *history, _ *database) { h.must(mesh()) }, ErrConfigManaged},
-		"older schema":    {func(h *history, _ *database) { *h = *newHistoryOf(t, ImportSchema-1) }, ErrInactiveSchema},
+		"older schema":    {func(h *history, _ *database) { *h = *newHistoryOf(t, importSchema-1) }, ErrInactiveSchema},
 		"second import":   {func(h *history, d *database) { h.must(importCommand(&database{Sha256: d.Sha256})) }, ErrStale},
 	} {
 		h, d := newHistoryOf(t, SchemaVersion), testImport()

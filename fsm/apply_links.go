@@ -302,7 +302,7 @@ func (a *applier) updateLinksToEndpoint(node *Node) {
 		}
 		switch {
 		case offered && rendered == link.endpoint():
-		case offered && a.meta.ActiveSchema >= HistorySchema && (link.Status == LinkPending || link.Status == LinkFailed):
+		case offered && a.meta.ActiveSchema >= historySchema && (link.Status == LinkPending || link.Status == LinkFailed):
 			a.changeLinkEndpoint(link, rendered)
 		default:
 			a.recreateLink(link, reasonEndpointChanged)
@@ -375,7 +375,7 @@ func (a *applier) reassignLinks(node *Node) {
 		}
 		// This link dials the departing node's endpoint. If it is up nevertheless, a sibling of that
 		// node has accepted it. The link then stays, even while that sibling is disconnected.
-		if link.Status != LinkApplied || successor == "" && a.meta.ActiveSchema < HistorySchema {
+		if link.Status != LinkApplied || successor == "" && a.meta.ActiveSchema < historySchema {
 			a.relinkAfterDeparture(link, node.Group)
 		}
 	}

@@ -50,7 +50,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		RegisteredAt: a.now(),
 		Held:         command.GetHeld() && a.hasWitnessSchema(),
 		Continued:    command.GetContinued() && a.hasWitnessSchema(),
-		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= LinkKeySchema,
+		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= linkKeySchema,
 	}
 	if a.hasWitnessSchema() {
 		session.Credential = command.GetCredential()
@@ -76,8 +76,8 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 func (a *applier) connectionDetails(command *slimcppb.RegisterNode) []ConnectionDetail {
 	details := detailsFromProto(command.GetDetails())
 	for i := range details {
-		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= HistorySchema
-		details[i].MTLS = details[i].MTLS && a.meta.ActiveSchema >= LinkKeySchema
+		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= historySchema
+		details[i].MTLS = details[i].MTLS && a.meta.ActiveSchema >= linkKeySchema
 	}
 	return details
 }

@@ -87,7 +87,7 @@ func (a *applier) onTopologyChanged() {
 // raises TreesRevision, since any path may have changed.
 func (a *applier) syncAllLinksWithTopology() {
 	a.invalidatePaths()
-	if a.meta.ActiveSchema >= HistorySchema {
+	if a.meta.ActiveSchema >= historySchema {
 		for _, group := range a.presentGroups() {
 			a.syncGroupWithTopology(UnlinkedGroup{Group: group}, "")
 		}
@@ -219,7 +219,7 @@ func (a *applier) removeSegment(command *slimcppb.RemoveSegment) Result {
 	}
 	removed, _ := a.managedSegment(name)
 	a.segments.delete(removed)
-	if len(removed.Edges) > 0 || a.meta.ActiveSchema < HistorySchema {
+	if len(removed.Edges) > 0 || a.meta.ActiveSchema < historySchema {
 		a.onTopologyChanged()
 	}
 	return Result{}

@@ -32,7 +32,7 @@ type Aside struct {
 	HeldUntil time.Time
 }
 
-func (t *tables) hasHoldDownSchema() bool { return t.meta.ActiveSchema >= HoldDownSchema }
+func (t *tables) hasHoldDownSchema() bool { return t.meta.ActiveSchema >= holdDownSchema }
 
 // IsHeldDown reports whether the node stays aside after repeated failures, even if it is healthy.
 func (n *Node) IsHeldDown() bool { return n.Aside.State == Returning && !n.Aside.HeldUntil.IsZero() }
@@ -151,13 +151,10 @@ func (a *applier) asideOfNewNode(group string) Aside {
 }
 
 func (v *validator) validateAsideAndDrain(node *Node) {
-	v.requireSchema(HoldDownSchema, node.IsHeldDown() || !node.StartedAt.IsZero(), "node %q is held down, or has the time of its start", node.ID)
 	keepsHold := !node.Aside.HeldUntil.IsZero() && node.Aside.State != Returning
-	v.requireSchema(lastingHoldDownSchema, keepsHold, "node %q keeps a hold-down for its return", node.ID)
 	if keepsHold && node.Aside.State != Unreachable {
 		v.addProblem("node %q is held down, and is not returning", node.ID)
 	}
-	v.requireSchema(BypassSchema, node.DrainedIndex > 0 || node.IsAside(), "node %q has the index of a drain, or has stepped aside", node.ID)
 	v.checkIndex(node.DrainedIndex, "the drain of node %q", node.ID)
 	v.checkIndex(node.Aside.Index, "the step aside of node %q", node.ID)
 	if node.DrainedIndex > 0 && !node.Drained() {

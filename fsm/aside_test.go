@@ -5,16 +5,16 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func stepAsideCommand(session SessionName) *slimcppb.Command {
-	return &slimcppb.Command{Schema: BypassSchema, Payload: &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}}
+	return &slimcppb.Command{Schema: bypassSchema, Payload: &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}}
 }
 
 func setAsideCommand(id string, session SessionName, state slimcppb.AsideState, replaces uint64) *slimcppb.Command {
 	set := &slimcppb.SetAside{NodeId: id, Session: session.Proto(), State: state, Replaces: replaces}
-	return &slimcppb.Command{Schema: BypassSchema, Term: testTerm, Payload: &slimcppb.Command_SetAside{SetAside: set}}
+	return &slimcppb.Command{Schema: bypassSchema, Term: testTerm, Payload: &slimcppb.Command_SetAside{SetAside: set}}
 }
 
 // hubsAndSites has the hubs a and b, the sites x and y, and a name at x.
@@ -61,7 +61,7 @@ func TestHubThatWasDrainedLastCarriesTheMessages(t *testing.T) {
 }
 
 func TestFinalizingMovesRoutesOffDrainedGroups(t *testing.T) {
-	h, name := hubsAndSites(t, BypassSchema-1)
+	h, name := hubsAndSites(t, bypassSchema-1)
 	h.must(drainCommand("a/n", true))
 	h.refuse(stepAsideCommand(h.commandSession("a/n")), ErrInactiveSchema)
 	h.reopen()

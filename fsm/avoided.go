@@ -3,10 +3,10 @@ package fsm
 import (
 	"slices"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// From schema 5 (FlowSchema) on, paths prefer links that are up (protocol N4). A link is avoided until
+// From schema 5 (flowSchema) on, paths prefer links that are up (protocol N4). A link is avoided until
 // it is first up, after a failed dial, and while the leader considers a node at its end dead. Avoiding
 // a link moves routes in the whole fleet, so the flag is not set where it can change no path.
 

@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func avoidCommand(id string, last SessionName, links ...*Link) *slimcppb.Command {
@@ -41,7 +41,7 @@ func flowingRing(t *testing.T, schema uint32) (*history, map[string]SessionName)
 }
 
 func TestNewLinkIsAvoidedUntilItStands(t *testing.T) {
-	for schema, before := range map[uint32][]string{FlowSchema - 1: {"a", "c"}, FlowSchema: {"a", "b", "c"}} {
+	for schema, before := range map[uint32][]string{flowSchema - 1: {"a", "c"}, flowSchema: {"a", "b", "c"}} {
 		h, _ := flowing(t, schema, chainPairs("a", "b", "c"), "a", "b", "c")
 		h.must(mesh())
 		h.expectPath(appName("c", 1), before...)
@@ -52,7 +52,7 @@ func TestNewLinkIsAvoidedUntilItStands(t *testing.T) {
 }
 
 func TestLinkIsAvoidedFromItsFirstFailedDial(t *testing.T) {
-	h, sessions := flowingRing(t, FlowSchema)
+	h, sessions := flowingRing(t, flowSchema)
 	link := h.between("a", "b")
 	h.must(observedCommand(link.SourceNode, sessions["b"], seenDown(link, "reset")))
 	h.must(replaceCommand(h.link(link.ID)))
@@ -68,7 +68,7 @@ func TestLinkIsAvoidedFromItsFirstFailedDial(t *testing.T) {
 // Each change of the trees has every gateway compare and confirm all its routes.
 func TestLinksThatNoPathCanAvoidLeaveTheTreesAlone(t *testing.T) {
 	for name, pairs := range map[string][][2]string{"mesh": {{"*", "*"}}, "star": {{"a", "*"}}} {
-		h, _ := flowing(t, FlowSchema, pairs, "a", "b", "c")
+		h, _ := flowing(t, flowSchema, pairs, "a", "b", "c")
 		changes := h.changesOf(func() {
 			h.register("new", "n1")
 			if name == "star" {
@@ -81,7 +81,7 @@ func TestLinksThatNoPathCanAvoidLeaveTheTreesAlone(t *testing.T) {
 }
 
 func TestAbsentTransitGroupKeepsTheRoutesToItself(t *testing.T) {
-	h, sessions := flowingRing(t, FlowSchema)
+	h, sessions := flowingRing(t, flowSchema)
 	avoid := func() *slimcppb.Command {
 		return avoidCommand("b/n1", sessions["b"], h.between("a", "b"), h.between("b", "c"))
 	}
@@ -101,7 +101,7 @@ func TestAbsentTransitGroupKeepsTheRoutesToItself(t *testing.T) {
 }
 
 func TestPairWithoutALinkIsAvoidedWhileAGroupIsAway(t *testing.T) {
-	h, sessions := flowing(t, FlowSchema, chainPairs("a", "c", "d", "b"), "a", "b", "c", "d")
+	h, sessions := flowing(t, flowSchema, chainPairs("a", "c", "d", "b"), "a", "b", "c", "d")
 	h.lose(sessions["b"])
 	h.must(topologyCommand(linksSegment(DefaultSegment, chainPairs("a", "c", "d", "b", "a")...)))
 	h.unlinked("a", "b")
@@ -111,7 +111,7 @@ func TestPairWithoutALinkIsAvoidedWhileAGroupIsAway(t *testing.T) {
 
 // A replica of the version before must come to the same state until the upgrade is finalized.
 func TestOlderSchemaKeepsNoFlagOfFlow(t *testing.T) {
-	h, sessions := flowingRing(t, FlowSchema-1)
+	h, sessions := flowingRing(t, flowSchema-1)
 	link := h.between("a", "b")
 	h.must(observedCommand(link.SourceNode, sessions["b"], seenDown(link, "reset")))
 	reconciled := reconciledCommand("b/n1", sessions["b"], 0, refused(h.link(link.ID), "connection refused"))

@@ -12,9 +12,9 @@ func awayCommand(id string, last SessionName) *slimcppb.Command {
 	return &slimcppb.Command{Term: testTerm, Payload: &slimcppb.Command_MarkAway{MarkAway: away}}
 }
 
-// witnessed is linked under WitnessSchema.
+// witnessed is linked under witnessSchema.
 func witnessed(t tester, groups string, segments ...string) *sites {
-	return newSites(t, WitnessSchema, strings.Split(groups, ""), linked(t, groups, segments...).segments...)
+	return newSites(t, witnessSchema, strings.Split(groups, ""), linked(t, groups, segments...).segments...)
 }
 
 func (s *sites) leave(group string) {

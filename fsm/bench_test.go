@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -56,7 +56,7 @@ func BenchmarkApplyAnnounce(b *testing.B) {
 				for i := range size.rules {
 					config.Names.Rules = append(config.Names.Rules, &slimcppb.NameRule{Match: fmt.Sprintf("org/bench/app-%04d", i), Announce: only("hub")})
 				}
-				h.store.state.meta.ActiveSchema = FlowSchema
+				h.store.state.meta.ActiveSchema = flowSchema
 				h.must(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
 			}
 			const round = 10_000

@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func exhaustCommand(link *Link) *slimcppb.Command {
@@ -42,7 +42,7 @@ func (h *history) registerInner(group, node string) SessionName {
 // which failed. Group a announces the name that is returned.
 func deadPair(t *testing.T) (*history, map[string]SessionName, Name) {
 	t.Helper()
-	h := meshed(t)
+	h := meshedOf(t, 1)
 	sessions := map[string]SessionName{}
 	for _, group := range []string{"a", "b", "c"} {
 		sessions[group] = h.register(group, "n1")
@@ -190,7 +190,7 @@ func TestALinkInFullStateMayBeExhaustedToo(t *testing.T) {
 // TestGroupsThatCannotDialEachOtherAreLedAround: there is no link between two
 // groups without external endpoints, however long one waits.
 func TestGroupsThatCannotDialEachOtherAreLedAround(t *testing.T) {
-	h := meshed(t)
+	h := meshedOf(t, 1)
 	a := h.registerInner("a", "n1")
 	h.registerInner("b", "n1")
 	x := appName("x", 1)
@@ -226,7 +226,7 @@ func TestGroupsThatCannotDialEachOtherAreLedAround(t *testing.T) {
 // TestAGroupThatComesMayLeaveOthersPathsAlone: in a mesh around one group with an
 // endpoint, those without one come and go unnoticed.
 func TestAGroupThatComesMayLeaveOthersPathsAlone(t *testing.T) {
-	h := meshed(t)
+	h := meshedOf(t, 1)
 	h.register("hub", "n1")
 	h.announce(h.registerInner("a", "n1"), appName("x", 1))
 	h.registerInner("b", "n1")

@@ -41,7 +41,7 @@ func wasAhead(t *testing.T, schema uint32) *history {
 }
 
 func TestTimesRecoverFromAClockThatWasAhead(t *testing.T) {
-	h := wasAhead(t, WitnessSchema)
+	h := wasAhead(t, witnessSchema)
 	h.must(setBackCommand(0))
 	equal(t, "clock", h.view().Clock(), h.clock)
 	if _, err := InspectSnapshot(bytes.NewReader(snapshotBytes(t, h.store))); err != nil {
@@ -60,7 +60,7 @@ func TestTimesRecoverFromAClockThatWasAhead(t *testing.T) {
 // noTimeAhead uses the judge of a schema in which the clock cannot go back: it knows every time of a record.
 func noTimeAhead(t *testing.T, state tables) {
 	t.Helper()
-	state.meta.ActiveSchema = FlowSchema
+	state.meta.ActiveSchema = flowSchema
 	j := &validator{tables: &state}
 	j.validateNodes()
 	j.validateLinks()
@@ -71,14 +71,14 @@ func noTimeAhead(t *testing.T, state tables) {
 }
 
 func TestTheClockGoesBackOnlyFromSchema6(t *testing.T) {
-	h := wasAhead(t, FlowSchema)
+	h := wasAhead(t, flowSchema)
 	if err := h.apply(setBackCommand(0))[0].Err; !errors.Is(err, ErrInactiveSchema) || h.view().Clock().Year() != 2036 {
 		t.Errorf("%v, and the clock is %v", err, h.view().Clock())
 	}
 }
 
 func TestASnapshotOfAClockThatWasAheadIsRestored(t *testing.T) {
-	for _, schema := range []uint32{FlowSchema, WitnessSchema} {
+	for _, schema := range []uint32{flowSchema, witnessSchema} {
 		ahead := wasAhead(t, schema)
 		file := snapshotBytes(t, ahead.store)
 		if info, _ := ahead.rewrite(file, RestoreOptions{Now: ahead.clock}); info.Clock.Year() != 2036 {
@@ -96,7 +96,7 @@ func TestASnapshotOfAClockThatWasAheadIsRestored(t *testing.T) {
 }
 
 func TestNothingLastsForYearsAfterTheClockWentBack(t *testing.T) {
-	h := wasAhead(t, WitnessSchema)
+	h := wasAhead(t, witnessSchema)
 	future := timeToProto(h.view().Clock().Add(time.Hour))
 	h.store.state.invitations = []*slimcppb.Invitation{{Id: "1", State: invitationOpen, ExpiresUnixNanos: future}}
 	h.store.state.secrets.set(&Secret{Group: "a", Old: &slimcppb.GroupSecret{UntilUnixNanos: future}})
@@ -109,7 +109,7 @@ func TestNothingLastsForYearsAfterTheClockWentBack(t *testing.T) {
 }
 
 func TestMemoryLimitsNamesAndTakesNoneAway(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	a := h.register("a", "n1")
 	h.must(nameLimitCommand(5))
 	h.must(announceCommand(a, 1, announcing(manyNames(0, 8)...)...))
@@ -120,7 +120,7 @@ func TestMemoryLimitsNamesAndTakesNoneAway(t *testing.T) {
 	h.must(nameLimitCommand(0))
 	h.must(announceCommand(a, 2, announcing(manyNames(0, 8)...)...))
 	equal(t, "names without a limit", h.view().NameCount(), 8)
-	if err := newHistoryOf(t, FlowSchema).apply(nameLimitCommand(5))[0].Err; !errors.Is(err, ErrInactiveSchema) {
+	if err := newHistoryOf(t, flowSchema).apply(nameLimitCommand(5))[0].Err; !errors.Is(err, ErrInactiveSchema) {
 		t.Errorf("before schema 6: %v", err)
 	}
 }
@@ -136,7 +136,7 @@ func TestAnUndamagedSnapshotOfANewerSchemaIsKnownAsSuch(t *testing.T) {
 }
 
 func TestNamesThatMemoryKeptOutAreReadWhenThereIsCapacity(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	h.must(nameLimitCommand(5))
 	h.announce(h.register("a", "n1"), manyNames(0, 8)...)
 	changes := h.changesOf(func() { h.must(nameLimitCommand(6)) })
@@ -144,7 +144,7 @@ func TestNamesThatMemoryKeptOutAreReadWhenThereIsCapacity(t *testing.T) {
 }
 
 func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	h.must(mesh())
 	h.announce(h.register("a", "n1"), manyNames(0, 100)...)
 	alone := h.view().ReachOfNames()
@@ -156,7 +156,7 @@ func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
 
 // The limit of a new cluster was made for no names. Without a limit, the leader makes one for those that there are.
 func TestRestoredNamesKeepTheirCapacity(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	h.must(nameLimitCommand(5))
 	roomy := &slimcppb.NameLimit{Capacity: 5, Allowed: 11, Floor: 11}
 	for _, c := range []struct {

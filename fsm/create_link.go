@@ -40,7 +40,7 @@ func (a *applier) ensureLinks(group, prefer string) {
 	if record, ok := a.Group(group); group == "" || !ok || record.Connected == 0 {
 		return
 	}
-	if a.meta.ActiveSchema >= HistorySchema {
+	if a.meta.ActiveSchema >= historySchema {
 		a.syncGroupWithTopology(UnlinkedGroup{Group: group}, prefer)
 		return
 	}

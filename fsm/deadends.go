@@ -7,7 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// From schema 6 (WitnessSchema) on, no application session is routed to an instance whose return path
+// From schema 6 (witnessSchema) on, no application session is routed to an instance whose return path
 // is blocked, a dead end (protocol N10). That makes the routes of an instance depend on the service's
 // other instances, and on which groups may call it. This file finds the cases in which that can happen,
 // so that all other changes of the state stay cheap.

@@ -51,8 +51,8 @@ func TestDeadEndsCloseWhenTheUpgradeIsFinalized(t *testing.T) {
 	s.start("ab")
 	s.cut("e", "a")
 	s.want("a", "bc ca eb")
-	s.must(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: WitnessSchema}}})
-	s.must(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: WitnessSchema}}})
+	s.must(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: witnessSchema}}})
+	s.must(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: witnessSchema}}})
 	s.want("a", "ca")
 	s.wantRevised("a")
 }
@@ -85,7 +85,7 @@ func TestAChannelKeepsItsRoutesAcrossSegments(t *testing.T) {
 }
 
 func TestFurtherTenantsAndTheirInstancesMoveNothing(t *testing.T) {
-	s := newSites(t, WitnessSchema, []string{"a", "b", "h"}, linksSegment("of-$group", [2]string{"h", "$group"}))
+	s := newSites(t, witnessSchema, []string{"a", "b", "h"}, linksSegment("of-$group", [2]string{"h", "$group"}))
 	s.start("ab")
 	record, _ := s.view().NameRecord(instanceIn("a"))
 	equal(t, "the revision of the first instance", s.view().NameRevision(record), record.Revision)
@@ -103,7 +103,7 @@ func TestNoRouteMovesWithoutANewRevision(t *testing.T) {
 		if rapid.Bool().Draw(t, "tenants") {
 			d.segments = []*slimcppb.Segment{linksSegment("of-$group", [2]string{d.groups[0], "$group"})}
 		}
-		s := newSites(t, WitnessSchema, d.groups, d.segments...)
+		s := newSites(t, witnessSchema, d.groups, d.segments...)
 		for range 12 {
 			group := rapid.SampledFrom(d.groups).Draw(t, "group")
 			before, index := s.hops(), s.view().Index()

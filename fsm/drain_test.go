@@ -3,7 +3,7 @@ package fsm
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func drainCommand(id string, drained bool) *slimcppb.Command {
@@ -29,7 +29,7 @@ func markCommand(id, failure string) *slimcppb.Command {
 }
 
 func drainable(t tester) *history {
-	h := newHistoryOf(t, FlowSchema)
+	h := newHistoryOf(t, flowSchema)
 	h.must(mesh())
 	return h
 }
@@ -167,7 +167,7 @@ func TestDrainOutlivesTheNode(t *testing.T) {
 }
 
 func TestForget(t *testing.T) {
-	h := newHistoryOf(t, FlowSchema)
+	h := newHistoryOf(t, flowSchema)
 	h.must(&slimcppb.Command{Payload: &slimcppb.Command_AddEdge{AddEdge: &slimcppb.AddEdge{Segment: DefaultSegment, GroupA: "a", GroupB: "b"}}})
 	first, _, second := h.register("a", "1"), h.register("b", "1"), h.register("a", "2")
 	h.stand()
@@ -190,7 +190,7 @@ func TestForget(t *testing.T) {
 }
 
 func TestMaintenanceNeedsItsSchema(t *testing.T) {
-	h := newHistoryOf(t, FlowSchema-1)
+	h := newHistoryOf(t, flowSchema-1)
 	h.lose(h.register("a", "1"))
 	for _, command := range []*slimcppb.Command{
 		drainCommand("a/1", true), moveCommand("a/1", &Link{}), forgetNodeCommand("a/1"), forgetGroupCommand("a"), markCommand("cp-1", "down"),

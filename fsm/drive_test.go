@@ -10,14 +10,17 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // What a test does to a history and asks of its state, one line each.
 
 // meshed begins a history under a full mesh.
-func meshed(t tester) *history {
-	h := newHistory(t)
+func meshed(t tester) *history { return meshedOf(t, SchemaVersion) }
+
+// meshedOf is meshed under the rules of a schema, which stored logs still have.
+func meshedOf(t tester, schema uint32) *history {
+	h := newHistoryOf(t, schema)
 	h.must(mesh())
 	return h
 }

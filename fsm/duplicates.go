@@ -11,7 +11,7 @@ import (
 // A node's second session usually comes from a reconnect or a reboot, while its first session is half
 // open. But it may belong to a second process, as when a backup of a machine is restored beside the
 // original. The leader probes both sessions, and records the result with MarkSessions (protocol S7). If
-// the probes decide nothing, and before DuplicateSchema, only the length of the overlap counts
+// the probes decide nothing, and before duplicateSchema, only the length of the overlap counts
 // (protocol S4).
 
 // duplicateAfter is how long two different sessions of a node must overlap to count as two processes. A

@@ -12,12 +12,12 @@ func markSessionsCommand(id string, duplicate bool, sessions ...SessionName) *sl
 	for _, session := range sessions {
 		mark.Sessions = append(mark.Sessions, session.Proto())
 	}
-	return &slimcppb.Command{Schema: DuplicateSchema, Term: testTerm, Payload: &slimcppb.Command_MarkSessions{MarkSessions: mark}}
+	return &slimcppb.Command{Schema: duplicateSchema, Term: testTerm, Payload: &slimcppb.Command_MarkSessions{MarkSessions: mark}}
 }
 
 func passCommand(id string, from SessionName) *slimcppb.Command {
 	pass := &slimcppb.PassCommands{NodeId: id, Session: from.Proto()}
-	return &slimcppb.Command{Schema: DuplicateSchema, Term: testTerm, Payload: &slimcppb.Command_PassCommands{PassCommands: pass}}
+	return &slimcppb.Command{Schema: duplicateSchema, Term: testTerm, Payload: &slimcppb.Command_PassCommands{PassCommands: pass}}
 }
 
 func TestTwoProcessesWithOneID(t *testing.T) {
@@ -54,7 +54,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 }
 
 func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
-	h := newHistoryOf(t, DuplicateSchema)
+	h := newHistoryOf(t, duplicateSchema)
 	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	equal(t, "before the mark", h.node("a/n").SharesID(), false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
@@ -72,7 +72,7 @@ func TestNodeSharesItsIDWhileTwoMarkedSessionsLast(t *testing.T) {
 }
 
 func TestCommandsPassOnceToEachOtherProcess(t *testing.T) {
-	h := newHistoryOf(t, DuplicateSchema)
+	h := newHistoryOf(t, duplicateSchema)
 	original, first, second := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.refuse(passCommand("a/n", second), ErrStale)
 	h.must(markSessionsCommand("a/n", true, original, first, second))
@@ -87,7 +87,7 @@ func TestCommandsPassOnceToEachOtherProcess(t *testing.T) {
 }
 
 func TestEndOfACopyLeavesTheOriginalItsSidecarAndNotStopping(t *testing.T) {
-	h := newHistoryOf(t, DuplicateSchema)
+	h := newHistoryOf(t, duplicateSchema)
 	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.must(stepAsideCommand(copied))
@@ -97,7 +97,7 @@ func TestEndOfACopyLeavesTheOriginalItsSidecarAndNotStopping(t *testing.T) {
 }
 
 func TestProcessThatGetsTheCommandsIsNotTheOneThatStops(t *testing.T) {
-	h := newHistoryOf(t, DuplicateSchema)
+	h := newHistoryOf(t, duplicateSchema)
 	original, copied := h.registerWithSidecar("a", "n", false), h.registerWithSidecar("a", "n", false)
 	h.must(markSessionsCommand("a/n", true, original, copied))
 	h.must(stepAsideCommand(copied))
@@ -107,7 +107,7 @@ func TestProcessThatGetsTheCommandsIsNotTheOneThatStops(t *testing.T) {
 }
 
 func TestLinksLeadToTheProcessThatGetsTheCommands(t *testing.T) {
-	h := newHistoryOf(t, DuplicateSchema)
+	h := newHistoryOf(t, duplicateSchema)
 	h.must(mesh())
 	original, copied := h.register("a", "n"), h.sessionName()
 	h.registerInner("x", "n")

@@ -66,7 +66,7 @@ func (t *tables) EvictionCount(group string) uint64 {
 }
 
 func (a *applier) countEviction(group string) {
-	if a.meta.ActiveSchema >= LinkKeySchema {
+	if a.meta.ActiveSchema >= linkKeySchema {
 		a.evictionCounts.set(evictionCount{group, a.EvictionCount(group) + 1})
 	}
 }
@@ -196,13 +196,11 @@ func (t *tables) keepCurrentEvictions(present *tables) {
 
 func (v *validator) validateEvictions() {
 	for record := range scan(v.evictionCounts) {
-		v.requireSchema(LinkKeySchema, true, "the evictions of group %q are counted", record.group)
 		v.checkBound(record.count, "the count of evictions of group %q", record.group)
 	}
 	for eviction := range scan(v.evictions) {
-		v.checkTime(eviction.At, "the eviction of %q", NodeID(eviction.Group, eviction.Node))
-		if err := CheckEviction(eviction.Group, eviction.Node); err != nil || !v.hasWitnessSchema() {
-			v.addProblem("the eviction of %q cannot be under schema %d", NodeID(eviction.Group, eviction.Node), v.meta.ActiveSchema)
+		if err := CheckEviction(eviction.Group, eviction.Node); err != nil {
+			v.addProblem("the eviction of %q is invalid: %v", NodeID(eviction.Group, eviction.Node), err)
 		}
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func fleetWith(auth string, secrets []string, segments ...*slimcppb.Segment) *slimcppb.FleetConfig {
@@ -69,7 +69,7 @@ func TestFleetChangeLines(t *testing.T) {
 	after.Graces = &slimcppb.Graces{DepartureMs: 5}
 	got := h.view().FleetChange(after, nil)
 	want := []string{
-		"secrets added: group c", "secrets changed: group a", "secrets removed: group b",
+		"secrets added: group c", "secrets changed: group a", "secrets removed: group b", "evicted for lack of a secret: group b",
 		"links removed: 1 of 1: a↔b", "links added: 1: a↔c", "changed: sessions",
 	}
 	if !slices.Equal(got.Lines(), want) {

@@ -338,7 +338,7 @@ func (h *history) goldenDepartures() {
 	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
 }
 
-// goldenFlow leaves the marks of FlowSchema behind.
+// goldenFlow leaves the marks of flowSchema behind.
 func (h *history) goldenFlow() {
 	for _, group := range []string{"tested", "hung", "away"} {
 		session, id := h.register(group, "n"), NodeID(group, "n")

@@ -53,7 +53,7 @@ func TestANewRouteHasANewRevision(t *testing.T) {
 	suite.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
 		d := drawTopology(t)
-		s := newSites(t, FlowSchema, d.groups[:1], d.segments[:rapid.IntRange(1, len(d.segments)).Draw(t, "first segments")]...)
+		s := newSites(t, flowSchema, d.groups[:1], d.segments[:rapid.IntRange(1, len(d.segments)).Draw(t, "first segments")]...)
 		var rules []*slimcppb.NameRule
 		managed := rapid.Bool().Draw(t, "managed by commands")
 		if managed {

@@ -10,13 +10,13 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// hasGuardSchema reports whether GuardSchema is active. Under a guard, the sidecars of trusted groups
+// hasGuardSchema reports whether guardSchema is active. Under a guard, the sidecars of trusted groups
 // filter the messages of tenants. The state routes every message through those sidecars: under an
 // enforced guard tenants dial, and relay only the names that they announce (protocol G4).
 
-func (t *tables) hasGuardSchema() bool { return t.meta.ActiveSchema >= GuardSchema }
+func (t *tables) hasGuardSchema() bool { return t.meta.ActiveSchema >= guardSchema }
 
-// Guard returns the fleet's guard configuration, or nil. It returns nil before GuardSchema, since a
+// Guard returns the fleet's guard configuration, or nil. It returns nil before guardSchema, since a
 // replica of an older version may have stored a guard as an unknown field.
 func (t *tables) Guard() *slimcppb.Guard {
 	if !t.hasGuardSchema() {
@@ -61,7 +61,7 @@ func (a *applier) onGuardChanged() {
 	a.syncAllLinksWithTopology()
 }
 
-// onGuardSchemaActivated rebuilds the graph when the cluster is upgraded to GuardSchema. It raises
+// onGuardSchemaActivated rebuilds the graph when the cluster is upgraded to guardSchema. It raises
 // TreesRevision only if a path may change.
 func (a *applier) onGuardSchemaActivated() {
 	if len(a.guardEnforcingGroups()) > 0 {

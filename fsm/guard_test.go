@@ -45,7 +45,7 @@ func dialsTenant(t *testing.T, schema uint32, endpoint string) *history {
 }
 
 func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
-	h := dialsTenant(t, GuardSchema, "h.test:1")
+	h := dialsTenant(t, guardSchema, "h.test:1")
 	old, ofTenants := h.between("a", "h"), h.between("a", "c")
 	h.must(h.guardCommand(true, "h"))
 	equal(t, "the link under report", h.between("a", "h").ID, old.ID)
@@ -67,7 +67,7 @@ func TestGuardReversesALinkOnlyWhenItIsEnforced(t *testing.T) {
 }
 
 func TestGuardLeavesAHubWithoutAnEndpointUnlinked(t *testing.T) {
-	h := dialsTenant(t, GuardSchema, "")
+	h := dialsTenant(t, guardSchema, "")
 	enforce := h.guardCommand(false, "h")
 	if lines := h.view().FleetChange(enforce.GetSetFleetConfig().GetConfig(), nil).Lines(); !strings.HasSuffix(lines[len(lines)-1], "2: a↔h, c↔h") {
 		t.Errorf("the preview is %q", lines)
@@ -80,16 +80,16 @@ func TestGuardLeavesAHubWithoutAnEndpointUnlinked(t *testing.T) {
 
 // A replica of 0.5.0 passes the key on as a field that it does not know.
 func TestGuardWaitsForItsSchema(t *testing.T) {
-	h := dialsTenant(t, GuardSchema-1, "h.test:1")
+	h := dialsTenant(t, guardSchema-1, "h.test:1")
 	h.must(h.guardCommand(false, "h"))
 	equal(t, "the dialler", h.between("a", "h").SourceGroup, "h")
-	h.must(recordCommand("cp-1", GuardSchema))
-	h.must(finalizeCommand(GuardSchema))
+	h.must(recordCommand("cp-1", guardSchema))
+	h.must(finalizeCommand(guardSchema))
 	equal(t, "the dialler", h.between("a", "h").SourceGroup, "a")
 }
 
 func TestGuardIsNotRemovedByAccident(t *testing.T) {
-	h := dialsTenant(t, GuardSchema, "h.test:1")
+	h := dialsTenant(t, guardSchema, "h.test:1")
 	h.must(h.guardCommand(false, "h"))
 	wanted := h.guardCommand(true, "h").GetSetFleetConfig().GetConfig()
 	equal(t, "the losses of report", len(h.view().FleetChange(wanted, nil).Losses()), 0)
@@ -106,17 +106,17 @@ func TestGuardThatTrustsNobodyIsALossIfItSeparatesGroups(t *testing.T) {
 	losses := func(h *history, report bool, trusted ...string) []string {
 		return h.view().FleetChange(h.guardCommand(report, trusted...).GetSetFleetConfig().GetConfig(), nil).Losses()
 	}
-	h := dialsTenant(t, GuardSchema, "h.test:1")
+	h := dialsTenant(t, guardSchema, "h.test:1")
 	equal(t, "a missing comma", losses(h, false, "a h"), []string{"no group in guard.trusted has a node, so it separates groups that talk: c↔h"})
 	equal(t, "under report", len(losses(h, true, "a h")), 0)
 	equal(t, "with one hub on record", len(losses(h, false, "h", "not-there-yet")), 0)
-	equal(t, "before any group has joined", len(losses(newHistoryOf(t, GuardSchema), false, "a h")), 0)
+	equal(t, "before any group has joined", len(losses(newHistoryOf(t, guardSchema), false, "a h")), 0)
 }
 
 func TestGuardHoldsUnderRandomCommands(t *testing.T) {
 	suite.Long(t)
 	rapid.Check(t, func(t *rapid.T) {
-		f := newFleetOf(t, GuardSchema)
+		f := newFleetOf(t, guardSchema)
 		trusted := rapid.SliceOfN(rapid.SampledFrom([]string{"hub", "a", "b"}), 1, 3).Draw(t, "trusted")
 		for range 80 {
 			before, command := wantedRoutes(f.view()), f.draw(t)

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // tester is what a test needs of testing.T and rapid.T.
@@ -30,7 +30,7 @@ type history struct {
 
 const testTerm = 3
 
-func newHistory(t tester) *history { return newHistoryOf(t, 1) }
+func newHistory(t tester) *history { return newHistoryOf(t, SchemaVersion) }
 
 // newHistoryOf is a history of a cluster that uses a schema.
 func newHistoryOf(t tester, schema uint32) *history {

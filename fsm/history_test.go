@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func addSegmentBy(identity, segment string) *slimcppb.Command {
@@ -59,7 +59,7 @@ func TestAnonymousChangesMakeRoomFirst(t *testing.T) {
 
 // An older binary reads the state until an upgrade is finalized.
 func TestNoHistoryBeforeSchema2(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.apply(addSegmentBy("alice", "s"))
 	equal(t, "changes", len(h.store.state.history), 0)
 }

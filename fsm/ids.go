@@ -82,7 +82,7 @@ func checkID(what, id string) error {
 // checkGroup validates the name of a group under the active schema. Schema 1 also refuses white space,
 // ':' and '|'.
 func (a *applier) checkGroup(group string) error {
-	if err := checkGroup(group); err != nil || a.meta.ActiveSchema >= HistorySchema {
+	if err := checkGroup(group); err != nil || a.meta.ActiveSchema >= historySchema {
 		return err
 	}
 	for _, r := range group {
@@ -95,7 +95,7 @@ func (a *applier) checkGroup(group string) error {
 
 // checkNodeID validates a group and node id under the active schema. Schema 1 refuses more characters.
 func (a *applier) checkNodeID(group, node string) error {
-	if err := CheckNodeID(group, node); err != nil || a.meta.ActiveSchema >= HistorySchema {
+	if err := CheckNodeID(group, node); err != nil || a.meta.ActiveSchema >= historySchema {
 		return err
 	}
 	if strings.Contains(node, "|") {

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestCheckNodeID(t *testing.T) {
@@ -88,12 +88,12 @@ func TestEqualNodeIDsOfTwoGroupsAreTwoNodes(t *testing.T) {
 // Entries that were written before schema 2 mean what they meant.
 func TestIDsBeforeSchema2(t *testing.T) {
 	for _, id := range [][2]string{{"a b", "n"}, {"a:b", "n"}, {"a|b", "n"}, {"a", "n|1"}} {
-		h := meshed(t)
+		h := meshedOf(t, 1)
 		if result := h.apply(registerCommand(h.sessionName(), id[0], id[1], ""))[0]; !errors.Is(result.Err, ErrBadID) {
 			t.Errorf("%q registers: %v", id, result.Err)
 		}
 		edge := &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{AddEdge: &slimcppb.AddEdge{Segment: DefaultSegment, GroupA: id[0], GroupB: "z"}}}
-		h = newHistory(t)
+		h = newHistoryOf(t, 1)
 		if result := h.apply(edge)[0]; (id[0] != "a") != errors.Is(result.Err, ErrInvalid) {
 			t.Errorf("%q is linked: %v", id, result.Err)
 		}

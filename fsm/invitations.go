@@ -186,8 +186,8 @@ func (a *applier) redeem(command *slimcppb.Redeem) Result {
 }
 
 func (v *validator) validateInvitations() {
-	if n := len(v.invitations); n > maxInvitations || n > 0 && !v.hasWitnessSchema() {
-		v.addProblem("there are %d invitations under schema %d", n, v.meta.ActiveSchema)
+	if n := len(v.invitations); n > maxInvitations {
+		v.addProblem("there are %d invitations, at most %d are kept", n, maxInvitations)
 	}
 	for _, invitation := range v.invitations {
 		v.validateGroupName(invitation.GetGroup(), "an invitation")

@@ -32,7 +32,7 @@ var ErrOverLimit = errors.New("limit reached")
 // Max returns the value of a limit. Apply depends on the defaults, so they change only
 // with the schema.
 func (t *tables) Max(limit Limit) int {
-	if t.meta.ActiveSchema < SecuritySchema {
+	if t.meta.ActiveSchema < securitySchema {
 		return math.MaxInt32
 	}
 	return limit.In(t.fleet.GetLimits())

@@ -96,8 +96,8 @@ func (t *tables) registeredSinceLockout(lockout *slimcppb.Lockout) bool {
 }
 
 func (v *validator) validateLockouts() {
-	if n := len(v.lockouts); n > maxLockouts || n > 0 && !v.hasWitnessSchema() {
-		v.addProblem("there are %d lockouts under schema %d", n, v.meta.ActiveSchema)
+	if n := len(v.lockouts); n > maxLockouts {
+		v.addProblem("there are %d lockouts, at most %d are kept", n, maxLockouts)
 	}
 	for _, lockout := range v.lockouts {
 		if proto.Size(lockout) > maxLockoutBytes {

@@ -116,7 +116,6 @@ func (a *applier) indexLostServices(old, node *Node) {
 
 func (v *validator) validateLostServices(node *Node) {
 	count := len(node.Lost.Services)
-	v.requireSchema(diagnosisSchema, count > 0 || !node.Lost.At.IsZero(), "node %q has lost services", node.ID)
 	if count > maxLostServices || count > 0 && node.State != NodeDeparted {
 		v.addProblem("node %q in state %d cannot have lost %d services", node.ID, node.State, count)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -25,7 +25,7 @@ func (t *tables) MembershipKeys() []*slimcppb.MembershipKey { return t.membershi
 // index identifies the key.
 func (a *applier) addMembershipKey(value []byte) {
 	keys := a.membershipKeys
-	if a.meta.ActiveSchema < SecuritySchema || len(value) != MembershipKeyBytes {
+	if a.meta.ActiveSchema < securitySchema || len(value) != MembershipKeyBytes {
 		return
 	}
 	if len(keys) > 0 && keys[len(keys)-1].GetIndex() == a.index() {
@@ -65,7 +65,7 @@ func (t *tables) removedReplicasNamed(name string) []*Replica {
 // NameDenied reports whether a replica of this name was removed, and no operator has
 // allowed the name since.
 func (t *tables) NameDenied(name string) bool {
-	return t.meta.ActiveSchema >= SecuritySchema &&
+	return t.meta.ActiveSchema >= securitySchema &&
 		slices.ContainsFunc(t.removedReplicasNamed(name), func(r *Replica) bool { return !r.NameAllowed })
 }
 

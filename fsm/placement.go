@@ -49,7 +49,7 @@ func (t *tables) linkWithOtherHub(site, hub string) (other *Link, found bool) {
 // link with its second hub goes to the node that has the first link, or to the other node if
 // isWorkingNodePair is true. Any other link gets a random node.
 func (a *applier) chooseSource(plan dialPlan, prefer string) *Node {
-	if a.meta.ActiveSchema < PlacementSchema || slices.ContainsFunc(plan.sources, func(node *Node) bool { return node.ID == prefer }) {
+	if a.meta.ActiveSchema < placementSchema || slices.ContainsFunc(plan.sources, func(node *Node) bool { return node.ID == prefer }) {
 		return a.chooseNode(plan.sources, prefer)
 	}
 	other, found := a.linkWithOtherHub(plan.sources[0].Group, plan.dialled[0].Group)

@@ -70,7 +70,7 @@ func TestWhichNodeDialsAHubThatReturns(t *testing.T) {
 			h.must(topologyCommand(linksSegment(DefaultSegment, chainPairs("hub-a", "site", "hub-b")...)))
 		}, "1 or 2"},
 	} {
-		h := newHistoryOf(t, PlacementSchema)
+		h := newHistoryOf(t, placementSchema)
 		h.twoPods()
 		c.change(h)
 		equal(t, name, h.sourcesAfterReboots("hub-a"), c.want)
@@ -78,20 +78,20 @@ func TestWhichNodeDialsAHubThatReturns(t *testing.T) {
 }
 
 func TestAnOlderSchemaLeavesTheSourceToChance(t *testing.T) {
-	h := newHistoryOf(t, PlacementSchema-1)
+	h := newHistoryOf(t, placementSchema-1)
 	h.twoPods()
 	equal(t, "the source", h.sourcesAfterReboots("hub-a"), "1 or 2")
 }
 
 func TestAReplacedLinkStaysWithItsNode(t *testing.T) {
-	h := newHistoryOf(t, PlacementSchema)
+	h := newHistoryOf(t, placementSchema)
 	h.twoPods()
 	h.must(replaceCommand(h.between("site", "hub-a")))
 	equal(t, "the source", h.between("site", "hub-a").SourceNode, "site/1")
 }
 
 func TestAGroupThatCanBeDialledIsNoSite(t *testing.T) {
-	h := newHistoryOf(t, PlacementSchema)
+	h := newHistoryOf(t, placementSchema)
 	h.twoPods()
 	_, found := h.view().HubLinks("site")
 	equal(t, "a site without an endpoint", found, true)
@@ -119,10 +119,10 @@ func TestADrainedHubWaitsForBothGatewaysOfASite(t *testing.T) {
 		confirmed []string
 		want      string
 	}{
-		"only the old gateway has confirmed":    {PlacementSchema, []string{"site/1"}, "site/2"},
-		"only the new one has":                  {PlacementSchema, []string{"site/2"}, "site/1"},
-		"both have":                             {PlacementSchema, []string{"site/1", "site/2"}, ""},
-		"an older schema asks only the new one": {PlacementSchema - 1, []string{"site/2"}, ""},
+		"only the old gateway has confirmed":    {placementSchema, []string{"site/1"}, "site/2"},
+		"only the new one has":                  {placementSchema, []string{"site/2"}, "site/1"},
+		"both have":                             {placementSchema, []string{"site/1", "site/2"}, ""},
+		"an older schema asks only the new one": {placementSchema - 1, []string{"site/2"}, ""},
 	} {
 		h := newHistoryOf(t, c.schema)
 		h.twoGateways()
@@ -139,7 +139,7 @@ func TestADrainedHubWaitsForBothGatewaysOfASite(t *testing.T) {
 
 // Each look at a gateway costs its links, so a hub of several nodes would cost the square of its sites.
 func TestAGatewayWithSeveralLinksIsCheckedOnce(t *testing.T) {
-	h := newHistoryOf(t, PlacementSchema)
+	h := newHistoryOf(t, placementSchema)
 	h.twoPods()
 	h.stand()
 	equal(t, "the links of the first node", len(h.view().GatewayLinks(h.node("site/1"))), 2)

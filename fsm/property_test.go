@@ -263,7 +263,7 @@ func (f *fleet) drawTopology(t *rapid.T) *slimcppb.Command {
 		func() *slimcppb.Command { return topologyCommand() },
 		func() *slimcppb.Command {
 			command := mesh()
-			command.Schema, command.GetSetFleetConfig().Config.GroupConnections = WitnessSchema, slowGroups("a", "hub")
+			command.Schema, command.GetSetFleetConfig().Config.GroupConnections = witnessSchema, slowGroups("a", "hub")
 			return command
 		},
 		func() *slimcppb.Command {

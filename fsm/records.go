@@ -152,12 +152,12 @@ type Node struct {
 	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
 	DrainedAt time.Time
 	// DrainedIndex is the log index of the drain, which orders drains. It is 0 for a drain from before
-	// BypassSchema.
+	// bypassSchema.
 	DrainedIndex uint64
 	// Aside is zero unless the node has stepped aside (protocol B2).
 	Aside Aside
 	// StartedAt is when the node last registered without continuing an earlier session, as after a
-	// restart of the node or its sidecar. It is zero before HoldDownSchema.
+	// restart of the node or its sidecar. It is zero before holdDownSchema.
 	StartedAt time.Time
 	// Releasing is the log index at which the node last lost the use of a link. Its siblings must not
 	// take over that link's routes until it has deleted them. It is 0 once they need not wait any more

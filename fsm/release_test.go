@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func releasedCommand(id string, index uint64) *slimcppb.Command {
@@ -36,7 +36,7 @@ func TestFormerUsers(t *testing.T) {
 }
 
 func TestNodeWithASiblingIsReleasingUntilTheLeaderHasSeenItsLastLoss(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	h.must(mesh())
 	h.register("b", "n")
 	h.register("a", "n1")

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // detailed registers a/n1 with a connection detail, reporting its links.
@@ -72,7 +72,7 @@ func TestALinkIsReplacedWhenWhatItDialsChanges(t *testing.T) {
 }
 
 func TestAnUnclaimedLinkIsReplacedToo(t *testing.T) {
-	h := meshed(t)
+	h := meshedOf(t, 1)
 	one, two := "a.test:1", "a.test:2"
 	h.detailed(&slimcppb.ConnectionDetail{ExternalEndpoint: &one})
 	h.register("b", "n1")
@@ -162,7 +162,7 @@ func TestALinkToASiblingOutlivesTheSessionsOfALeavingNode(t *testing.T) {
 // Outgoing links do not depend on the node's own endpoint, nor do links to the
 // endpoint of a sibling.
 func TestOtherLinksStayWhenAnEndpointChanges(t *testing.T) {
-	h := meshed(t)
+	h := meshedOf(t, 1)
 	h.register("b", "n1")
 	h.register("a", "n1") // dials b
 	outgoing := h.between("a", "b").ID

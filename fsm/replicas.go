@@ -83,11 +83,11 @@ func (t *tables) ReplicaRemoved(id string) bool {
 // until an upgrade is finalized.
 func (t *tables) ActiveSchema() uint32 { return t.meta.ActiveSchema }
 
-// hasFlowSchema reports whether the cluster runs schema 5 (FlowSchema) or a later one.
-func (t *tables) hasFlowSchema() bool { return t.meta.ActiveSchema >= FlowSchema }
+// hasFlowSchema reports whether the cluster runs schema 5 (flowSchema) or a later one.
+func (t *tables) hasFlowSchema() bool { return t.meta.ActiveSchema >= flowSchema }
 
-// hasWitnessSchema reports whether the cluster runs schema 6 (WitnessSchema) or a later one.
-func (t *tables) hasWitnessSchema() bool { return t.meta.ActiveSchema >= WitnessSchema }
+// hasWitnessSchema reports whether the cluster runs schema 6 (witnessSchema) or a later one.
+func (t *tables) hasWitnessSchema() bool { return t.meta.ActiveSchema >= witnessSchema }
 
 // recordReplica stores what a replica reports about itself when it starts.
 func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
@@ -98,13 +98,13 @@ func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	if schema := command.GetSchema(); schema < a.meta.ActiveSchema {
 		return Result{Err: fmt.Errorf("%w: it knows schema %d, the cluster uses schema %d", ErrOldSchema, schema, a.meta.ActiveSchema)}
 	}
-	if a.meta.ActiveSchema >= HistorySchema {
+	if a.meta.ActiveSchema >= historySchema {
 		if replica.startedAfter(command.GetBoots(), command.GetBootId()) {
 			return Result{Err: fmt.Errorf("%w: start %d of %s, %d is known", ErrEarlierStart, command.GetBoots(), unicode15.Quote(replica.ID), replica.Boots)}
 		}
 		replica.Boots = max(replica.Boots, command.GetBoots())
 	}
-	if a.meta.ActiveSchema >= SecuritySchema {
+	if a.meta.ActiveSchema >= securitySchema {
 		if key := command.GetMembershipKey(); key <= a.index() {
 			replica.MembershipKey = max(replica.MembershipKey, key)
 		}

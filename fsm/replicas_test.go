@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func recordCommand(id string, schema uint32) *slimcppb.Command {
@@ -40,19 +40,19 @@ func (h *history) replica(id string) *Replica {
 
 func TestAReplicaIsRecorded(t *testing.T) {
 	h := newHistory(t)
-	h.refuse(recordCommand("", 1), ErrInvalid)
-	h.must(recordCommand("cp-2", 1))
-	h.must(recordCommand("cp-1", 1))
-	want := &Replica{ID: "cp-1", BootID: "boot-1", Name: "name of cp-1", Address: "cp-1.test:1", Version: "1.2.3", Schema: 1}
+	h.refuse(recordCommand("", SchemaVersion), ErrInvalid)
+	h.must(recordCommand("cp-2", SchemaVersion))
+	h.must(recordCommand("cp-1", SchemaVersion))
+	want := &Replica{ID: "cp-1", BootID: "boot-1", Name: "name of cp-1", Address: "cp-1.test:1", Version: "1.2.3", Schema: SchemaVersion}
 	equal(t, "replica", h.replica("cp-1"), want)
 	equal(t, "presented a file", h.replica("cp-1").Presented(), false)
 
 	// What is known of its file and of the operator's wish stays, and the other way
 	// round.
 	h.must(configCommand(nil, "cp-1"))
-	equal(t, "schema after it presented its file", h.replica("cp-1").Schema, 1)
+	equal(t, "schema after it presented its file", h.replica("cp-1").Schema, SchemaVersion)
 	h.must(holdCommand("cp-1", true))
-	restarted := recordCommand("cp-1", 1)
+	restarted := recordCommand("cp-1", SchemaVersion)
 	restarted.GetRecordReplica().BootId = "boot-2"
 	h.must(restarted)
 	want.BootID, want.Fingerprint, want.Demoted = "boot-2", []byte("fingerprint of cp-1"), true
@@ -73,14 +73,14 @@ func TestAReplicaIsRecorded(t *testing.T) {
 
 func TestARemovedReplicaNeverComesBack(t *testing.T) {
 	h := meshed(t)
-	h.must(recordCommand("cp-2", 1))
+	h.must(recordCommand("cp-2", SchemaVersion))
 	h.must(configCommand(nil, "cp-2"))
 	for _, id := range []string{"cp-2", "never-seen"} {
 		h.must(removeReplicaCommand(id))
 		equal(t, "removed", h.view().ReplicaRemoved(id), true)
 		removed := *h.replica(id)
 		for range 2 {
-			h.refuse(recordCommand(id, 1), ErrReplicaRemoved)
+			h.refuse(recordCommand(id, SchemaVersion), ErrReplicaRemoved)
 			h.refuse(holdCommand(id, false), ErrReplicaRemoved)
 			fleet := h.view().FleetRevision()
 			h.refuse(configCommand(goldenConfig("none"), id), ErrReplicaRemoved)
@@ -129,7 +129,7 @@ func TestTheSessionsOfARemovedReplicaEnd(t *testing.T) {
 func (h *history) ofSchema(known uint32) { h.store.knownSchema = known }
 
 func TestAnUpgradeIsFinalizedWhenEveryReplicaIsAble(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.ofSchema(3)
 	equal(t, "active schema", h.view().ActiveSchema(), 1)
 	h.refuse(finalizeCommand(2), ErrOldSchema) // nobody has said what it knows
@@ -172,7 +172,7 @@ func TestAnUpgradeIsFinalizedWhenEveryReplicaIsAble(t *testing.T) {
 // A snapshot that a newer binary wrote before the upgrade was finalized can be read
 // by the old one, which may come back until then.
 func TestASnapshotNeedsTheActiveSchemaOnly(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.ofSchema(7)
 	h.must(recordCommand("cp-1", 7))
 	h.reopen()
@@ -199,7 +199,7 @@ func TestANewClusterUsesTheNewestSchema(t *testing.T) {
 }
 
 func TestACommandOfAnInactiveSchemaIsRefused(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.ofSchema(2)
 	newer := registerCommand(h.sessionName(), "a", "n1", "")
 	logged := Batch{Index: uint64(len(h.log) + 1), Term: testTerm, Entry: &slimcppb.Entry{Commands: []*slimcppb.Command{newer}}}
@@ -218,7 +218,7 @@ func TestACommandOfAnInactiveSchemaIsRefused(t *testing.T) {
 // A replica whose own record is wrong must not go on with a state that it cannot
 // understand.
 func TestABinaryThatIsTooOldStopsAtTheUpgrade(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.ofSchema(1)
 	h.must(recordCommand("cp-1", 2))
 	equal(t, "error", ErrorName(h.apply(finalizeCommand(2))[0].Err), "schema")
@@ -252,7 +252,7 @@ func TestACheckpointHandsOutTheStateOfItsEntry(t *testing.T) {
 // A copy of a data directory, or an older image of it, is told from the replica by the
 // number of its start.
 func TestAnEarlierStartIsRefused(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	start := func(number uint64, boot string) *slimcppb.Command {
 		command := recordCommand("cp-1", 2)
 		command.GetRecordReplica().Boots, command.GetRecordReplica().BootId = number, boot
@@ -275,7 +275,7 @@ func TestAnEarlierStartIsRefused(t *testing.T) {
 
 // How far a replica's log reached is kept, so that one that has lost entries is told.
 func TestConfirmedLogs(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.must(recordCommand("cp-1", 2))
 	h.must(recordCommand("cp-2", 2))
 	confirm := func(logs ...*slimcppb.ConfirmedIndex) *slimcppb.Command {

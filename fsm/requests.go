@@ -10,7 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -147,7 +147,7 @@ func truncatedErrorText(err error) string {
 
 // leaderExpiresRequests reports whether the results of requests are kept until the leader expires them
 // with a Probe command. Under schema 1, newer results evict them instead.
-func (a *applier) leaderExpiresRequests() bool { return a.meta.ActiveSchema >= HistorySchema }
+func (a *applier) leaderExpiresRequests() bool { return a.meta.ActiveSchema >= historySchema }
 
 // setRequest stores a result. Under schema 1 it evicts the oldest result if there are too many.
 func (a *applier) setRequest(added *request) {
@@ -166,7 +166,7 @@ func (a *applier) setRequest(added *request) {
 // applyProbe records how far the replicas' logs reach, and removes the results of requests that the
 // leader has found old enough.
 func (a *applier) applyProbe(command *slimcppb.Probe) Result {
-	if a.meta.ActiveSchema >= HistorySchema {
+	if a.meta.ActiveSchema >= historySchema {
 		a.recordConfirmedIndexes(command.GetConfirmed())
 	}
 	for range maxExpiredRequestsPerProbe {

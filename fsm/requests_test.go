@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"pgregory.net/rapid"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
@@ -95,7 +95,7 @@ func TestARequestIDIsForOneChange(t *testing.T) {
 
 // The caller sends the same request again after a result that says "not now".
 func TestARequestThatWasNotDecidedIsNotRemembered(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	stale, otherTerm := requested(segmentCommand("s"), "stale"), requested(segmentCommand("t"), "term")
 	stale.Generation, otherTerm.Term = 9, testTerm+1
 	h.refuse(stale, ErrStaleGeneration)
@@ -127,7 +127,7 @@ func TestARequestThatWasNotDecidedIsNotRemembered(t *testing.T) {
 
 // Under schema 1 results are bounded by number and by their distance in the log.
 func TestOldRequestsAreForgotten(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	index := h.view().Index()
 	refusal := func(id string) Result { // costs little, and its result is kept
 		index++
@@ -161,7 +161,7 @@ func TestOldRequestsAreForgotten(t *testing.T) {
 
 // ofSchema2 returns a history of a cluster that uses schema 2.
 func ofSchema2(t tester) *history {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.must(recordCommand("cp-1", 2))
 	h.must(finalizeCommand(2))
 	return h
@@ -228,7 +228,7 @@ func TestRequestsAreForgottenInPieces(t *testing.T) {
 
 // Results from before the upgrade are kept like others.
 func TestRequestsOutliveAnUpgrade(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.must(requested(segmentCommand("s"), "before"))
 	h.must(recordCommand("cp-1", 2))
 	h.must(finalizeCommand(2))

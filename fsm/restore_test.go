@@ -12,7 +12,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // rewrite makes a snapshot fit for a restore into the present state.
@@ -80,7 +80,7 @@ func TestARestoredClusterIsThePresentOneWithTheOldFleet(t *testing.T) {
 	h.must(report)
 	h.must(silentCommand("b/n1", sessions["b"], true))
 	h.lose(SessionName{ReplicaID: "cp-1", BootID: "boot-1", Counter: 99}) // on its way
-	h.must(recordCommand("cp-1", 1))
+	h.must(recordCommand("cp-1", SchemaVersion))
 	h.must(configCommand(nil, "cp-1"))
 	h.refuse(requested(segmentCommand("s"), "before"), ErrConfigManaged)
 	link := *h.between("a", "b")
@@ -90,7 +90,7 @@ func TestARestoredClusterIsThePresentOneWithTheOldFleet(t *testing.T) {
 	h.register("c", "n1")
 	h.announce(sessions["b"], y)
 	h.must(configCommand(nil, "cp-1b"))
-	h.must(recordCommand("cp-3", 1))
+	h.must(recordCommand("cp-3", SchemaVersion))
 	h.must(removeReplicaCommand("cp-3"))
 	h.refuse(requested(segmentCommand("s"), "after"), ErrConfigManaged)
 	h.depart("a/n1", sessions["a"])
@@ -128,7 +128,8 @@ func TestARestoredClusterIsThePresentOneWithTheOldFleet(t *testing.T) {
 		session, _ := mustNode(t, old, id).CommandSession()
 		equal(t, "node "+id, *node, Node{
 			ID: id, Group: node.Group, LocalID: "n1", CreatedAt: mustNode(t, old, id).CreatedAt, State: NodePresent,
-			Details: session.Details, LastSession: LostSession{
+			StartedAt: mustNode(t, old, id).StartedAt,
+			Details:   session.Details, LastSession: LostSession{
 				Name: session.Name, Reason: slimcppb.LossReason_LOSS_REASON_ENDED, At: now, Index: newest,
 			},
 		})
@@ -225,7 +226,9 @@ func TestASnapshotOfAnotherClusterIsRefusedUnlessForced(t *testing.T) {
 	if _, err := RewriteSnapshot(&out, bytes.NewReader(file), h.view(), RestoreOptions{}); !errors.Is(err, ErrNotInitialised) {
 		t.Errorf("into nothing: %v", err)
 	}
-	h.must(initCommand("this-one"))
+	created := initCommand("this-one")
+	created.GetInitCluster().ActiveSchema = SchemaVersion
+	h.must(created)
 	h.must(leaderCommand(testTerm, "cp-9", "boot-9"))
 	_, err := RewriteSnapshot(&out, bytes.NewReader(file), h.view(), RestoreOptions{Now: h.clock})
 	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "--force") || out.Len() > 0 {
@@ -246,14 +249,14 @@ func TestASnapshotOfAnotherClusterIsRefusedUnlessForced(t *testing.T) {
 }
 
 func TestARestoreNeedsTheUpgradeOfItsSnapshot(t *testing.T) {
-	upgraded := newHistory(t)
+	upgraded := newHistoryOf(t, 1)
 	upgraded.ofSchema(2)
 	upgraded.must(recordCommand("cp-1", 2))
 	before := snapshotBytes(t, upgraded.store)
 	upgraded.must(finalizeCommand(2))
 	after := snapshotBytes(t, upgraded.store)
 
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	var out bytes.Buffer
 	if _, err := rewriteSnapshot(&out, bytes.NewReader(after), h.view(), RestoreOptions{}, 2); !errors.Is(err, ErrInactiveSchema) || out.Len() > 0 {
 		t.Errorf("a newer one: %v, %d bytes written", err, out.Len())

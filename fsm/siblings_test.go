@@ -19,7 +19,7 @@ func siblingFaultsCommand(id string, names int) *slimcppb.Command {
 }
 
 func TestSiblingFaultsLastUntilTheyAreEndedOrTheNodeDeparts(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	first := h.register("a", "1")
 	h.must(siblingFaultsCommand("a/1", 2))
 	want := h.node("a/1").SiblingFaults
@@ -43,11 +43,11 @@ func TestSiblingFaultsLastUntilTheyAreEndedOrTheNodeDeparts(t *testing.T) {
 }
 
 func TestSiblingFaultsThatAreRefused(t *testing.T) {
-	h := newHistoryOf(t, WitnessSchema)
+	h := newHistoryOf(t, witnessSchema)
 	h.register("a", "1")
 	h.refuse(siblingFaultsCommand("a/1", MaxFaultyRoutes+1), ErrInvalid)
 	h.refuse(siblingFaultsCommand("a/9", 1), ErrUnknownNode)
-	old := newHistoryOf(t, FlowSchema)
+	old := newHistoryOf(t, flowSchema)
 	old.register("a", "1")
 	old.refuse(siblingFaultsCommand("a/1", 1), ErrInactiveSchema)
 }

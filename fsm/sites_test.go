@@ -73,7 +73,7 @@ func (h *history) goldenSites() {
 	config.Secrets[0].Old = letterSecret("from-file", "o")
 	set := configCommand(config, "cp-1")
 	rendered, _ := NewRenderedSegments(config.GetTopology().GetSegmentsTemplate(), h.view().TemplateGroups(), h.view().Rendered().GetSegments())
-	set.Schema, set.GetSetFleetConfig().Rendered = WitnessSchema, rendered
+	set.Schema, set.GetSetFleetConfig().Rendered = witnessSchema, rendered
 	h.must(set)
 	h.must(setSecretCommand("a", "n", time.Hour))
 	register := registerCommand(h.sessionName(), "a", "proven", "")
@@ -112,7 +112,7 @@ func TestEvictionNeedsANameAndSchema6(t *testing.T) {
 	h.refuse(evictCommand("", ""), ErrInvalid)
 	h.refuse(evictCommand("*", ""), ErrInvalid)
 
-	h, _ = twoSites(t, FlowSchema)
+	h, _ = twoSites(t, flowSchema)
 	h.refuse(evictCommand("a", ""), ErrInactiveSchema)
 	h.refuse(lockoutsCommand(), ErrInactiveSchema)
 	h.fileWith(SharedSecret, "a", "b")

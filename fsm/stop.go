@@ -114,9 +114,9 @@ func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 		if !ok || !link.works() || peer.GoesDown() {
 			continue
 		}
-		// Wait for a gateway without routes only from PlacementSchema on. Before that, the leader may
+		// Wait for a gateway without routes only from placementSchema on. Before that, the leader may
 		// run a version that never records that such a gateway has confirmed the paths.
-		owes := v.meta.ActiveSchema >= PlacementSchema && v.OwesConfirmation(peer)
+		owes := v.meta.ActiveSchema >= placementSchema && v.OwesConfirmation(peer)
 		if !v.FollowsPaths(peer) || owes || slices.Contains(peer.StaleLinks, link.ID) {
 			neighbours = append(neighbours, peer)
 			continue

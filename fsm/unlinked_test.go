@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
@@ -160,7 +160,7 @@ func TestLinksThatAreLeftOverAreInSnapshots(t *testing.T) {
 
 // Before schema 2 is active an entry makes all links, as older versions do.
 func TestLinksBeforeSchema2(t *testing.T) {
-	h := newHistory(t)
+	h := newHistoryOf(t, 1)
 	h.store.linkBudget = 1
 	h.must(mesh())
 	h.apply(h.registrations(6)...)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -100,22 +99,6 @@ func (v *validator) checkIndex(n uint64, format string, args ...any) {
 	}
 }
 
-// checkTime adds a problem if t is after the state's clock. It does nothing from schema 6 on, since
-// that clock can then be set back.
-func (v *validator) checkTime(t time.Time, format string, args ...any) {
-	if t.After(v.meta.Clock) && !v.hasWitnessSchema() {
-		v.addProblem("%s is %s, and the state's clock is %s", fmt.Sprintf(format, args...), t.Format(time.RFC3339), v.meta.Clock.Format(time.RFC3339))
-	}
-}
-
-// requireSchema adds a problem if a feature is used although the active schema is older than the schema
-// that introduced it.
-func (v *validator) requireSchema(schema uint32, used bool, format string, args ...any) {
-	if used && v.meta.ActiveSchema < schema {
-		v.addProblem("%s, which schema %d does not know", fmt.Sprintf(format, args...), v.meta.ActiveSchema)
-	}
-}
-
 func (v *validator) validateMeta() {
 	m := &v.meta
 	v.checkBound(m.Index, "the index")
@@ -129,12 +112,10 @@ func (v *validator) validateMeta() {
 		v.addProblem("the leader's term is %d, and the state's term is %d", m.LeaderTerm, m.Term)
 	}
 	v.checkIndex(m.TreesRevision, "the revision of the trees")
-	v.requireSchema(diagnosisSchema, !m.TreesChangedAt.IsZero(), "the trees have a time")
 	v.checkIndex(m.FleetRevision, "the revision of the fleet configuration")
 	if nanos := timeToProto(m.Clock); nanos < 0 || nanos > maxCounterValue {
 		v.addProblem("the clock is %s", m.Clock.Format(time.RFC3339))
 	}
-	v.requireSchema(WitnessSchema, v.nameLimit != nil, "there is a limit on names")
 }
 
 func (v *validator) validateNodes() {
@@ -142,45 +123,33 @@ func (v *validator) validateNodes() {
 		if node.State < NodePresent || node.State > NodeLeaving {
 			v.addProblem("node %q is in state %d, which there is not", node.ID, node.State)
 		}
-		v.checkTime(node.CreatedAt, "the beginning of node %q", node.ID)
 		v.checkIndex(max(node.Acked, node.AckedEarlier), "what node %q confirmed", node.ID)
-		v.requireSchema(ackedEarlierSchema, node.AckedEarlier != 0, "node %q has the index of an earlier session", node.ID)
 		v.validateDetails(node.Details, node.ID)
-		v.checkTime(node.DrainedAt, "the drain of node %q", node.ID)
-		v.requireSchema(FlowSchema, node.Drained(), "node %q is drained", node.ID)
-		if node.LastSession.Away && (node.Connected() || !v.hasWitnessSchema()) {
-			v.addProblem("node %q is away with %d sessions under schema %d", node.ID, len(node.Sessions), v.meta.ActiveSchema)
+		if node.LastSession.Away && node.Connected() {
+			v.addProblem("node %q is away with %d sessions", node.ID, len(node.Sessions))
 		}
 		if faults := node.SiblingFaults; faults != nil {
 			v.checkIndex(faults.Index, "the look at the siblings of node %q", node.ID)
 		}
-		v.requireSchema(WitnessSchema, node.SiblingFaults != nil, "node %q has faulty routes to siblings", node.ID)
-		hasSidecar := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
-		v.requireSchema(WitnessSchema, hasSidecar || node.LastSession.Held, "node %q has a sidecar", node.ID)
-		v.requireSchema(goodbyeSchema, node.LastSession.Goodbye, "node %q has said goodbye", node.ID)
-		v.requireSchema(lastCredentialSchema, node.LastSession.Credential != "", "node %q has the credential of its last session", node.ID)
+		if node.LastSession.Credential != "" && v.meta.ActiveSchema < lastCredentialSchema {
+			v.addProblem("node %q has the credential of its last session, which schema %d does not know", node.ID, v.meta.ActiveSchema)
+		}
 		v.validateLastNames(node)
 		v.validateLostServices(node)
 		v.validateAsideAndDrain(node)
-		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !v.hasFlowSchema() {
-			v.addProblem("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), v.meta.ActiveSchema)
+		if len(node.StaleLinks) > MaxFailures {
+			v.addProblem("node %q has %d links with stale routes, at most %d are kept", node.ID, len(node.StaleLinks), MaxFailures)
 		}
 		v.checkIndex(node.Releasing, "the last link that node %q lost", node.ID)
-		v.requireSchema(WitnessSchema, node.Releasing > 0 || node.Wait != RouteWait{}, "node %q releases names or waits for them", node.ID)
 		for _, session := range node.Sessions {
 			v.validateSessionName(session.Name, node.ID)
 			v.checkBound(session.Epoch, "the epoch of a session of node %q", node.ID)
 			v.checkBound(session.Sequence, "the sequence number of a session of node %q", node.ID)
-			v.checkTime(session.RegisteredAt, "the registration of node %q", node.ID)
 			v.validateDetails(session.Details, node.ID)
-			v.requireSchema(WitnessSchema, session.Credential != "", "a session of node %q has a credential", node.ID)
-			v.requireSchema(LinkKeySchema, session.LinkKey, "a session of node %q has a link key", node.ID)
-			v.requireSchema(DuplicateSchema, session.Duplicate || session.HalfOpen || session.Demoted, "a session of node %q has a flag", node.ID)
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			v.validateSessionName(last.Name, node.ID)
 			v.checkIndex(last.Index, "the end of the last session of node %q", node.ID)
-			v.checkTime(last.At, "the end of the last session of node %q", node.ID)
 			if _, known := slimcppb.LossReason_name[int32(last.Reason)]; !known {
 				v.addProblem("the last session of node %q ended for reason %d, which there is not", node.ID, last.Reason)
 			}
@@ -190,7 +159,6 @@ func (v *validator) validateNodes() {
 		}
 		for _, failure := range node.Failures {
 			v.checkBound(failure.Revision, "the revision of a failed route of node %q", node.ID)
-			v.checkTime(failure.UpdatedAt, "the failure of a route of node %q", node.ID)
 		}
 	}
 }
@@ -204,7 +172,6 @@ func (v *validator) validateSessionName(name SessionName, nodeID string) {
 
 func (v *validator) validateDetails(details []ConnectionDetail, nodeID string) {
 	for _, detail := range details {
-		v.requireSchema(LinkKeySchema, detail.MTLS, "the sidecar of node %q accepts links", nodeID)
 		if _, known := slimcppb.AuthMethod_name[int32(detail.AuthMethod)]; !known {
 			v.addProblem("a connection of node %q has the authentication method %d, which there is not", nodeID, detail.AuthMethod)
 		}
@@ -225,30 +192,18 @@ func (v *validator) validateLinks() {
 		v.checkIndex(link.SourceRevision, "the revision of link %s at its source", link.ID)
 		v.checkIndex(link.DestRevision, "the revision of link %s at its end", link.ID)
 		v.checkIndex(link.HungAt, "the hung dial of link %s", link.ID)
-		if (link.Avoided || link.Tested || link.HungAt > 0 || link.MovedFrom != "" || link.LastResort) && !v.hasFlowSchema() {
-			v.addProblem("link %s has flags that schema %d does not know", link.ID, v.meta.ActiveSchema)
-		}
-		v.requireSchema(WitnessSchema, link.Losses != Losses{}, "link %s has losses", link.ID)
-		v.requireSchema(goodbyeSchema, link.Losses.Source != "", "link %s names the source of its last loss", link.ID)
-		v.requireSchema(diagnosisSchema, link.Unclaimed, "link %s follows an unclaimed one", link.ID)
-		v.checkTime(link.Losses.Last, "the last loss of link %s", link.ID)
-		v.checkTime(link.CreatedAt, "the beginning of link %s", link.ID)
-		v.checkTime(link.UpdatedAt, "the last change of link %s", link.ID)
-		v.checkTime(link.ReachedAt, "the last contact over link %s", link.ID)
 	}
 }
 
 func (v *validator) validateNames() {
 	for record := range v.Names() {
 		v.checkIndex(record.Revision, "the revision of name %s", record.Name)
-		v.checkTime(record.UpdatedAt, "the last change of name %s", record.Name)
 		for _, announcer := range record.Announcers {
 			v.validateAnnouncer(&announcer, record.Name)
 		}
 	}
 	for tombstone := range v.Tombstones() {
 		v.checkIndex(tombstone.Revision, "the revision of the withdrawn name %s", tombstone.Name)
-		v.checkTime(tombstone.RemovedAt, "the withdrawal of name %s", tombstone.Name)
 		v.validateAnnouncer(&tombstone.Announcer, tombstone.Name)
 	}
 }
@@ -283,8 +238,8 @@ func (v *validator) validateOtherRecords() {
 		if secret.KeyID == "" && len(secret.Value) < MinSecretBytes {
 			v.addProblem("the secret of group %q is shorter than %d bytes", secret.Group, MinSecretBytes)
 		}
-		if err := checkOldSecret(secret.Proto()); err != nil || secret.Old != nil && !v.hasWitnessSchema() {
-			v.addProblem("the old secret of group %q cannot be under schema %d", secret.Group, v.meta.ActiveSchema)
+		if err := checkOldSecret(secret.Proto()); err != nil {
+			v.addProblem("the old secret of group %q is invalid: %v", secret.Group, err)
 		}
 		v.checkIndex(secret.Index, "the beginning of the secret of group %q", secret.Group)
 	}
@@ -296,13 +251,12 @@ func (v *validator) validateOtherRecords() {
 			v.addProblem("a replica has no id")
 		}
 		v.checkIndex(replica.Confirmed, "the end of the log of replica %q", replica.ID)
-		if len(replica.Failure) > maxChangeTextBytes || replica.Failure != "" && !v.hasFlowSchema() {
-			v.addProblem("replica %q has a failure of %d bytes under schema %d", replica.ID, len(replica.Failure), v.meta.ActiveSchema)
+		if len(replica.Failure) > maxChangeTextBytes {
+			v.addProblem("replica %q has a failure of %d bytes, at most %d are kept", replica.ID, len(replica.Failure), maxChangeTextBytes)
 		}
 	}
 	for unlinked := range scan(v.unlinked) {
 		v.validateGroupName(unlinked.Group, "links that are to be made")
-		v.requireSchema(HistorySchema, true, "group %q has links that are to be made", unlinked.Group)
 	}
 	if len(v.history) > MaxHistory {
 		v.addProblem("the history has %d changes, at most %d are accepted", len(v.history), MaxHistory)

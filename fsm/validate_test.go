@@ -75,10 +75,10 @@ func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
 		"earlier session that confirmed later": {func(s *tables) {
 			changeFirst(s.nodes, func(n *Node) { n.AckedEarlier = math.MaxUint64 })
 		}, "confirmed"},
-		"earlier session under an old schema": {func(s *tables) {
-			s.meta.ActiveSchema = ackedEarlierSchema - 1
-			changeFirst(s.nodes, func(n *Node) { n.AckedEarlier = 1 })
-		}, "the index of an earlier session"},
+		"last credential under an old schema": {func(s *tables) {
+			s.meta.ActiveSchema = lastCredentialSchema - 1
+			changeFirst(s.nodes, func(n *Node) { n.LastSession.Credential = SharedSecret })
+		}, "the credential of its last session"},
 		"node that confirmed later": {func(s *tables) { changeFirst(s.nodes, func(n *Node) { n.Acked = math.MaxUint64 }) }, "confirmed"},
 		"registration in other ways": {func(s *tables) {
 			s.fleet = proto.Clone(s.fleet).(*slimcppb.FleetConfig)

@@ -113,7 +113,7 @@ func TestGuardThatTrustsNobodyNamesTheNearestGroup(t *testing.T) {
 
 func TestGroupInNoSegmentGetsAWarning(t *testing.T) {
 	for neighbour, want := range map[string]int{"other": 1, "new": 0, "*": 0, "$group": 0} {
-		f := newFleetOfSchema(t, fsm.SchemaVersion, &slimcppb.Segment{Name: "of-" + strings.Trim(neighbour, "*"), Links: []*slimcppb.Adjacency{{Group: "hub", Neighbors: []string{neighbour}}}})
+		f := newFleet(t, &slimcppb.Segment{Name: "of-" + strings.Trim(neighbour, "*"), Links: []*slimcppb.Adjacency{{Group: "hub", Neighbors: []string{neighbour}}}})
 		f.registerWithLinkKey("new", "")
 		if got := f.findingsWith("group new is in no segment"); len(got) != want || got.Impact() != diagnose.None {
 			t.Errorf("beside a hub for %q the findings are %q", neighbour, got.Texts())

@@ -7,12 +7,11 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestSiteThatIsDownIsOneFinding(t *testing.T) {
-	f := newFleetOfSchema(t, fsm.SchemaVersion, mesh()).withService("abcd", "")
+	f := newFleet(t, mesh()).withService("abcd", "")
 	f.announce("d/1", "one", "two")
 	f.register("a/2", inner())
 	f.confirmAll()
@@ -77,7 +76,7 @@ func TestRoutesThatWaitForASiteThatIsDownAreItsConsequences(t *testing.T) {
 
 // The record of a node stays until its stream has ended, which takes seconds if the site is cut off.
 func TestEvictedSiteIsNoIncident(t *testing.T) {
-	f := newFleetOfSchema(t, fsm.SchemaVersion, mesh()).withService("abc", "a")
+	f := newFleet(t, mesh()).withService("abc", "a")
 	f.confirmAll()
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
 	if _, stays := f.view().Node("c/1"); !stays || f.convergence().Summary != nil {
@@ -90,7 +89,7 @@ func TestEvictionSaysThatOthersTalkThroughTheSite(t *testing.T) {
 		request *slimcppb.EvictRequest
 		passes  bool
 	}{{&slimcppb.EvictRequest{Group: "h"}, true}, {&slimcppb.EvictRequest{NodeId: "h/1"}, true}, {&slimcppb.EvictRequest{Group: "b"}, false}} {
-		f := newFleetOfSchema(t, fsm.SchemaVersion, star("h")).withService("abh", "b")
+		f := newFleet(t, star("h")).withService("abh", "b")
 		answer, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), c.request)
 		said := strings.Join(answer.GetNotes(), "\n")
 		if err != nil || strings.Contains(said, "messages from group a to group b have passed through group h") != c.passes {
@@ -100,7 +99,7 @@ func TestEvictionSaysThatOthersTalkThroughTheSite(t *testing.T) {
 }
 
 func TestEvictionOfOneOfTwoNodesCutsNobodyOff(t *testing.T) {
-	f := newFleetOfSchema(t, fsm.SchemaVersion, star("h")).withService("abh", "b")
+	f := newFleet(t, star("h")).withService("abh", "b")
 	f.register("h/2", gateway("h-ext:2"))
 	answer, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), &slimcppb.EvictRequest{NodeId: "h/2"})
 	if said := strings.Join(answer.GetNotes(), "\n"); err != nil || strings.Contains(said, "passed through") {

@@ -38,8 +38,7 @@ func (l *leadership) awaitsRoute(view *fsm.View, nodeID string, link *fsm.Link, 
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.routes.lacksPin(view, link, record) {
-		// Mark the name dirty, since pins can become possible without a change of the name, as when an
-		// upgrade is finalized.
+		// Mark the name dirty, since pins can become possible without a change of the name.
 		d.routes.batch.MarkDirty(record.Key)
 		l.routeQueue.Add(nodeID)
 		return true

@@ -25,7 +25,7 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			log := &lone{t: t, store: fsm.New()}
-			log.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.WitnessSchema}}})
+			log.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}})
 			session := fsm.SessionName{ReplicaID: "r", BootID: "b", Counter: 1}
 			log.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session.Proto(), Group: "hub", Node: "n"}}})
 			l := newLeadership(Options{Store: log.store, Nodes: deaf{}}, rerouteTerm)

@@ -113,7 +113,11 @@ func (s *Server) readinessResults() []admin.Check {
 			add(check.name, starting)
 		}
 	}
-	add("caught-up", cmp.Or(problemIf(!opened, starting), problemIf(!caughtUp, "what the leader has is not applied yet")))
+	if opened {
+		add("caught-up", cmp.Or(s.replica.OldSchemaProblem(), problemIf(!caughtUp, "what the leader has is not applied yet")))
+	} else {
+		add("caught-up", starting)
+	}
 	if gate == nil {
 		add("southbound", "the southbound listeners are not open yet")
 	} else {

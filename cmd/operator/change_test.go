@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // changes are one command line of each kind of change.
@@ -225,8 +225,6 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 		{lossy, []string{"--dry-run"}, ExitFailed, would + line, false},
 		{lossy, []string{"--dry-run", "--force"}, ExitDone, would + line, false},
 		{&slimcppb.PreviewFleetConfigResponse{Index: 43}, []string{"--dry-run"}, ExitDone, "Fleet configuration is already active\n", false},
-		{nil, nil, ExitDone, done, true},
-		{nil, []string{"--dry-run"}, ExitFailed, "", false}, // an older replica would apply it
 	} {
 		server := &stub{preview: c.preview}
 		got := run(t, Options{}, append([]string{"topology", "apply", "-f", path, "--server", serve(t, server)}, c.flags...)...)

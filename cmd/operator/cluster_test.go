@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func (s *stub) ClusterStatus(ctx context.Context, request *slimcppb.ClusterStatusRequest) (*slimcppb.ClusterStatusResponse, error) {
@@ -40,11 +40,11 @@ func (s *stub) ClusterStatus(ctx context.Context, request *slimcppb.ClusterStatu
 		Replicas: []*slimcppb.ReplicaStatus{
 			{
 				ReplicaId: "cp-1-0a1b2c3d", Name: "cp-1", Address: "cp-1.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_LEADER,
-				Healthy: true, AppliedIndex: 120, Version: "v1", Schema: 1, Sessions: 12,
+				Healthy: true, Ready: new(true), AppliedIndex: 120, Version: "v1", Schema: 1, Sessions: 12,
 			},
 			{
 				ReplicaId: "cp-2-00000002", Name: "cp-2", Address: "cp-2.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER,
-				Healthy: true, AppliedIndex: 119, Lag: 1, LastContactMs: proto.Int64(40), Version: "v1", Schema: 1,
+				Healthy: true, Ready: new(true), AppliedIndex: 119, Lag: 1, LastContactMs: proto.Int64(40), Version: "v1", Schema: 1,
 			},
 			{
 				ReplicaId: "cp-3-00000003", Name: "cp-3", Address: "cp-3.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER,
@@ -52,7 +52,7 @@ func (s *stub) ClusterStatus(ctx context.Context, request *slimcppb.ClusterStatu
 			},
 			{
 				ReplicaId: "cp-4-00000004", Name: "cp-4", Address: "cp-4.example:50053", Role: slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED,
-				Healthy: true, AppliedIndex: 120, LastContactMs: proto.Int64(1500), Version: "v2", Schema: 2,
+				Healthy: true, Ready: new(true), AppliedIndex: 120, LastContactMs: proto.Int64(1500), Version: "v2", Schema: 2,
 			},
 		},
 	}, err

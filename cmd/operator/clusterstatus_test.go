@@ -67,7 +67,6 @@ func TestClusterStatusSaysWhenTheNextReplicaMayGo(t *testing.T) {
 		"one is demoted": {func(a *slimcppb.ClusterStatusResponse) {
 			a.Replicas[1].Role = slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED
 		}, 0, ""},
-		"an older version does not say": {func(a *slimcppb.ClusterStatusResponse) { a.Replicas[2].Ready = nil }, 0, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
 			server := &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) { return threeReplicas(c.change), nil }}
@@ -126,7 +125,7 @@ func TestClusterStatusWaitsForExpectedReplicas(t *testing.T) {
 }
 
 // What a replica refused is in the table when there is something, and always in the
-// document. A replica of an older version does not say.
+// document. A replica that does not answer has no counts.
 func TestClusterStatusShowsWhatWasRefused(t *testing.T) {
 	isolate(t)
 	status := func(counters *slimcppb.ConnectionCounters, args ...string) string {

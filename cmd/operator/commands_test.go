@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // TestSpellings checks that each spelling of a command reaches its method with
@@ -57,7 +57,7 @@ func TestSpellings(t *testing.T) {
 		{SlimCP, "segment remove x", "RemoveSegment", &controlplanepb.RemoveSegmentRequest{Name: "x"}},
 		{SlimCP, "group add x s3cret", "SetSecret", &slimcppb.SetSecretRequest{Group: "x", Secret: "s3cret"}},
 		{SlimCP, "group add x s3cret --force", "SetSecret", &slimcppb.SetSecretRequest{Group: "x", Secret: "s3cret", Force: true}},
-		{SlimCP, "group remove x", "RemoveGroup", &controlplanepb.RemoveDomainRequest{DomainName: "x"}},
+		{SlimCP, "group remove x", "RemoveSecret", &slimcppb.RemoveSecretRequest{Group: "x"}},
 		{SlimCP, "explain link a b", "ExplainLink", &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"}},
 		{SlimCP, "explain route org/ns/app a -o yaml", "ExplainRoute", &slimcppb.ExplainRouteRequest{Name: "org/ns/app", Group: "a"}},
 		{SlimCP, "status", "Convergence", &slimcppb.ConvergenceRequest{}},

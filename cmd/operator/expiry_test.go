@@ -106,9 +106,8 @@ func TestStatusShowsTheNotesOfAllReplicas(t *testing.T) {
 	}}
 	server := serve(t, s)
 	for name, fleet := range map[string]*slimcppb.ConvergenceResponse{
-		"causes":     {Converged: true, Causes: own},
-		"a summary":  {Converged: true, Causes: own, Summary: &slimcppb.Summary{MessagesAtRisk: true, Causes: own}},
-		"only lines": {Converged: true, Warnings: own[0].GetMessages()},
+		"causes":    {Converged: true, Causes: own},
+		"a summary": {Converged: true, Causes: own, Summary: &slimcppb.Summary{MessagesAtRisk: true, Causes: own}},
 	} {
 		s.fleet = fleet
 		got := runLine(t, server, "status --strict=false", ExitDone).stdout

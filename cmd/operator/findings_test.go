@@ -33,9 +33,9 @@ func TestWaitEndsInABusyFleet(t *testing.T) {
 
 func TestWorstCauseComesFirst(t *testing.T) {
 	got := causeLines([]*slimcppb.Cause{
-		{Count: 1, Messages: []string{"harmless"}},
-		{Count: 1, Messages: []string{"unverified"}, Impact: slimcppb.Impact_IMPACT_UNKNOWN.Enum()},
-		{Count: 1, Messages: []string{"lost"}, Impact: slimcppb.Impact_IMPACT_LOSS.Enum()},
+		withFindings(&slimcppb.Cause{Count: 1, Messages: []string{"harmless"}}),
+		withFindings(&slimcppb.Cause{Count: 1, Messages: []string{"unverified"}, Impact: slimcppb.Impact_IMPACT_UNKNOWN.Enum()}),
+		withFindings(&slimcppb.Cause{Count: 1, Messages: []string{"lost"}, Impact: slimcppb.Impact_IMPACT_LOSS.Enum()}),
 	}, false)
 	if !slices.Equal(got, []string{"lost", "unverified", "harmless"}) {
 		t.Errorf("the order is %q", got)

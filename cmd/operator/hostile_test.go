@@ -7,7 +7,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // hostile is a control plane of which everything bears one name.
@@ -48,7 +48,7 @@ func (s *hostile) ListNodeRoutes(context.Context, *controlplanepb.Node) (*contro
 }
 
 func (s *hostile) Convergence(context.Context, *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {
-	return &slimcppb.ConvergenceResponse{Lines: []string{s.name}, Warnings: []string{s.name}}, nil
+	return withCauses(&slimcppb.ConvergenceResponse{Lines: []string{s.name}, Warnings: []string{s.name}}), nil
 }
 
 func (s *hostile) ClusterStatus(context.Context, *slimcppb.ClusterStatusRequest) (*slimcppb.ClusterStatusResponse, error) {

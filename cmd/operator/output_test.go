@@ -13,7 +13,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // runLine runs a command line of slim-cp against a server, and wants an exit code.
@@ -109,7 +109,7 @@ func (*crowded) Convergence(_ context.Context, request *slimcppb.ConvergenceRequ
 		if request.GetVerbose() {
 			sent = count
 		}
-		answer.Causes = append(answer.Causes, &slimcppb.Cause{Reason: reason, Count: uint64(count), Messages: slices.Repeat([]string{"broken"}, sent)})
+		answer.Causes = append(answer.Causes, withFindings(&slimcppb.Cause{Reason: reason, Count: uint64(count), Messages: slices.Repeat([]string{"broken"}, sent)}))
 	}
 	return answer, nil
 }

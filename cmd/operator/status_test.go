@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -50,7 +50,7 @@ func TestStatusBeginsWithItsVerdict(t *testing.T) {
 		{&slimcppb.ConvergenceResponse{Busy: new(true)}, "Keeping up"},
 		{&slimcppb.ConvergenceResponse{Converged: true, Summary: risk(slimcppb.Impact_IMPACT_LOSS.Enum())}, "Messages are lost"},
 		{&slimcppb.ConvergenceResponse{Busy: new(true), Summary: risk(slimcppb.Impact_IMPACT_UNKNOWN.Enum())}, "Messages at risk"},
-		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"}, // An older replica gives no impact.
+		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"},
 	} {
 		if got := (&commandTree{}).statusHeading(c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
 			t.Errorf("%v gives %q, want %q", c.answer, got, c.want)

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"math"
 	"net"
@@ -11,9 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -28,6 +27,8 @@ type stub struct {
 	controlplanepb.UnimplementedControlPlaneServiceServer
 	slimcppb.UnimplementedClusterServiceServer
 	slimcppb.UnimplementedSiteServiceServer
+	slimcppb.UnimplementedSidecarListServiceServer
+	slimcppb.UnimplementedTrafficServiceServer
 
 	empty bool
 	// fail, if set, is the answer to every call.
@@ -40,7 +41,7 @@ type stub struct {
 	warnings []string
 	// departed is how many nodes are gone by Convergence's word; each answer has one less.
 	departed uint64
-	// preview is the answer of PreviewFleetConfig, nil: an older replica has none.
+	// preview, if set, is the answer of PreviewFleetConfig.
 	preview *slimcppb.PreviewFleetConfigResponse
 	// during, if set, runs in the middle of each call.
 	during func()
@@ -288,6 +289,18 @@ func (s *stub) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequest
 	return &slimcppb.SiteChange{}, s.note(ctx, "SetSecret", request)
 }
 
+func (s *stub) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecretRequest) (*slimcppb.SiteChange, error) {
+	return &slimcppb.SiteChange{}, s.note(ctx, "RemoveSecret", request)
+}
+
+func (*stub) ListSidecars(*slimcppb.ListSidecarsRequest, grpc.ServerStreamingServer[slimcppb.SidecarEntry]) error {
+	return nil
+}
+
+func (*stub) ListTraffic(*slimcppb.ListTrafficRequest, grpc.ServerStreamingServer[slimcppb.LinkTraffic]) error {
+	return nil
+}
+
 func (s *stub) AddGroup(ctx context.Context, request *controlplanepb.AddDomainRequest) (*controlplanepb.AddDomainResponse, error) {
 	return &controlplanepb.AddDomainResponse{}, s.note(ctx, "AddGroup", request)
 }
@@ -328,7 +341,26 @@ func (s *stub) Convergence(ctx context.Context, request *slimcppb.ConvergenceReq
 		answer.Converged, answer.ConnectedNodes, answer.AppliedRoutes = false, 2, 4
 		answer.Lines = []string{"node a/1 does not answer", "node b/1: 5 routes are not applied"}
 	}
-	return answer, err
+	return withCauses(answer), err
+}
+
+// withCauses gives an answer the causes of its lines and warnings, as a replica does.
+func withCauses(answer *slimcppb.ConvergenceResponse) *slimcppb.ConvergenceResponse {
+	if lines := answer.GetLines(); len(lines) > 0 {
+		answer.Causes = append(answer.Causes, withFindings(&slimcppb.Cause{Count: uint64(len(lines)), Messages: lines}))
+	}
+	if lines := answer.GetWarnings(); len(lines) > 0 {
+		answer.Causes = append(answer.Causes, withFindings(&slimcppb.Cause{Count: uint64(len(lines)), Messages: lines, Warning: true}))
+	}
+	return answer
+}
+
+// withFindings gives a cause a finding for each of its messages, as a replica does.
+func withFindings(cause *slimcppb.Cause) *slimcppb.Cause {
+	for _, message := range cause.GetMessages() {
+		cause.Findings = append(cause.Findings, &slimcppb.Finding{Reason: cause.GetReason(), Cause: message})
+	}
+	return cause
 }
 
 func (s *stub) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyFleetConfigRequest) (*slimcppb.ApplyFleetConfigResponse, error) {
@@ -336,10 +368,7 @@ func (s *stub) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyFlee
 }
 
 func (s *stub) PreviewFleetConfig(_ context.Context, _ *slimcppb.PreviewFleetConfigRequest) (*slimcppb.PreviewFleetConfigResponse, error) {
-	if s.preview == nil {
-		return nil, status.Error(codes.Unimplemented, "an older replica")
-	}
-	return s.preview, nil
+	return cmp.Or(s.preview, &slimcppb.PreviewFleetConfigResponse{}), nil
 }
 
 // services are what a control plane serves.

@@ -54,7 +54,7 @@ func newState(t *testing.T) *replicatedState {
 func (s *replicatedState) apply(command *slimcppb.Command) fsm.Result {
 	s.t.Helper()
 	s.index++
-	command.Generation = s.store.View().Generation()
+	command.Generation, command.Schema = s.store.View().Generation(), s.store.View().ActiveSchema()
 	result := s.store.Apply(s.index, 1, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0]
 	if result.Err != nil {
 		s.t.Fatal(result.Err)

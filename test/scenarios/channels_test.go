@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -326,7 +325,7 @@ func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
 					t.Fatal("there is no surplus route before the eviction")
 				}
 				before, surplus := s.Network.Links(), world.Key(room[0]).String()+" over "+s.Link("b", "c").ID
-				s.Apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
+				s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
 				if pass(5 * time.Second); world.Routes(s.Network.Node("b/n"))[surplus] {
 					t.Error("the channel's messages still go to the evicted site")
 				}

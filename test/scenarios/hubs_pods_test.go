@@ -339,7 +339,8 @@ func TestADrainEndsIfASiteGetsASecondGatewayMeanwhile(t *testing.T) {
 
 func TestAHubStaysDrainedBesideTwoGatewaysWhenAnUpgradeIsFinalized(t *testing.T) {
 	suite.Long(t)
-	withHubs(t, world.Options{Schema: fsm.PlacementSchema - 1}, func(_ *testing.T, f *hubFleet) {
+	const beforePlacement = 8
+	withHubs(t, world.Options{Schema: beforePlacement}, func(_ *testing.T, f *hubFleet) {
 		f.addPod("second")
 		for tries := 0; tries < 30 && f.Link("x", "b").SourceNode != "x/second"; tries++ {
 			f.reboot(f.b) // That schema draws the node that dials.

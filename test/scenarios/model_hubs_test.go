@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -57,7 +56,7 @@ func (m *model) takeShape() {
 		m.pass(15 * time.Second)
 	}
 	isApart := m.w.Link("g3", "g1").SourceNode != m.w.Link("g3", "g2").SourceNode
-	if m.w.View().ActiveSchema() >= fsm.PlacementSchema && isApart != (m.shape == linksApart) {
+	if isApart != (m.shape == linksApart) {
 		m.t.Fatalf("the sites do not become %s", m.shape)
 	}
 }

@@ -12,8 +12,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/pin"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
@@ -74,6 +74,23 @@ func (f *hubFleet) withoutRecalls() {
 	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 		call.Recall = nil
 		return func(*southbound.Answer) { pass(roundTrip) }
+	})
+}
+
+// refusePins keeps each command with a pin from its node, so that the present leader sets plain routes.
+// Nodes keep such routes of old versions through any upgrade.
+func refusePins(w *world.World) {
+	isPinned := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) }
+	w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+		if !slices.ContainsFunc(call.Command.GetRoutesToSet(), isPinned) {
+			return nil
+		}
+		refusals := &controllerpb.ConfigurationCommandAck{}
+		for _, route := range slices.Concat(call.Command.GetRoutesToSet(), call.Command.GetRoutesToDelete()) {
+			refusals.RoutesStatus = append(refusals.RoutesStatus, &controllerpb.RouteAck{Route: route, ErrorMsg: "no pins"})
+		}
+		call.Command = &controllerpb.ConfigurationCommand{}
+		return func(answer *southbound.Answer) { answer.Ack, answer.AllRoutesDone = refusals, false }
 	})
 }
 
@@ -352,11 +369,11 @@ func TestRouteThatComesWithThePinOfAnotherAtPodsIsPinnedToo(t *testing.T) {
 
 // The routes are older than pins at nodes with peers, and the sidecar is too old to say so. Their likely text is wrong.
 func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
-	withHubs(t, world.Options{Schema: fsm.PeerPinSchema - 1}, func(t *testing.T, f *hubFleet) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.addPod("second")
+		refusePins(f.World)
 		f.each(room.Join, "y/n", "x/n")
 		f.Settle()
-		f.FinalizeUpgrade()
 		f.withoutRecalls()
 		f.elect()
 		f.redial()

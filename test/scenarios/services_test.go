@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
@@ -148,7 +147,8 @@ func TestAChangedRuleNeedsNothingFromTheNodes(t *testing.T) {
 }
 
 func TestTheMatrixFindsAServiceThatCircles(t *testing.T) {
-	world.Run(t, world.Options{Schema: fsm.FlowSchema - 1}, func(t *testing.T, w *world.World) {
+	const beforeSharedTrees = 4 // No later schema computes routes with a loop.
+	world.Run(t, world.Options{Schema: beforeSharedTrees}, func(t *testing.T, w *world.World) {
 		m := newServiceMesh(w, "abc")
 		for group, node := range m.nodes {
 			node.Announce(instanceIn(group))

@@ -39,7 +39,7 @@ func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
 		pass(time.Minute)
 		s.Isolate(a, true)
 		pass(time.Minute)
-		s.Apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
+		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
 		for _, wait := range []time.Duration{5 * time.Second, 15 * time.Minute} { // The link's record is purged in between.
 			pass(wait)
 			if err := s.arrive("a/n", "b/n"); err != nil || len(s.Record("b/n").StaleLinks) != 1 {
@@ -92,8 +92,8 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 // No new link can be made while the other group is cut off, and its return changes no link.
 func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
 	suite.Long(t)
-	beforePins := world.Options{Schema: fsm.RouteWaitSchema - 1}
-	withHold(t, beforePins, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+		refusePins(s.World)
 		s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))
 		c, d := s.add("c", "n"), s.add("d", "n")
 		c.Announce(world.Name("channel"))

@@ -8,9 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
-	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/test/authority"
@@ -18,9 +16,6 @@ import (
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
 )
-
-// linkKeySchema is the first under which a sidecar can accept links.
-const linkKeySchema = 7
 
 // Sites are upgraded by other people than the cluster, so either may be first. A site of each
 // version joins the older replicas, and keeps its link while those are upgraded.
@@ -51,11 +46,6 @@ func TestSitesOfBothVersionsOutlastAnUpgrade(t *testing.T) {
 	}
 
 	older, newer := join(before, invite(before, "older")), join(present, invite(before, "newer"))
-	hub := []string{"group", "join", invite(present, "hub"), "--dir", t.TempDir(), "--external-endpoint", "hub.example:21001"}
-	_, _, said := process.Run(t, process.Spec{Name: "join", Path: present.Binaries.Path("slim-cp"), Args: hub}, time.Minute)
-	if strings.Contains(said, "too old for links with mTLS") != (before.schema(t) < linkKeySchema) {
-		t.Errorf("under schema %d, a new hub says %q", before.schema(t), said)
-	}
 	open := invite(present, "late")
 	u.operate(t, first, "link", "add", "older", "newer")
 	u.announce()

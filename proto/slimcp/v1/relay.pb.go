@@ -168,7 +168,6 @@ type RelayEvent struct {
 	//	*RelayEvent_Draining
 	//	*RelayEvent_Tick
 	//	*RelayEvent_Part
-	//	*RelayEvent_MissedBeat
 	//	*RelayEvent_RouteQueries
 	Event         isRelayEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
@@ -275,15 +274,6 @@ func (x *RelayEvent) GetPart() *Part {
 	return nil
 }
 
-func (x *RelayEvent) GetMissedBeat() *MissedBeat {
-	if x != nil {
-		if x, ok := x.Event.(*RelayEvent_MissedBeat); ok {
-			return x.MissedBeat
-		}
-	}
-	return nil
-}
-
 func (x *RelayEvent) GetRouteQueries() *SessionQueries {
 	if x != nil {
 		if x, ok := x.Event.(*RelayEvent_RouteQueries); ok {
@@ -327,10 +317,6 @@ type RelayEvent_Part struct {
 	Part *Part `protobuf:"bytes,7,opt,name=part,proto3,oneof"` // a piece of a long encoded RelayEvent
 }
 
-type RelayEvent_MissedBeat struct {
-	MissedBeat *MissedBeat `protobuf:"bytes,8,opt,name=missed_beat,json=missedBeat,proto3,oneof"`
-}
-
 type RelayEvent_RouteQueries struct {
 	RouteQueries *SessionQueries `protobuf:"bytes,9,opt,name=route_queries,json=routeQueries,proto3,oneof"`
 }
@@ -348,8 +334,6 @@ func (*RelayEvent_Draining) isRelayEvent_Event() {}
 func (*RelayEvent_Tick) isRelayEvent_Event() {}
 
 func (*RelayEvent_Part) isRelayEvent_Event() {}
-
-func (*RelayEvent_MissedBeat) isRelayEvent_Event() {}
 
 func (*RelayEvent_RouteQueries) isRelayEvent_Event() {}
 
@@ -523,11 +507,8 @@ func (x *Attach) GetToken() string {
 }
 
 type Attached struct {
-	state protoimpl.MessageState `protogen:"open.v1"`
-	Term  uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
-	// True if the leader accepts long events and answers in parts. It then accepts no long message in
-	// one piece. It is always true, and only replicas up to 0.8.0 read it.
-	TakesParts    bool `protobuf:"varint,2,opt,name=takes_parts,json=takesParts,proto3" json:"takes_parts,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Term          uint64                 `protobuf:"varint,1,opt,name=term,proto3" json:"term,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -567,13 +548,6 @@ func (x *Attached) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
-}
-
-func (x *Attached) GetTakesParts() bool {
-	if x != nil {
-		return x.TakesParts
-	}
-	return false
 }
 
 type Tick struct {
@@ -994,60 +968,6 @@ func (x *SessionBurst) GetCounter() uint64 {
 	return 0
 }
 
-// MissedBeat reports that the sidecar of a hub has not returned a heartbeat. It is repeated each
-// second, for the hook MissedBeat of the Go API.
-type MissedBeat struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Counter       uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *MissedBeat) Reset() {
-	*x = MissedBeat{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *MissedBeat) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*MissedBeat) ProtoMessage() {}
-
-func (x *MissedBeat) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use MissedBeat.ProtoReflect.Descriptor instead.
-func (*MissedBeat) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{12}
-}
-
-func (x *MissedBeat) GetNodeId() string {
-	if x != nil {
-		return x.NodeId
-	}
-	return ""
-}
-
-func (x *MissedBeat) GetCounter() uint64 {
-	if x != nil {
-		return x.Counter
-	}
-	return 0
-}
-
 // SessionQueries are the route queries of one session's sidecar (protocol H14).
 type SessionQueries struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1060,7 +980,7 @@ type SessionQueries struct {
 
 func (x *SessionQueries) Reset() {
 	*x = SessionQueries{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1072,7 +992,7 @@ func (x *SessionQueries) String() string {
 func (*SessionQueries) ProtoMessage() {}
 
 func (x *SessionQueries) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1085,7 +1005,7 @@ func (x *SessionQueries) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionQueries.ProtoReflect.Descriptor instead.
 func (*SessionQueries) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SessionQueries) GetNodeId() string {
@@ -1140,7 +1060,7 @@ type RelayCall struct {
 
 func (x *RelayCall) Reset() {
 	*x = RelayCall{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1072,7 @@ func (x *RelayCall) String() string {
 func (*RelayCall) ProtoMessage() {}
 
 func (x *RelayCall) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1085,7 @@ func (x *RelayCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayCall.ProtoReflect.Descriptor instead.
 func (*RelayCall) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelayCall) GetCallId() uint64 {
@@ -1271,7 +1191,7 @@ type DigestRequest struct {
 
 func (x *DigestRequest) Reset() {
 	*x = DigestRequest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1203,7 @@ func (x *DigestRequest) String() string {
 func (*DigestRequest) ProtoMessage() {}
 
 func (x *DigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1216,7 @@ func (x *DigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
 func (*DigestRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DigestRequest) GetSeed() uint64 {
@@ -1324,7 +1244,7 @@ type Digest struct {
 
 func (x *Digest) Reset() {
 	*x = Digest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1256,7 @@ func (x *Digest) String() string {
 func (*Digest) ProtoMessage() {}
 
 func (x *Digest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1269,7 @@ func (x *Digest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digest.ProtoReflect.Descriptor instead.
 func (*Digest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Digest) GetConnections() []uint64 {
@@ -1379,7 +1299,7 @@ type PeerSums struct {
 
 func (x *PeerSums) Reset() {
 	*x = PeerSums{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1311,7 @@ func (x *PeerSums) String() string {
 func (*PeerSums) ProtoMessage() {}
 
 func (x *PeerSums) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1324,7 @@ func (x *PeerSums) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerSums.ProtoReflect.Descriptor instead.
 func (*PeerSums) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PeerSums) GetOffered() uint64 {
@@ -1448,7 +1368,7 @@ type RelayAnswer struct {
 
 func (x *RelayAnswer) Reset() {
 	*x = RelayAnswer{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1460,7 +1380,7 @@ func (x *RelayAnswer) String() string {
 func (*RelayAnswer) ProtoMessage() {}
 
 func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1473,7 +1393,7 @@ func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAnswer.ProtoReflect.Descriptor instead.
 func (*RelayAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RelayAnswer) GetToken() string {
@@ -1578,7 +1498,7 @@ var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1fproto/slimcp/v1/routewait.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xd2\x03\n" +
+	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1fproto/slimcp/v1/routewait.proto\x1a\x1bproto/slimcp/v1/types.proto\"\x9e\x03\n" +
 	"\n" +
 	"RelayEvent\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.slimcp.v1.AttachH\x00R\x06attach\x12/\n" +
@@ -1587,11 +1507,9 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x05burst\x18\x04 \x01(\v2\x17.slimcp.v1.SessionBurstH\x00R\x05burst\x121\n" +
 	"\bdraining\x18\x05 \x01(\v2\x13.slimcp.v1.DrainingH\x00R\bdraining\x12%\n" +
 	"\x04tick\x18\x06 \x01(\v2\x0f.slimcp.v1.TickH\x00R\x04tick\x12%\n" +
-	"\x04part\x18\a \x01(\v2\x0f.slimcp.v1.PartH\x00R\x04part\x128\n" +
-	"\vmissed_beat\x18\b \x01(\v2\x15.slimcp.v1.MissedBeatH\x00R\n" +
-	"missedBeat\x12@\n" +
+	"\x04part\x18\a \x01(\v2\x0f.slimcp.v1.PartH\x00R\x04part\x12@\n" +
 	"\rroute_queries\x18\t \x01(\v2\x19.slimcp.v1.SessionQueriesH\x00R\frouteQueriesB\a\n" +
-	"\x05event\"\xb4\x01\n" +
+	"\x05eventJ\x04\b\b\x10\t\"\xb4\x01\n" +
 	"\vRelaySignal\x121\n" +
 	"\battached\x18\x01 \x01(\v2\x13.slimcp.v1.AttachedH\x00R\battached\x12A\n" +
 	"\x0edraining_noted\x18\x02 \x01(\v2\x18.slimcp.v1.DrainingNotedH\x00R\rdrainingNoted\x12%\n" +
@@ -1601,11 +1519,9 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\aboot_id\x18\x01 \x01(\tR\x06bootId\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\x12\x12\n" +
 	"\x04live\x18\x03 \x03(\x04R\x04live\x12\x14\n" +
-	"\x05token\x18\x04 \x01(\tR\x05token\"?\n" +
+	"\x05token\x18\x04 \x01(\tR\x05token\"$\n" +
 	"\bAttached\x12\x12\n" +
-	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1f\n" +
-	"\vtakes_parts\x18\x02 \x01(\bR\n" +
-	"takesParts\"\x06\n" +
+	"\x04term\x18\x01 \x01(\x04R\x04termJ\x04\b\x02\x10\x03\"\x06\n" +
 	"\x04Tick\"\n" +
 	"\n" +
 	"\bDraining\"\x0f\n" +
@@ -1630,10 +1546,6 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"A\n" +
 	"\fSessionBurst\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"?\n" +
-	"\n" +
-	"MissedBeat\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"t\n" +
 	"\x0eSessionQueries\x12\x17\n" +
@@ -1723,7 +1635,7 @@ func file_proto_slimcp_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(CallKind)(0),                      // 0: slimcp.v1.CallKind
 	(CallError)(0),                     // 1: slimcp.v1.CallError
@@ -1739,22 +1651,21 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(*PushedLink)(nil),                 // 11: slimcp.v1.PushedLink
 	(*SessionEnded)(nil),               // 12: slimcp.v1.SessionEnded
 	(*SessionBurst)(nil),               // 13: slimcp.v1.SessionBurst
-	(*MissedBeat)(nil),                 // 14: slimcp.v1.MissedBeat
-	(*SessionQueries)(nil),             // 15: slimcp.v1.SessionQueries
-	(*RelayCall)(nil),                  // 16: slimcp.v1.RelayCall
-	(*DigestRequest)(nil),              // 17: slimcp.v1.DigestRequest
-	(*Digest)(nil),                     // 18: slimcp.v1.Digest
-	(*PeerSums)(nil),                   // 19: slimcp.v1.PeerSums
-	(*RelayAnswer)(nil),                // 20: slimcp.v1.RelayAnswer
-	nil,                                // 21: slimcp.v1.PeerSums.HeardEntry
-	(*Part)(nil),                       // 22: slimcp.v1.Part
-	(*RouteQuery)(nil),                 // 23: slimcp.v1.RouteQuery
-	(*SessionName)(nil),                // 24: slimcp.v1.SessionName
-	(*RecallRequest)(nil),              // 25: slimcp.v1.RecallRequest
-	(*v1.ConfigurationCommandAck)(nil), // 26: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 27: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 28: controller.proto.v1.RouteEntry
-	(*Recall)(nil),                     // 29: slimcp.v1.Recall
+	(*SessionQueries)(nil),             // 14: slimcp.v1.SessionQueries
+	(*RelayCall)(nil),                  // 15: slimcp.v1.RelayCall
+	(*DigestRequest)(nil),              // 16: slimcp.v1.DigestRequest
+	(*Digest)(nil),                     // 17: slimcp.v1.Digest
+	(*PeerSums)(nil),                   // 18: slimcp.v1.PeerSums
+	(*RelayAnswer)(nil),                // 19: slimcp.v1.RelayAnswer
+	nil,                                // 20: slimcp.v1.PeerSums.HeardEntry
+	(*Part)(nil),                       // 21: slimcp.v1.Part
+	(*RouteQuery)(nil),                 // 22: slimcp.v1.RouteQuery
+	(*SessionName)(nil),                // 23: slimcp.v1.SessionName
+	(*RecallRequest)(nil),              // 24: slimcp.v1.RecallRequest
+	(*v1.ConfigurationCommandAck)(nil), // 25: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 26: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 27: controller.proto.v1.RouteEntry
+	(*Recall)(nil),                     // 28: slimcp.v1.Recall
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1763,37 +1674,36 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	13, // 3: slimcp.v1.RelayEvent.burst:type_name -> slimcp.v1.SessionBurst
 	7,  // 4: slimcp.v1.RelayEvent.draining:type_name -> slimcp.v1.Draining
 	6,  // 5: slimcp.v1.RelayEvent.tick:type_name -> slimcp.v1.Tick
-	22, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
-	14, // 7: slimcp.v1.RelayEvent.missed_beat:type_name -> slimcp.v1.MissedBeat
-	15, // 8: slimcp.v1.RelayEvent.route_queries:type_name -> slimcp.v1.SessionQueries
-	5,  // 9: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
-	8,  // 10: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
-	6,  // 11: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
-	10, // 12: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
-	11, // 13: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
-	23, // 14: slimcp.v1.SessionQueries.queries:type_name -> slimcp.v1.RouteQuery
-	0,  // 15: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
-	24, // 16: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
-	17, // 17: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
-	25, // 18: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
-	21, // 19: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
-	1,  // 20: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	26, // 21: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	27, // 22: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	28, // 23: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	22, // 24: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	18, // 25: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
-	19, // 26: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
-	29, // 27: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
-	2,  // 28: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	20, // 29: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 30: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	16, // 31: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	30, // [30:32] is the sub-list for method output_type
-	28, // [28:30] is the sub-list for method input_type
-	28, // [28:28] is the sub-list for extension type_name
-	28, // [28:28] is the sub-list for extension extendee
-	0,  // [0:28] is the sub-list for field type_name
+	21, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
+	14, // 7: slimcp.v1.RelayEvent.route_queries:type_name -> slimcp.v1.SessionQueries
+	5,  // 8: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
+	8,  // 9: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
+	6,  // 10: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
+	10, // 11: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
+	11, // 12: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
+	22, // 13: slimcp.v1.SessionQueries.queries:type_name -> slimcp.v1.RouteQuery
+	0,  // 14: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
+	23, // 15: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
+	16, // 16: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
+	24, // 17: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
+	20, // 18: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
+	1,  // 19: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
+	25, // 20: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	26, // 21: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	27, // 22: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	21, // 23: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	17, // 24: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	18, // 25: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
+	28, // 26: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
+	2,  // 27: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	19, // 28: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 29: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	15, // 30: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	29, // [29:31] is the sub-list for method output_type
+	27, // [27:29] is the sub-list for method input_type
+	27, // [27:27] is the sub-list for extension type_name
+	27, // [27:27] is the sub-list for extension extendee
+	0,  // [0:27] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1812,7 +1722,6 @@ func file_proto_slimcp_v1_relay_proto_init() {
 		(*RelayEvent_Draining)(nil),
 		(*RelayEvent_Tick)(nil),
 		(*RelayEvent_Part)(nil),
-		(*RelayEvent_MissedBeat)(nil),
 		(*RelayEvent_RouteQueries)(nil),
 	}
 	file_proto_slimcp_v1_relay_proto_msgTypes[1].OneofWrappers = []any{
@@ -1826,7 +1735,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_relay_proto_rawDesc), len(file_proto_slimcp_v1_relay_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   20,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -232,8 +232,6 @@ type Hello struct {
 	WantedReplicaId string `protobuf:"bytes,9,opt,name=wanted_replica_id,json=wantedReplicaId,proto3" json:"wanted_replica_id,omitempty"`
 	// How often the replica has started on its data directory; 0 if its binary does not count starts.
 	Boots uint64 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
-	// True if the dialler sends long messages in parts. It is always true, and only replicas up to 0.8.0 read it.
-	SendsParts bool `protobuf:"varint,11,opt,name=sends_parts,json=sendsParts,proto3" json:"sends_parts,omitempty"`
 	// A challenge for the dialler's newest membership key. Absent if it has no key, and so cannot
 	// prove its membership.
 	Challenge     *Challenge `protobuf:"bytes,12,opt,name=challenge,proto3" json:"challenge,omitempty"`
@@ -339,13 +337,6 @@ func (x *Hello) GetBoots() uint64 {
 		return x.Boots
 	}
 	return 0
-}
-
-func (x *Hello) GetSendsParts() bool {
-	if x != nil {
-		return x.SendsParts
-	}
-	return false
 }
 
 func (x *Hello) GetChallenge() *Challenge {
@@ -2114,7 +2105,7 @@ var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\x90\x03\n" +
+	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\xf5\x02\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.slimcp.v1.ConnectionKindR\x04kind\x12\x1d\n" +
@@ -2128,10 +2119,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x06schema\x18\b \x01(\rR\x06schema\x12*\n" +
 	"\x11wanted_replica_id\x18\t \x01(\tR\x0fwantedReplicaId\x12\x14\n" +
 	"\x05boots\x18\n" +
-	" \x01(\x04R\x05boots\x12\x1f\n" +
-	"\vsends_parts\x18\v \x01(\bR\n" +
-	"sendsParts\x122\n" +
-	"\tchallenge\x18\f \x01(\v2\x14.slimcp.v1.ChallengeR\tchallenge\">\n" +
+	" \x01(\x04R\x05boots\x122\n" +
+	"\tchallenge\x18\f \x01(\v2\x14.slimcp.v1.ChallengeR\tchallengeJ\x04\b\v\x10\f\">\n" +
 	"\tChallenge\x12\x1b\n" +
 	"\tkey_index\x18\x01 \x01(\x04R\bkeyIndex\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\fR\x05nonce\"\x19\n" +

@@ -16,6 +16,7 @@ replicas:
     lag: 0
     name: cp-1
     problem: ""
+    ready: true
     replica_id: cp-1-0a1b2c3d
     role: LEADER
     schema: 1
@@ -29,6 +30,7 @@ replicas:
     last_contact_ms: 40
     name: cp-2
     problem: ""
+    ready: true
     replica_id: cp-2-00000002
     role: VOTER
     schema: 1
@@ -54,6 +56,7 @@ replicas:
     last_contact_ms: 1500
     name: cp-4
     problem: ""
+    ready: true
     replica_id: cp-4-00000004
     role: DEMOTED
     schema: 2

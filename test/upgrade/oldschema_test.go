@@ -1,0 +1,43 @@
+//go:build e2e
+
+package upgrade_test
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/test/process"
+	builds "github.com/slim-cp/slim-cp/test/upgrade"
+)
+
+// schema10Commit writes a schema that this version does not serve.
+const schema10Commit = "31e0a01a"
+
+// The cluster has run the version before without finalizing. The first new replica finalizes under the
+// old leader, while nodes are connected, and can still be rolled back.
+func TestAnOldSchemaIsRaisedUnderAFleet(t *testing.T) {
+	founder, before, present := release(builds.BuildCommit(t, schema10Commit)), buildBefore(t), buildPresent(t)
+	t.Parallel()
+	u := newCluster(t, founder, present, process.Member{})
+	for _, r := range u.replicas {
+		r.Stop(t)
+	}
+	for _, r := range u.replicas {
+		r.release = before
+		r.Use(before.Binaries)
+		r.Launch(t)
+	}
+	u.operate(t, u.replicas[0], "cluster", "status", "--wait")
+	u.startFleet(t)
+	u.begin(t)
+	wantSchema := func(want int) {
+		t.Helper()
+		if active := int(u.replicas[0].Status(t).GetSchema()); active != want {
+			t.Fatalf("schema %d is active, want %d", active, want)
+		}
+	}
+	wantSchema(10)
+
+	u.roll(t, present, 0)
+	wantSchema(before.schema(t))
+	u.roll(t, before, 0)
+}

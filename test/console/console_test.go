@@ -133,7 +133,7 @@ func TestConsoleOfThreeHundredGroups(t *testing.T) {
 	for _, node := range fleet.Nodes()[:10] {
 		node.Announce(dataplane.FleetName(node.Group(), 1))
 	}
-	r.MustOperate(t, "status", "--wait", "--timeout", "55s")
+	r.MustOperate(t, "status", "--wait", "--strict=false", "--timeout", "55s") // Some of its paths are too long.
 	browse(t, r, "large", kill(fleet, "group-42", "group-118/node-7"))
 }
 
@@ -210,5 +210,5 @@ func TestConsoleAsksForAToken(t *testing.T) {
 	}
 	auth := "auth: {type: jwt, claims: {audience: [cp], issuer: id}, key: {type: decoding, algorithm: HS256, key: {data: " + key + "}}}"
 	roles := ", roles: {reader: {names: [ada]}, operator: {names: [joe]}}"
-	browse(t, process.StartMember(t, build(t), process.Member{Name: "cp-1", TLS: "{insecure: true}, " + auth + roles}), "token")
+	browse(t, process.StartMember(t, build(t), process.Member{Name: "cp-1", TLS: "{insecure: true}, " + auth + roles, SouthboundTLS: "{insecure: true}"}), "token")
 }

@@ -51,7 +51,7 @@ func TestScenario29SnapshotIsRestored(t *testing.T) {
 	leaver.Kill(t)
 	l.WaitNoLink(t, "d")
 
-	if said := others[1].MustOperate(t, "snapshot", "restore", file, "-o", "wide"); !strings.Contains(said, "generation: 2") {
+	if said := others[1].MustOperate(t, "snapshot", "restore", file, "-o", "wide", "--force"); !strings.Contains(said, "generation: 2") { // It takes the link of c.
 		t.Errorf("restore says\n%s", said)
 	}
 	back := l.WaitLink(t, "a", "b")

@@ -1,0 +1,30 @@
+package scenarios_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// Last night's snapshot often has links that a reboot or a new pod has replaced since.
+func TestARestoreKeepsTheLinksThatWork(t *testing.T) {
+	for name, returns := range map[string]func(s *sites, a *dataplane.Node) string{
+		"the same node": func(s *sites, a *dataplane.Node) string { s.Start(a); return a.ID() },
+		"a new pod":     func(s *sites, _ *dataplane.Node) string { return s.add("a", "new", world.NoExternal).ID() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+				saved, old := s.Save(), s.Link("a", "b").ID
+				s.ShutDown(a)
+				pass(time.Minute)
+				id := returns(s, a)
+				if s.Settle(); s.Link("a", "b").ID == old {
+					t.Fatal("the link has kept its id")
+				}
+				s.steady(func() { s.Restore(saved) }, id, b.ID())
+			})
+		})
+	}
+}

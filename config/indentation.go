@@ -27,6 +27,9 @@ func (v value) indentationHint(key string, child value) string {
 		}
 		return ""
 	}
+	if section, inner, _ := strings.Cut(key, "_"); slices.Contains(sectionsByKey()[inner], section) {
+		return "it belongs at " + section + "." + inner
+	}
 	for _, section := range sectionsByKey()[key] {
 		if isMissing(section) && (v.topLevel.has(section) || isNested && section == "topology") {
 			return "it belongs at " + section + "." + key

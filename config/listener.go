@@ -23,7 +23,11 @@ func listeners(to *[]Listener, more func(*Listener) fields) decodeFunc {
 		switch {
 		case v.isNull():
 		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) == 0:
-			v.fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String())
+			onlyThisHost := ""
+			if (*to)[0].OnlyThisHost {
+				onlyThisHost = ", for this machine alone"
+			}
+			v.fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String() + onlyThisHost)
 		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) > maxListeners:
 			v.rejectValue(fmt.Sprintf("at most %d listeners", maxListeners), false)
 		case v.node.Kind == yaml.SequenceNode:

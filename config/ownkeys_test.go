@@ -40,6 +40,8 @@ func TestKeysWithTheWrongIndentationAreRefused(t *testing.T) {
 		"topology:\nlinks: [{group: a, neighbors: [b]}]": "it belongs at topology.links",
 		"segments: [{name: a}]":                          "it belongs at topology.segments",
 		"southbound:\nendpoint: 127.0.0.1:1":             "it belongs at southbound.endpoint",
+		"database.type: raft":                            "nest it",
+		"encryption_keys: [abc]":                         "it belongs at encryption.keys",
 		"admin:\nenabled: false":                         "it belongs at admin.enabled",
 		north + ", database: {type: raft, path: d}}":     "it belongs at the top level",
 		"config: {" + north + "}}":                       "its sections belong at the top level",

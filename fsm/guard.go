@@ -89,6 +89,10 @@ func (a *applier) reverseLinkIfForbidden(group, peer string) {
 // guardChange describes what the guard of a new fleet configuration would change.
 type guardChange struct {
 	guardRemoved, trustsNobody bool
+	// beginsToGuardNothing is true if groups are linked, and an enforced guard would newly trust none of them.
+	beginsToGuardNothing bool
+	// distrusted are the groups in use that would no longer enforce the guard, and keep a neighbour.
+	distrusted []string
 	// reversedPairs are the pairs of groups whose link would be replaced by one in the other direction.
 	// separatedPairs would lose their path.
 	reversedPairs, separatedPairs [][2]string
@@ -103,6 +107,10 @@ func compareGuards(before, after *tables) guardChange {
 		return c
 	}
 	graph := after.buildGraph(before.presentGroups())
+	c.beginsToGuardNothing = c.trustsNobody && before.pairs.len() > 0 && (len(before.guardEnforcingGroups()) == 0 || !before.TrustsNobody())
+	c.distrusted = slices.DeleteFunc(withoutGroups(before.guardEnforcingGroups(), after.guardEnforcingGroups()), func(group string) bool {
+		return !before.isInUse(group) || len(graph.Neighbors(group)) == 0
+	})
 	for pair := range scan(before.pairs) {
 		if link, ok := before.Link(pair.linkID); ok && graph.Allowed(pair.a, pair.b) && !graph.MayDial(link.SourceGroup, link.DestGroup) {
 			c.reversedPairs = append(c.reversedPairs, [2]string{pair.a, pair.b})
@@ -126,6 +134,19 @@ func (t *tables) reachabilityIn(graph *topology.Graph) *topology.Ways {
 // canDialIn reports whether one of two groups has an endpoint that a graph lets the other dial.
 func (t *tables) canDialIn(graph *topology.Graph, a, b string) bool {
 	return t.hasDialableNode(b) && graph.MayDial(a, b) || t.hasDialableNode(a) && graph.MayDial(b, a)
+}
+
+// unguardingEffects returns how the change leaves links without a guard, as a misspelt trusted group does.
+func (c guardChange) unguardingEffects() []string {
+	switch {
+	case len(c.destructiveEffects()) > 0:
+		return nil
+	case c.beginsToGuardNothing:
+		return []string{"no group in guard.trusted has a node, so nothing would be guarded"}
+	case len(c.distrusted) > 0:
+		return []string{"it turns the guard off at " + formatGroups(c.distrusted)}
+	}
+	return nil
 }
 
 func (c guardChange) destructiveEffects() []string {

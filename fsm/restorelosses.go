@@ -23,8 +23,11 @@ func (t *tables) lossesOfRestore(present *tables) []string {
 		after.rendered = t.rendered // The leader would render an unchanged template as it has now.
 	}
 	var lines []string
-	if isolated := present.groupsIsolatedIn(after.buildGraph(present.presentGroups())); len(isolated) > 0 {
+	if isolated := present.groupsIsolatedIn(&after, after.buildGraph(present.presentGroups())); len(isolated) > 0 {
 		lines = append(lines, isolationText(isolated))
+	}
+	if evicted := t.groupsWithEvictedNodes(present); len(evicted) > 0 {
+		lines = append(lines, "it evicts the nodes of "+formatGroups(evicted)+`, which no later restore undoes: "slim-cp eviction list" names the way back`)
 	}
 	if from, to := authOf(present.fleet), authOf(t.fleet); from != NoAuth && from != to {
 		lines = append(lines, fmt.Sprintf("it changes registration_auth from %s to %s", from, to))
@@ -35,6 +38,14 @@ func (t *tables) lossesOfRestore(present *tables) []string {
 		}
 	}
 	return append(lines, present.guardLossesIn(&after)...)
+}
+
+// groupsWithEvictedNodes returns the groups whose present nodes the snapshot t of another cluster evicts.
+func (t *tables) groupsWithEvictedNodes(present *tables) []string {
+	return slices.DeleteFunc(present.presentGroups(), func(group string) bool {
+		return t.ClusterID() == present.ClusterID() ||
+			!present.AnyMember(group, func(node *Node) bool { return node.State == NodePresent && t.Evicted(group, node.LocalID) })
+	})
 }
 
 // guardLossesIn returns how the settings of after let tenants do more than they can now.

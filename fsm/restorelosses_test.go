@@ -140,3 +140,53 @@ func TestARestoreLinksByTheSegmentsThatItsTemplateHadRendered(t *testing.T) {
 	info, _ := h.rewrite(file, RestoreOptions{Now: h.clock})
 	equal(t, "warnings", strings.Join(info.RestoreWarnings(), ""), "")
 }
+
+func TestAMisspeltHubIsALossWhileTheHubIsDown(t *testing.T) {
+	h := newHistory(t)
+	h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"hub", "*"})))
+	h.register("a", "n")
+	h.depart("hub/n", h.register("hub", "n"))
+	for hub, want := range map[string]string{"hbu": "a", "hub": ""} {
+		change := h.view().FleetChange(fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{hub, "*"})), nil)
+		equal(t, hub, strings.Join(change.Isolated, " "), want)
+	}
+}
+
+func TestAMisspeltTrustedGroupIsALoss(t *testing.T) {
+	fleet := func(guard *slimcppb.Guard) *slimcppb.FleetConfig {
+		config := fleetWith(NoAuth, nil, linksSegment(DefaultSegment, [2]string{"hub-a", "*"}, [2]string{"hub-b", "*"}))
+		config.Guard = guard
+		return config
+	}
+	both := &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b"}}
+	for name, c := range map[string]struct {
+		before, after *slimcppb.Guard
+		want          string
+	}{
+		"one of two":    {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub_b"}}, "it turns the guard off at group hub-b"},
+		"a first guard": {nil, &slimcppb.Guard{Trusted: []string{"hub_a"}}, "so nothing would be guarded"},
+		"a later hub":   {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b", "hub-c"}}, ""},
+		"only reports":  {both, &slimcppb.Guard{Trusted: []string{"hub-a", "hub-b"}, Report: true}, ""},
+	} {
+		h := newHistory(t)
+		h.setConfig(fleet(c.before))
+		h.register("hub-a", "n")
+		h.register("hub-b", "n")
+		h.registerInner("a", "n")
+		got := strings.Join(h.view().FleetChange(fleet(c.after), nil).CommandLosses(), "; ")
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: the losses are %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestARestoreNamesTheEvictionsOfAnotherCluster(t *testing.T) {
+	h := newHistory(t)
+	staging := h.anotherCluster()
+	for _, group := range []string{"paris", "elsewhere"} {
+		staging.must(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group}}})
+	}
+	h.register("paris", "n")
+	want := `it evicts the nodes of group paris, which no later restore undoes: "slim-cp eviction list" names the way back`
+	equal(t, "losses", h.restore(snapshotBytes(t, staging.store)).Losses, []string{want})
+}

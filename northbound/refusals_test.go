@@ -64,8 +64,8 @@ func TestANewSecretThatCutsANodeOffNeedsForce(t *testing.T) {
 	f.wantRefusal(t, set("0", 0, false))
 	f.wantRefusal(t, set("1", 0, false), "node a/1", "--keep-old", "--force")
 	f.wantRefusal(t, set("1", time.Hour, false))
-	f.wantRefusal(t, set("1", 0, false), "node a/1", "to those nodes first")
-	f.wantRefusal(t, set("2", time.Hour, false), "node a/1", "two secrets at most")
+	f.wantRefusal(t, set("1", 0, false), "node a/1", "the present one first")
+	f.wantRefusal(t, set("2", time.Hour, false), "node a/1", "still use the old secret")
 
 	f.lose("a/1") // Its links may still work.
 	f.wantRefusal(t, set("1", 0, false), "node a/1")

@@ -62,7 +62,7 @@ func (s *Service) revocationLosses(view *fsm.View, wanted *slimcppb.FleetConfig)
 	if len(ids) == 0 {
 		return nil
 	}
-	return []string{revocationText(ids) + " (to change a secret without a loss, write [NEW, keep])"}
+	return []string{revocationText(ids) + " (to change a secret without a loss, write [NEW, keep] once all nodes have the present one)"}
 }
 
 // checkNoNodeLosesSecret refuses a command's secret that would cut a node off. The previous secret stays
@@ -76,7 +76,7 @@ func (s *Service) checkNoNodeLosesSecret(view *fsm.View, secret *slimcppb.GroupS
 	}
 	way := "to change the secret without a loss, give --keep-old"
 	if present, _ := view.Secret(secret.GetGroup()); keepOld > 0 || keyring.HasValidOld(present.Proto(), now) {
-		way = "a group has two secrets at most, and only its present one can be kept: give that to those nodes first"
+		way = "those nodes still use the old secret, which this ends: give them the present one first"
 	}
 	return errorWithText(errNeedsForce, "%s: %s; to lock out whoever has it, give --force", revocationText(ids), way)
 }

@@ -49,6 +49,21 @@ func (j *groupJoin) keptFlagsText() string {
 	return "kept from the earlier join: " + strings.Join(j.keptFlags, ", ") + "; --force takes only the flags that you give"
 }
 
+// earlierFlagsHint names the recorded flags of the directory that this run lacks, and that --force would drop.
+func (j *groupJoin) earlierFlagsHint() string {
+	earlier, _ := site.ReadFlags(context.Background(), j.Dir) // Without them there is no hint.
+	var lacking []string
+	for _, name := range slices.Sorted(maps.Keys(earlier)) {
+		if flag := j.settings.Lookup(name); flag != nil && !flag.Changed && (name != "node-id" || earlier[name] != hostLabel()) {
+			lacking = append(lacking, "--"+name+"="+earlier[name])
+		}
+	}
+	if len(lacking) == 0 {
+		return ""
+	}
+	return " with the earlier flags that you want to keep: " + strings.Join(lacking, " ")
+}
+
 // checkKeepsSettings refuses to drop settings from files whose flags were not recorded.
 func (j *groupJoin) checkKeepsSettings(ctx context.Context) error {
 	if j.earlier != nil || j.force {

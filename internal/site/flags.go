@@ -52,7 +52,7 @@ func (f Flags) Save(dir string) error {
 }
 
 // CheckKeepsSettings returns ErrDropsSettings if saving the site would take a line from a file that an
-// earlier join has written. It is for a directory without recorded flags. Save keeps edited files anyway.
+// earlier join has written, or let a sidecar trust a CA that it has not. It is for a directory without recorded flags. Save keeps edited files anyway.
 func (s Site) CheckKeepsSettings(ctx context.Context) error {
 	files, err := s.Files()
 	if err != nil {
@@ -65,11 +65,17 @@ func (s Site) CheckKeepsSettings(ctx context.Context) error {
 			continue
 		}
 		next := settingLines(files[name])
-		if slices.ContainsFunc(settingLines(present), func(line string) bool { return !slices.Contains(next, line) }) {
+		if slices.ContainsFunc(settingLines(present), func(line string) bool { return !slices.Contains(next, line) }) ||
+			trustsOnlyKeys(present) && !trustsOnlyKeys(files[name]) {
 			return fmt.Errorf("%w, in %s", ErrDropsSettings, filepath.Join(s.Dir, name))
 		}
 	}
 	return nil
+}
+
+// trustsOnlyKeys reports whether a file has a sidecar's settings as --mtls-only writes them.
+func trustsOnlyKeys(content []byte) bool {
+	return bytes.Contains(content, []byte("mtls: true")) && !bytes.Contains(content, []byte("/link-ca.pem"))
 }
 
 // settingLines returns the lines of a file without its comments, and without a kustomization's list of files.

@@ -43,3 +43,18 @@ func TestARepeatedJoinDropsNoSettingOfUnknownFlags(t *testing.T) {
 	e.says(joinAt(dir, line), "would drop or change settings", "--force", "!has joined")
 	e.says(joinAt(dir, line, port), "has joined", "!replaced")
 }
+
+func TestARepeatedJoinOfUnknownFlagsTrustsNoFurtherCA(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("berlin")
+	dir := t.TempDir()
+	e.says(joinAt(dir, line, "--mtls-only"), "has joined")
+	if err := os.Remove(filepath.Join(dir, ".flags.json")); err != nil {
+		t.Fatal(err)
+	}
+	e.says(joinAt(dir, line), "would drop or change settings", "!has joined")
+	e.says(joinAt(dir, line, "--mtls-only"), "has joined", "!replaced")
+
+	line, _ = e.invite("berlin", "--replace")
+	e.says(joinAt(dir, line), "--force with the earlier flags that you want to keep:", "--mtls-only=true", "!has joined")
+}

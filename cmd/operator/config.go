@@ -78,7 +78,8 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 	}
 	// A node keeps all its settings under "services", which a replica ignores as an unknown key.
 	if at := slices.IndexFunc(problems, func(p config.Problem) bool { return p.Key == "services" }); at >= 0 && settings != nil && settings.IsNodesFile {
-		problems[at].Text, problems[at].Warning = "this is a SLIM node's file, which only the node can check, and with which no replica starts", false
+		problems[at].Text = "this is a SLIM node's file, which only the node can check, and with which no replica starts"
+		return problems, " was not checked as a node's file"
 	}
 	return problems, " is valid"
 }

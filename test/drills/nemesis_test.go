@@ -181,7 +181,7 @@ func (n *nemesis) setUp() {
 	n.boot(n.nodes...)
 	n.toggleService()
 	n.toggleService()
-	n.operate("status", "--wait")
+	n.operate("status", "--wait", "--strict=false") // A random fleet may have paths that are too long.
 }
 
 // boot starts nodes, each with a crowd and an application that has the node's name.

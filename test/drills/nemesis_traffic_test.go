@@ -116,7 +116,7 @@ func (n *nemesis) calmRound() {
 		pairs = append(pairs, pair)
 	}
 	n.startBystanders(pairs...)
-	n.operate("status", "--wait", "--expect-nodes", fmt.Sprint(len(n.nodes)))
+	n.operate("status", "--wait", "--strict=false", "--expect-nodes", fmt.Sprint(len(n.nodes)))
 	harm := n.harmOf(func() error {
 		n.startClients()
 		return n.liveChannels(pairs[0][0].group() + pairs[0][1].group())

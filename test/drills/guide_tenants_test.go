@@ -78,8 +78,11 @@ func (g *guideLab) expectMulticast(tenant *computer, hubs ...*computer) {
 }
 
 func (g *guideLab) expectRestoreToNameAccess() {
+	if printed, err := g.try(g.desk, "slim-cp snapshot restore unguarded.snapshot"); err == nil || !strings.Contains(printed, "it removes the guard") {
+		g.t.Errorf("a restore without --force ends with %v:\n%s", err, printed)
+	}
 	for _, flags := range []string{"--dry-run", "--dry-run -o json 2> /dev/null", ""} {
-		printed := g.shell(g.desk, "slim-cp snapshot restore unguarded.snapshot "+flags)
+		printed := g.shell(g.desk, "slim-cp snapshot restore unguarded.snapshot --force "+flags)
 		for _, part := range []string{"the guard", "the rules", "the segments"} {
 			if !strings.Contains(printed, "changes "+part) {
 				g.t.Errorf("a restore with %q does not name %s:\n%s", flags, part, printed)

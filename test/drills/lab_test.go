@@ -106,7 +106,7 @@ func startLab(t testing.TB, v variant) *lab {
 	l.addNodes()
 	l.startNodes(l.nodes...)
 	l.await("a converged fleet", func() bool {
-		out, err := l.ask(l.witness, "status", "--wait")
+		out, err := l.ask(l.witness, "status", "--wait", "--strict=false")
 		return err == nil && strings.Contains(out, fmt.Sprintf(" %d nodes connected", len(l.nodes)))
 	})
 	l.startApps()
@@ -271,7 +271,11 @@ func (l *lab) ask(r *machine, args ...string) (string, error) {
 	if !slices.Contains(args, "--timeout") {
 		args = append(args, "--timeout", "10s")
 	}
-	out, err := exec.CommandContext(l.t.Context(), binaries.Path("slim-cp"), append(args, "--server", l.socket(r))...).CombinedOutput()
+	program := "slim-cp"
+	if args[0] == "controller" {
+		program = "slimctl"
+	}
+	out, err := exec.CommandContext(l.t.Context(), binaries.Path(program), append(args, "--server", l.socket(r))...).CombinedOutput()
 	return string(out), err
 }
 

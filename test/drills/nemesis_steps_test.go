@@ -222,12 +222,12 @@ func pairsOf(groups []string) (pairs []string) {
 
 func (n *nemesis) segmentNames() []string { return slices.Sorted(maps.Keys(n.segments)) }
 
-// link adds a pair to a segment, or removes it.
+// link adds a pair to a segment, or removes it. It uses slimctl, which needs no guard for tenants.
 func (n *nemesis) link(verb, segment, pair string) {
 	if _, known := n.segments[segment]; !known && segment != "default" {
 		n.operate("segment", "add", segment)
 	}
-	n.operate("link", verb, pair[:1], pair[1:], "--segment", segment)
+	n.operate("controller", "link", verb, pair[:1], pair[1:], "--segment", segment)
 	n.segments[segment] = where(n.segments[segment], func(other string) bool { return other != pair })
 	if verb == "add" {
 		n.segments[segment] = append(n.segments[segment], pair)

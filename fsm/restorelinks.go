@@ -11,7 +11,8 @@ func (t *tables) keepWorkingLinks(present *tables) {
 		source, _ := present.Node(link.SourceNode)
 		dest, _ := present.Node(link.DestNode)
 		saved, isLinked := t.LinkBetween(link.SourceGroup, link.DestGroup)
-		if isLinked && saved.ID == link.ID && saved.DestNode == link.DestNode || !source.Connected() || !dest.Connected() {
+		isSame := isLinked && saved.ID == link.ID && saved.Status == LinkApplied && saved.SourceNode == link.SourceNode && saved.DestNode == link.DestNode
+		if isSame || !source.Connected() || !dest.Connected() {
 			continue
 		}
 		if isLinked {

@@ -28,3 +28,17 @@ func TestARestoreKeepsTheLinksThatWork(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreKeepsALinkThatHasMovedToAnotherPod(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+		second := s.add("a", "second", world.NoExternal)
+		s.Settle()
+		saved := s.Save()
+		s.ShutDown(a)
+		pass(time.Minute)
+		if s.Settle(); s.Link("a", "b").SourceNode != second.ID() {
+			t.Fatal("the link has not moved")
+		}
+		s.steady(func() { s.Restore(saved) }, second.ID(), b.ID())
+	})
+}

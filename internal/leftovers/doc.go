@@ -1,2 +1,0 @@
-// Package leftovers removes the temporary files of a process that was killed.
-package leftovers

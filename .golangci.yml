@@ -28,7 +28,7 @@ linters:
     rules:
       # Only the diagnosis and what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt|internal/diagnose|internal/shorten|internal/unicode15)/
+        path-except: ^(fsm|spt|northbound/diagnose|internal/text/shorten|internal/text/unicode15)/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -96,7 +96,7 @@ linters:
           list-mode: lax
           files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/filecall/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/filecall, internal/shorten and internal/unicode15 use internal/sleep only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/files/filecall, internal/text/shorten and internal/text/unicode15 use internal/sleep only"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -106,12 +106,12 @@ linters:
           list-mode: lax
           files: ["**/admin/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/internal/sameorigin]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: admin uses budget and internal/sameorigin only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: admin uses budget and internal/network/admin only}]
         segmenttemplate:
           list-mode: lax
           files: ["**/segmenttemplate/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/shorten]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "segmenttemplate uses proto, internal/input and internal/shorten only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "segmenttemplate uses proto, internal/files/input and internal/text/shorten only"}]
         config:
           list-mode: lax
           files: ["**/config/*.go", "!$test"]
@@ -121,17 +121,17 @@ linters:
           list-mode: lax
           files: ["**/config/fleetconfig/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: config/fleetconfig uses config and proto only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/config uses config and proto only}]
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/expiry, github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/dial, internal/expiry, internal/filecall, internal/input and internal/sleep only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/network/dial, internal/auth, internal/files/filecall, internal/files/input and internal/sleep only"}]
         clusterfiles:
           list-mode: lax
           files: ["**/internal/clusterfiles/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight, github.com/slim-cp/slim-cp/internal/gitignore, github.com/slim-cp/slim-cp/internal/fleetdoc]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/clusterfiles uses caller, config, internal/fleetdoc, internal/gitignore, internal/preflight, cluster/durable and internal/input only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cmd/cli/clusterfiles uses caller, config, northbound/fleetdoc, cmd/cli/gitignore, server/preflight, internal/files/durable and internal/files/input only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]
@@ -145,27 +145,27 @@ linters:
           list-mode: lax
           files: ["**/cluster/parts/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/budget]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/parts uses budget and proto only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/parts uses budget and proto only}]
         raftlog:
           list-mode: lax
           files: ["**/cluster/raftlog/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/cluster/durable]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/raftlog uses cluster/durable only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/internal/raftlog uses internal/files/durable only}]
         durable:
           list-mode: lax
           files: ["**/cluster/durable/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/durable uses nothing of ours}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/files/durable uses nothing of ours}]
         snapshotfile:
           list-mode: lax
           files: ["**/cluster/snapshotfile/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/fsm]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/snapshotfile uses cluster/durable and fsm only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/snapshotfile uses internal/files/durable and fsm only}]
         fsm:
           list-mode: lax
           files: ["**/fsm/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/pin, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/unicode15]
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules, internal/pin, internal/shorten and internal/unicode15 only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/config/namerules, fsm, internal/text/shorten and internal/text/unicode15 only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
         keyring:
@@ -197,22 +197,22 @@ linters:
           list-mode: lax
           files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/redact, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, budget, southbound/brief, southbound/retry, small internal packages and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "sidecar uses its own parts, budget, southbound/brief, internal/sleep, small internal packages and proto only"}]
         dial:
           list-mode: lax
           files: ["**/internal/dial/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/dial uses internal/input and internal/sleep only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/dial uses internal/files/input and internal/sleep only}]
         simfleet:
           list-mode: lax
           files: ["**/internal/dev/simfleet/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/dataplane, github.com/slim-cp/slim-cp/internal/sidecar, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/dev/simfleet uses dataplane, internal/sidecar, internal/sleep and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cmd/cli/dev/simfleet uses dataplane, sidecar, internal/sleep and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, internal/sidecar/note, internal/sleep and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, southbound/note, internal/sleep and proto only"}]
         push:
           list-mode: lax
           files: ["**/southbound/push/*.go", "**/southbound/brief/*.go", "!$test"]
@@ -222,7 +222,7 @@ linters:
           list-mode: lax
           files: ["**/southbound/listener/*.go", "**/southbound/retry/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/internal/filecall, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/listener and southbound/retry use internal/filecall and internal/sleep only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/network/listener and internal/sleep use internal/files/filecall and internal/sleep only}]
         upper:
           list-mode: lax
           files: ["**/reconciler/*.go", "**/northbound/*.go", "!$test"]
@@ -253,17 +253,17 @@ linters:
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/input, internal/linkkey, internal/nearest, internal/pin, internal/redact, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, fsm/channelids, northbound/diagnose, southbound/dialfailure, northbound/fleetdoc, internal/files/input, southbound/linkkey, internal/text/nearest, fsm, southbound/redact, internal/text/shorten and proto only"}]
         diagnose:
           list-mode: lax
           files: ["**/internal/diagnose/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/internal]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/diagnose reads a view, and asks nobody"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "northbound/diagnose reads a view, and asks nobody"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/diagnose, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/troubleshooting]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/diagnose, internal/nearest, internal/troubleshooting and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, northbound/diagnose, internal/text/nearest, northbound/troubleshooting and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "**/server/internal/*/*.go", "!$test"]
@@ -274,7 +274,7 @@ linters:
         manual:
           list-mode: lax
           files: ["**/cmd/manual/*.go"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cmd/manual uses nothing of ours}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cmd/cli/manual uses nothing of ours}]
         sqlite:
           list-mode: lax
           files: ["$all", "!**/cmd/slim-cp-import/*.go", "!**/test/e2e/import_test.go"]

@@ -7,10 +7,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 func TestTheStatesClockFollowsMostVoters(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // Disks that lie. TestDamagedSnapshotFallsBackToOlderOneAndLog and its

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // atOnce is far below any timeout of testTimings.

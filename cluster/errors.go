@@ -4,7 +4,7 @@ import (
 	"errors"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 

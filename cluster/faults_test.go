@@ -17,7 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // The public faults of the Raft library, one test each. Where the library still

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // fillDisk makes every write to an open file of this process fail, for want of space,

@@ -7,8 +7,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // Operators alert on these summaries. The library's sink is global, so this test cannot run beside others.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // Public faults around leaderships and their work.

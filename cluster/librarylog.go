@@ -3,7 +3,7 @@ package cluster
 import (
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 )
 
 // libraryLevels lowers the log level of messages from Raft and autopilot that sound worse than they

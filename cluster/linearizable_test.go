@@ -16,8 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/segments"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/segments"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // chaos is an ensemble whose replicas come and go while callers use them.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // A log of large entries is shortened long before it has many of them: the number of

@@ -16,7 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 const (

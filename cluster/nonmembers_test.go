@@ -14,9 +14,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -16,7 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // appendHeader is the beginning of a request to append entries: a map of two fields of

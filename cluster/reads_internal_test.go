@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // A leadership may begin while a follower asks for a read index. The answer is an index or

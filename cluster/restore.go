@@ -10,7 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // slowDisk delays each commit of a replica's log file by two syncs: new entries, and a new term.

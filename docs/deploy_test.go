@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // configurations are the blocks of slim-cp's own configuration on a page: whole

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -79,7 +79,7 @@ func TestGeneratedReasons(t *testing.T) {
 
 // The programs print the page from a copy. This test follows TestGeneratedReasons, which may change the page.
 func TestGeneratedCopyOfTroubleshooting(t *testing.T) {
-	const embedded = "../internal/troubleshooting/troubleshooting.md"
+	const embedded = "../northbound/troubleshooting/troubleshooting.md"
 	page := contentOf(t, "troubleshooting.md")
 	if *update {
 		if err := os.WriteFile(embedded, []byte(page), 0o644); err != nil {

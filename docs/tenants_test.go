@@ -4,11 +4,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/guard"
+	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/sidecar/links/guard"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // A rule that lets the hubs into a tenant's channels must not let other tenants send to that tenant.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

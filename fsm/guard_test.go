@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // guardCommand gives the active configuration another guard.

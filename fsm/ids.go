@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 )
 
 const maxIDBytes = 253

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	"github.com/slim-cp/slim-cp/spt"
 )
 

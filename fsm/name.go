@@ -12,8 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
 
-	"github.com/slim-cp/slim-cp/internal/pin"
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -64,7 +63,7 @@ func ParseName(wire *dataplanepb.Name) (Name, error) {
 	name := Name{
 		C0: wire.GetStrName().GetStrComponent_0(),
 		C1: wire.GetStrName().GetStrComponent_1(),
-		C2: pin.TrimSuffix(wire.GetStrName().GetStrComponent_2()),
+		C2: TrimPinSuffix(wire.GetStrName().GetStrComponent_2()),
 		ID: NoInstance,
 	}
 	if id := wire.GetName().GetNameId(); id != nil {

@@ -7,7 +7,7 @@ import (
 	"unique"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
 )
 
 // groupsKey is an interned list of groups. It takes eight bytes and is comparable.

@@ -1,4 +1,4 @@
-package pin
+package fsm
 
 import (
 	"strings"
@@ -6,18 +6,18 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// Suffix ends the last component of a pinned route's name.
-const Suffix = " (pinned by slim-cp)"
+// PinSuffix ends the last component of a pinned route's name.
+const PinSuffix = " (pinned by slim-cp)"
 
-// IsPinned reports whether a name belongs to a pinned route.
-func IsPinned(name *dataplanepb.Name) bool {
-	return strings.HasSuffix(name.GetStrName().GetStrComponent_2(), Suffix)
+// IsPinnedName reports whether a name belongs to a pinned route.
+func IsPinnedName(name *dataplanepb.Name) bool {
+	return strings.HasSuffix(name.GetStrName().GetStrComponent_2(), PinSuffix)
 }
 
-// TrimSuffix returns a name's last component without any trailing Suffix.
-func TrimSuffix(component string) string {
+// TrimPinSuffix returns a name's last component without any trailing PinSuffix.
+func TrimPinSuffix(component string) string {
 	for found := true; found; {
-		component, found = strings.CutSuffix(component, Suffix)
+		component, found = strings.CutSuffix(component, PinSuffix)
 	}
 	return component
 }

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -8,8 +8,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/shorten"
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // requireSecret has the nodes of a group prove it.

@@ -12,7 +12,7 @@ import (
 func TestApplyUsesNoUnicodeTableOfGo(t *testing.T) {
 	uses := regexp.MustCompile(`(?m)^.*("unicode"|"regexp"|Errorf\(\s*".*%q|strconv\.(Quote|AppendQuote|IsPrint|IsGraphic)\(|` +
 		`(strings|bytes)\.(ToLower|ToUpper|ToTitle|EqualFold|TrimSpace|Fields|FieldsSeq)\().*$`)
-	for _, folder := range []string{".", "topology", "../spt", "../internal/namerules", "../internal/shorten"} {
+	for _, folder := range []string{".", "topology", "../spt", "../internal/config/namerules", "../internal/text/shorten"} {
 		files, err := filepath.Glob(filepath.Join(folder, "*.go"))
 		if err != nil || len(files) == 0 {
 			t.Fatalf("no code in %s: %v", folder, err)

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/namerules"
-	"github.com/slim-cp/slim-cp/internal/shorten"
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

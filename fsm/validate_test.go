@@ -12,7 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // crafted returns a snapshot with good checksums in which something was changed.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // waiter asks as "status --wait" does, in a fleet whose names keep coming.

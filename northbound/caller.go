@@ -7,9 +7,9 @@ import (
 	"github.com/google/uuid"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

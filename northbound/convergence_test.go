@@ -17,7 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // convergence asks the handler without a connection.

@@ -15,7 +15,7 @@
 // after any other error it was not made. A caller may give a change an id (metadata
 // "slimcp-request-id") and send it again under that id: it is made once.
 //
-// What is wrong is decided and put into words by internal/diagnose, from one view. This package only
+// What is wrong is decided and put into words by northbound/diagnose, from one view. This package only
 // serves the result.
 //
 // Any replica answers every call. Calls that only the leader can answer are forwarded one hop over the

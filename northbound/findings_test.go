@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/channelids"
+	"github.com/slim-cp/slim-cp/fsm/channelids"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
 )
 
 // announceID announces an instance of org/ns/svc.

@@ -14,10 +14,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -267,7 +266,7 @@ func TestGetFleetConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: fleetconfig.FromSettings(settings)})
+	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: config.FleetOf(settings)})
 	if err != nil || preview.GetChanged() || !slices.Equal(preview.GetWarnings(), []string{`no node has group "a"`, `no node has group "b"`}) {
 		t.Errorf("%v, %v", preview, err)
 	}

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 const groupDisconnected = slimcppb.Reason_REASON_GROUP_DISCONNECTED

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

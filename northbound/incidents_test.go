@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

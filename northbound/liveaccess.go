@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync/atomic"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
 // LiveAccess is the Access of a listener whose roles may be replaced while it serves. Any goroutine

@@ -1,8 +1,8 @@
 package northbound
 
 import (
-	"github.com/slim-cp/slim-cp/internal/redact"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/redact"
 )
 
 // maskConnections takes a node's credentials out of its list of connections.

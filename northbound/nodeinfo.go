@@ -5,9 +5,9 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/watch"
 )
 
 const (

@@ -4,8 +4,8 @@ import (
 	"fmt"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 )
 
 // unknownNodeError returns a not-found error for a node. Like the other errors of this file, it suggests

@@ -2,7 +2,7 @@ package northbound
 
 import (
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 

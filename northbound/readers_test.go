@@ -16,15 +16,15 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/console"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 	"github.com/slim-cp/slim-cp/northbound"
+	"github.com/slim-cp/slim-cp/northbound/console"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // TestAllReadersAgree builds a state for each reason. It compares status, its exit code, the metric, the map,
@@ -85,11 +85,11 @@ func (r readers) run(line string, answer proto.Message) (text string, exitCode i
 	execute := func(more ...string) string {
 		var out, problems strings.Builder
 		root := &cobra.Command{Use: "slim-cp"}
-		root.AddCommand(operator.NewCommands(operator.Options{Dialect: operator.SlimCP})...)
+		root.AddCommand(cli.NewCommands(cli.Options{Dialect: cli.SlimCP})...)
 		root.SetArgs(slices.Concat(strings.Fields(line), more, []string{"--server", r.server}))
 		root.SetOut(&out)
 		root.SetErr(&problems)
-		if exitCode = operator.Execute(r.t.Context(), root); out.Len() == 0 {
+		if exitCode = cli.Execute(r.t.Context(), root); out.Len() == 0 {
 			r.t.Fatalf("%s: %s", line, &problems)
 		}
 		return out.String()
@@ -116,7 +116,7 @@ func (r readers) own(all findings.List) (worst *slimcppb.Finding) {
 func (r readers) checkStatus() {
 	status := &slimcppb.ConvergenceResponse{}
 	text, exitCode := r.run("status", status)
-	if want := map[bool]int{false: operator.ExitNotConverged}[r.Quiet]; exitCode != want {
+	if want := map[bool]int{false: cli.ExitNotConverged}[r.Quiet]; exitCode != want {
 		r.t.Errorf("status exits with %d", exitCode)
 	}
 	if summary := status.GetSummary(); summary.GetImpact() != r.Impact || summary.GetMessagesAtRisk() != (r.Impact > diagnose.None) {

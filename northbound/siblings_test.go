@@ -7,7 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // chainWithSiblings is the chain b - a - c. a/1 is the gateway to b, a/2 that to c, and a/3 is none.

@@ -9,7 +9,7 @@ import (
 	"unicode"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )

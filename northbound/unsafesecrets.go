@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 // maxSharersNamed bounds the groups that one warning about a shared secret lists.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

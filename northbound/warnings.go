@@ -1,7 +1,7 @@
 package northbound
 
 import (
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 )
 
 // LogWarnings logs the limits that the fleet has reached, and the ids that two processes

@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/watch"
 )
 
 const (

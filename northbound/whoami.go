@@ -3,7 +3,7 @@ package northbound
 import (
 	"context"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -5,11 +5,11 @@ import (
 	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 )
 
 func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {

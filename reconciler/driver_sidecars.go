@@ -4,10 +4,10 @@ import (
 	"context"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // AskSidecar sends a node's sidecar a note, and returns its answer, which is nil if the node has no

@@ -5,10 +5,10 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/telemetry/tracing"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/tracing"
 )
 
 // maxTracedRoutes is how many routes of one command are traced back to the announcement or withdrawal

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/channelids"
+	"github.com/slim-cp/slim-cp/fsm/channelids"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )

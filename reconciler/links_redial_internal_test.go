@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 )
 
 // A site that waited 8 s for one silent hub would not try the other within 5 s.

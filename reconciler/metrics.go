@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"

@@ -8,12 +8,12 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linger"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/note"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 

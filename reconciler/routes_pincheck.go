@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
@@ -104,14 +103,14 @@ func (d *listDriver) checkPins(fresh map[string]*mirror.Link, list *southbound.A
 func hasUnpinnedEntry(entries []*controllerpb.RouteEntry, key fsm.NameKey) bool {
 	return slices.ContainsFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 		name, err := fsm.ParseName(entry.GetName())
-		return err == nil && name == key.Name() && !pin.IsPinned(entry.GetName())
+		return err == nil && name == key.Name() && !fsm.IsPinnedName(entry.GetName())
 	})
 }
 
 func namesWithPinSuffix(entries []*controllerpb.RouteEntry) map[fsm.NameKey]bool {
 	hasSuffix := map[fsm.NameKey]bool{}
 	for _, entry := range entries {
-		if name, err := fsm.ParseName(entry.GetName()); err == nil && pin.IsPinned(entry.GetName()) {
+		if name, err := fsm.ParseName(entry.GetName()); err == nil && fsm.IsPinnedName(entry.GetName()) {
 			hasSuffix[name.Key()] = true
 		}
 	}

@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
@@ -42,7 +42,7 @@ func (a *streamAcceptor) OpenControlChannel(stream controlStream) error {
 
 // simulatedNode is a node of package dataplane with its stream.
 type simulatedNode struct {
-	*dataplane.Node
+	*simulator.Node
 	t        *testing.T
 	acceptor *streamAcceptor
 	stream   controlStream
@@ -108,7 +108,7 @@ type routeRig struct {
 	t          *testing.T
 	leadership *leadership
 	calls      *questioned
-	network    *dataplane.Network
+	network    *simulator.Network
 	node       *simulatedNode
 	// record is the node in the state, which never changes.
 	record  *fsm.Node
@@ -144,7 +144,7 @@ func withRouteRig(t *testing.T, dialled bool, play func(*routeRig)) {
 		running.Go(func() { _ = server.Serve(listener) })
 		defer server.Stop()
 
-		r.network = dataplane.NewNetwork(dataplane.NetworkOptions{})
+		r.network = simulator.NewNetwork(simulator.NetworkOptions{})
 		source, dest := r.startNode(link.SourceGroup, acceptor, listener), r.startNode(link.DestGroup, acceptor, listener)
 		defer source.Kill()
 		defer dest.Kill()
@@ -173,8 +173,8 @@ func stateWithChannel(t *testing.T) (*fsm.Store, *fsm.Link) {
 }
 
 func (r *routeRig) startNode(group string, acceptor *streamAcceptor, listener *bufconn.Listener) *simulatedNode {
-	node, err := r.network.NewNode(dataplane.NodeOptions{
-		ID: "n1", Group: group, Endpoint: group + ".internal:1", ExternalEndpoint: group + ".example:1", Servers: []dataplane.Server{{"cp"}},
+	node, err := r.network.NewNode(simulator.NodeOptions{
+		ID: "n1", Group: group, Endpoint: group + ".internal:1", ExternalEndpoint: group + ".example:1", Servers: []simulator.Server{{"cp"}},
 		Dialer: func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) },
 	})
 	if err != nil {
@@ -190,8 +190,8 @@ func (r *routeRig) startNode(group string, acceptor *streamAcceptor, listener *b
 
 // nodeHasRoute reports whether the route is in the node's table.
 func (r *routeRig) nodeHasRoute() bool {
-	return slices.ContainsFunc(r.node.Table(), func(entry dataplane.TableEntry) bool {
-		return slices.ContainsFunc(entry.Connections, func(over dataplane.Connection) bool { return over.LinkID == r.key.LinkID })
+	return slices.ContainsFunc(r.node.Table(), func(entry simulator.TableEntry) bool {
+		return slices.ContainsFunc(entry.Connections, func(over simulator.Connection) bool { return over.LinkID == r.key.LinkID })
 	})
 }
 

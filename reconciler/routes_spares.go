@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
@@ -40,7 +39,7 @@ func (d *routeDriver) spareRoutes(view *fsm.View, pins, removed []mirror.Key) (s
 	hasSpare := map[fsm.Name]bool{} // Over two links, a spare route would stay at the peers (E15).
 	for _, route := range pins {
 		spare := route.Name.Name()
-		spare.ID = pin.SpareID
+		spare.ID = fsm.SpareID
 		if !hasSpare[spare] && !d.keepsOtherInstance(view, route, isRemoved) {
 			hasSpare[spare] = true
 			spares = append(spares, mirror.Key{LinkID: route.LinkID, Name: spare.Key()})

@@ -19,9 +19,9 @@ GOBIN=$bin go install google.golang.org/grpc/cmd/protoc-gen-go-grpc@v1.6.2
 PATH=$bin:$PATH protoc -I . \
   --go_out="$out" --go_opt=module=github.com/slim-cp/slim-cp \
   --go-grpc_out="$out" --go-grpc_opt=module=github.com/slim-cp/slim-cp \
-  $(find proto internal -name '*.proto' | sort)
+  $(find proto sidecar -name '*.proto' | sort)
 if [ "${1:-}" = check ]; then
-  (cd "$out" && find proto internal -name '*.go' | sort) | while read -r f; do
+  (cd "$out" && find proto sidecar -name '*.go' | sort) | while read -r f; do
     cmp -s "$out/$f" "$f" || { echo "proto.sh: $f is not current: run make proto" >&2; exit 1; }
   done
 fi

@@ -133,9 +133,9 @@ pairs)
 race-sample)
   use_detector
   # The detector makes these packages take minutes each.
-  slow=(./test/scenarios ./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./internal/sidecar/pacing ./budget)
+  slow=(./test/scenarios ./reconciler ./cluster ./test/ensemble ./southbound ./northbound ./sidecar/links/pacing ./internal/network/budget)
   read -ra packages <<<"$(with_tests ./cluster/... ./server/... ./southbound/... ./reconciler/internal/... \
-    ./internal/sidecar/... ./admin ./auth/... ./console ./logging ./spire ./watch | without "${slow[@]}")"
+    ./sidecar/... ./internal/network/admin ./internal/auth/... ./northbound/console ./internal/telemetry/logging ./internal/auth/spire ./northbound/watch | without "${slow[@]}")"
   compile "${slow[@]}" "${packages[@]}"
   files=() status=0
   for folder in "${slow[@]}"; do files+=("$folder"/*_test.go); done

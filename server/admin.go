@@ -6,8 +6,8 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/slim-cp/slim-cp/admin"
-	"github.com/slim-cp/slim-cp/console"
+	"github.com/slim-cp/slim-cp/internal/network/admin"
+	"github.com/slim-cp/slim-cp/northbound/console"
 )
 
 // listenAdmin starts the admin listener before the replica is opened, since a supervisor must see that

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/admin"
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/network/admin"
 	"github.com/slim-cp/slim-cp/northbound"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )

@@ -7,25 +7,24 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/backup"
-	"github.com/slim-cp/slim-cp/server/snapshots"
+	"github.com/slim-cp/slim-cp/server/backup"
 )
 
 // backups are the parts that save the state by themselves.
 type backups struct {
-	schedule *snapshots.Schedule
+	schedule *backup.Schedule
 	uploader *backup.Uploader
 	replaced *backup.ReplacedStates
 }
 
-func newBackups(replica snapshots.Replica, file *config.Config, logger hclog.Logger) backups {
+func newBackups(replica backup.Source, file *config.Config, logger hclog.Logger) backups {
 	settings := snapshotSettings(file)
 	uploader := backup.NewUploader(replica, settings, logger)
 	return backups{
-		schedule: snapshots.NewSchedule(replica, settings, logger),
+		schedule: backup.NewSchedule(replica, settings, logger),
 		uploader: uploader,
 		replaced: backup.NewReplacedStates(replacedSettings(file), uploader, logger),
 	}

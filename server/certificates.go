@@ -15,10 +15,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/internal/expiry"
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -118,10 +117,10 @@ func (c *certWatcher) warnIfExpiring(each *listenerCert, now time.Time) {
 func describeExpiring(security *auth.Security, now time.Time) (texts []string) {
 	own, authority := security.Expiring(now)
 	if own != nil {
-		texts = append(texts, "the certificate "+expiry.Describe(own, now))
+		texts = append(texts, "the certificate "+auth.DescribeExpiry(own, now))
 	}
 	if authority != nil && !authority.Equal(own) {
-		texts = append(texts, "the clients' CA "+expiry.Describe(authority, now))
+		texts = append(texts, "the clients' CA "+auth.DescribeExpiry(authority, now))
 	}
 	return texts
 }
@@ -156,7 +155,7 @@ func (c *certWatcher) firstToExpire() (first *slimcppb.CertificateExpiry) {
 	for _, each := range c.all() {
 		own := &slimcppb.CertificateExpiry{Listener: each.listenerKey, NeedsRenewal: true}
 		if certificate := each.security.FirstToExpire(); certificate != nil {
-			own.Subject, own.NotAfterUnixSeconds = expiry.CertificateName(certificate), certificate.NotAfter.Unix()
+			own.Subject, own.NotAfterUnixSeconds = auth.CertificateName(certificate), certificate.NotAfter.Unix()
 			own.NeedsRenewal = each.security.ExpiresSoon(time.Now())
 		}
 		if first == nil || own.GetNotAfterUnixSeconds() < first.GetNotAfterUnixSeconds() {

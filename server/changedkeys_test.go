@@ -6,9 +6,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestStatusNamesReloadedKeysThatNeedARestart(t *testing.T) {

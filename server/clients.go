@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/internal/auth"
 )
 
 // clientCertTracker tracks a listener's open connections whose client presented a certificate. A

@@ -9,12 +9,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
 // clusterOptions returns the replica's options: from the database section for a lone replica, or else

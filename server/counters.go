@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/hung"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
 )
 
 func TestStatusNamesAnAuditFileThatHangs(t *testing.T) {

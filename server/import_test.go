@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 func TestImportWaitsForReplicasThatHaveNotJoined(t *testing.T) {

@@ -14,13 +14,13 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/auth/login"
-	"github.com/slim-cp/slim-cp/budget"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/auth/login"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/northbound"
-	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
 // grpcServer is a gRPC server on one listener.

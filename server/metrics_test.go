@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 var update = flag.Bool("update", false, "write docs/metrics.md")

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/internal/network/admin"
 )
 
 // readinessCheck is one condition for a replica to serve. The checks control the southbound listeners,

@@ -3,7 +3,7 @@ package server
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 func TestOnlyAListenerWithPlainTLSRedeems(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // regrantNoteDuration is how long the status reports a role that was granted again. The note expires,

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 )
 
 // A dry run of a restore fails if and only if the restore does.
@@ -31,17 +31,17 @@ func TestDryRunAgreesWithTheRestore(t *testing.T) {
 		return func(line string) (int, string) {
 			var out strings.Builder
 			root := &cobra.Command{Use: "slim-cp"}
-			root.AddCommand(operator.NewCommands(operator.Options{Dialect: operator.SlimCP})...)
+			root.AddCommand(cli.NewCommands(cli.Options{Dialect: cli.SlimCP})...)
 			root.SetArgs(append(strings.Fields(line), "--server", address))
 			root.SetOut(&out)
 			root.SetErr(&out)
-			return operator.Execute(t.Context(), root), out.String()
+			return cli.Execute(t.Context(), root), out.String()
 		}
 	}
 	whole, redacted, addGroup := filepath.Join(folder, "whole"), filepath.Join(folder, "redacted"), "group add berlin "+strings.Repeat("s", 40)
 	first := start(1)
 	for _, line := range []string{addGroup, "snapshot save " + whole, "snapshot save --redact " + redacted} {
-		if code, out := first(line); code != operator.ExitDone {
+		if code, out := first(line); code != cli.ExitDone {
 			t.Fatalf("%s: %s", line, out)
 		}
 	}
@@ -59,13 +59,13 @@ func TestDryRunAgreesWithTheRestore(t *testing.T) {
 	} {
 		run := start(c.keys...)
 		for _, line := range c.before {
-			if code, out := run(line); code != operator.ExitDone {
+			if code, out := run(line); code != cli.ExitDone {
 				t.Fatalf("%s: %s: %s", name, line, out)
 			}
 		}
 		dry, said := run("snapshot restore --force --dry-run " + c.file)
 		actual, _ := run("snapshot restore --force " + c.file)
-		if dry != actual || (dry == operator.ExitFailed) != (c.reason != "") || !strings.Contains(said, c.reason) {
+		if dry != actual || (dry == cli.ExitFailed) != (c.reason != "") || !strings.Contains(said, c.reason) {
 			t.Errorf("%s: the restore exits with %d, the dry run with %d: %s", name, actual, dry, said)
 		}
 	}

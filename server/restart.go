@@ -9,10 +9,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/auth/login"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/preflight"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/auth/login"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/server/preflight"
 )
 
 // This file finds out what a restart would do with the files that are on the disk now. A running

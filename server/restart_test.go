@@ -18,8 +18,8 @@ import (
 	"github.com/slim-cp/slim-cp/northbound"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // wantNote checks the files as the next tick would, and that both kinds of status have a note, or none at all.

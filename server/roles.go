@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth/login"
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/login"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/northbound"
 )
 

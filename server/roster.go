@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/roster"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/southbound/roster"
 )
 
 func (s *Server) newRoster() *roster.Roster {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // lone returns the options of a server with Unix sockets and further YAML.

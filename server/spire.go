@@ -4,10 +4,10 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/spire"
 )
 
 // connectSPIRE sets up the SPIRE agent that validates nodes' tokens, if the configuration file names one.

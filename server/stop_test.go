@@ -6,8 +6,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/test/hung"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
 )
 
 // A goroutine that never returns from a file keeps the replica neither from draining nor from ending.

@@ -3,10 +3,10 @@ package server
 import (
 	"cmp"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/tracing"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/telemetry/tracing"
 )
 
 // startTracing starts the export of traces, if the configuration enables it.

@@ -6,8 +6,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/southbound/listener"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
 )
 
 // socketMode gives only the owner and the group access to a Unix socket, since whoever can open it is an admin.

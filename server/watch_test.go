@@ -14,7 +14,7 @@ import (
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // opened returns the code with which a stream starts.

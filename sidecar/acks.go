@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // maxShortAcks bounds the unanswered commands that ackShortener tracks. The acknowledgement of an older

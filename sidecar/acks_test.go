@@ -3,8 +3,8 @@ package sidecar
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 func TestOnlyAnAcknowledgementWithoutNewsIsShortened(t *testing.T) {

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/sidecar/links/traffic"
 )
 
 const (

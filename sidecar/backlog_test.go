@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/traffic"
+	"github.com/slim-cp/slim-cp/sidecar/links/traffic"
 )
 
 func TestBacklogIsAwaitedWhileItMoves(t *testing.T) {

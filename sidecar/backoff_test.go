@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/sidecar"
 )
 
 func TestSidecarReturnsAtOnceOnlyAfterAStreamThatLasted(t *testing.T) {

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/metadata"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/sidecar/heartbeat"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/heartbeat"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // pingAfter and pingTimeout configure the keepalive towards a replica; pingAfter is gRPC's minimum.

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // refusedDeletions records the route deletions that the sidecar has stripped from a command to the node

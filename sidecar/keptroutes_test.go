@@ -4,10 +4,10 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 func TestOnlyARefusableDeletionIsKeptFromTheNode(t *testing.T) {

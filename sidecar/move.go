@@ -6,9 +6,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/heartbeat"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/heartbeat"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // This file moves a sidecar away from a replica that has fallen silent (protocol H8).

@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // limit is how long a sidecar bears silence on a line without delay.

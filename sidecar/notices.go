@@ -4,8 +4,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // This file forwards the node's notices (its announcements and withdrawals) to a replica. It drops the

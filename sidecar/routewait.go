@@ -3,11 +3,11 @@ package sidecar
 import (
 	"context"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // This file connects the sidecar's control streams with package routewait, which delays a session's

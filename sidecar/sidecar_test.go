@@ -16,11 +16,11 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/internal/sidecar/links"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/sidecar/links"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // The tests of this file speak for the node and for the replica, in fake time.

@@ -5,11 +5,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/budget"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // A node's route list has every name of the fleet, with up to a kilobyte for each. The leader mostly

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // trafficPeriod is the least time between two traffic reports. An unchanged report is repeated after

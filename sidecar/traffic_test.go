@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 func TestTrafficIsReportedWhenItChangesToAReplicaThatTakesIt(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 // The default of systemd differs between distributions.
 func TestUnitsOutwaitAStepAside(t *testing.T) {
 	for _, path := range []string{"deploy/systemd/slim-cp-node.service", "deploy/systemd/slim-cp-sidecar.service", "docs/sidecar.md"} {
-		text, err := os.ReadFile("../../" + path)
+		text, err := os.ReadFile("../" + path)
 		match := regexp.MustCompile(`(?m)^TimeoutStopSec=(\d+)$`).FindSubmatch(text)
 		if match == nil {
 			t.Fatalf("%s sets no TimeoutStopSec: %v", path, err)

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ledger"
 )
 
 func TestRoutesWaitOnlyForALongRunOfWithdrawals(t *testing.T) {

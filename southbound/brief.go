@@ -3,12 +3,12 @@ package southbound
 import (
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // incomingMessage is a message from a node that is about to be decoded.

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slim-cp/slim-cp/southbound/retry"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -136,5 +136,5 @@ func (p *sessionProposer) throttleFlapping(ctx context.Context) bool {
 	if !p.flapping.loggedThrottling.Swap(true) {
 		p.log.Warn("node flaps names: slowing it down; further flaps are only counted")
 	}
-	return retry.Pause(ctx, delay)
+	return sleep.For(ctx, delay)
 }

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // A node that announces and withdraws the same names without end has little of it

@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 var withHeartbeats = []string{note.Header, note.New, note.BeatsHeader, note.BeatsVersion}

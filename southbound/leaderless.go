@@ -9,7 +9,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 // This file sets routes while there is no leader (protocol C3). Say that replicas cp-1 and cp-2 die,
@@ -28,7 +27,7 @@ const (
 // routeWithoutLeader sets the routes at the accepting ends of links whenever no leader is known. It
 // runs until Close.
 func (s *Service) routeWithoutLeader() {
-	for retry.Pause(s.background, sleep.Aligned(time.Second)) {
+	for sleep.For(s.background, sleep.Aligned(time.Second)) {
 		if !s.isLeaderless() {
 			continue
 		}

@@ -8,11 +8,11 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // ledgerSync tracks what a replica has exchanged with a sidecar's ledger about the node's names

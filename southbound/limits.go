@@ -10,9 +10,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -10,12 +10,12 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // hostListener gives connections the address that the rig says, and counts them as a

@@ -10,8 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 // ErrAuthUnavailable is wrapped by errors about credentials that cannot be validated yet. The node
@@ -86,7 +86,7 @@ func (st *stream) awaitLogin(login Login) (verified bool, err error) {
 			st.log.Warn("node kept waiting until its login is accepted", "address", st.host(), "reason", err)
 			st.reportLockout(true, "login", "its login is not accepted yet: "+err.Error())
 		}
-		if !retry.Pause(ctx, loginRetryInterval) {
+		if !sleep.For(ctx, loginRetryInterval) {
 			return false, context.Cause(st.ctx) // The cause is nil if only a drain has begun.
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 const (
@@ -113,7 +113,7 @@ func (l *LostSessions) proposeLoss(lost lostSession) {
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
 		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNodeID, Goodbye: lost.goneForGood,
 	}}}
-	var tries retry.Backoff
+	var tries sleep.Backoff
 	for l.ctx.Err() == nil {
 		result, err := tryPropose(l.ctx, l.store, l.propose, command)
 		if err == nil && !retriable(result.Err) {

@@ -6,9 +6,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 // refusalReasons maps errors to the reason labels of refused registrations, for the metrics. The first

@@ -11,7 +11,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 const (
@@ -53,7 +52,7 @@ func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
 	o.Spread = cmp.Or(o.Spread, orphanSpread)
 	o.Logger = cmp.Or(o.Logger, s.logger)
 	var seen leaderSightings
-	for retry.Pause(ctx, sleep.Aligned(min(time.Second, o.Timeout/4))) {
+	for sleep.For(ctx, sleep.Aligned(min(time.Second, o.Timeout/4))) {
 		reason := o.Leadership.Corruption()
 		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
 			continue // The replica is healthy, so do not collect the streams.
@@ -121,7 +120,7 @@ func (o OrphanOptions) endStreamsUntilLeader(ctx context.Context, streams []*str
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() {
-		for retry.Pause(ctx, leaderPollInterval) {
+		for sleep.For(ctx, leaderPollInterval) {
 			if known, _ := o.Leadership.LeaderKnown(); known {
 				cancel()
 			}

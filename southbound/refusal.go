@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/southbound/retry"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -73,7 +73,7 @@ func (st *stream) recordRefusal(reason error) error {
 // reconnects and is registered.
 func (st *stream) waitInQuarantine(reason error) error {
 	defer st.enterQuarantine(reason)()
-	var tries retry.Backoff
+	var tries sleep.Backoff
 	for {
 		if view, ok := st.linearizableView(); ok {
 			if reason = st.authenticate(view); !errors.Is(reason, ErrAuthUnavailable) {

@@ -5,12 +5,11 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/southbound/retry"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // This file ends the streams whose secret is no longer valid (protocol A13).
@@ -81,7 +80,7 @@ func (st *stream) awaitEndOfSecret() {
 		if !isEnding(validity) {
 			break
 		}
-		if !retry.Pause(ctx, sleep.Aligned(secretCheckInterval)) {
+		if !sleep.For(ctx, sleep.Aligned(secretCheckInterval)) {
 			return
 		}
 	}

@@ -7,11 +7,11 @@ import (
 
 	"google.golang.org/grpc/codes"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/auth"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // withSecret registers a node of the group a that has no sidecar.

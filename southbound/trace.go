@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/tracing"
+	"github.com/slim-cp/slim-cp/internal/telemetry/tracing"
 )
 
 // traceBatch starts a trace for the node's change that has just been committed: an announcement, a

@@ -5,10 +5,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/redact"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/southbound/redact"
 )
 
 const (

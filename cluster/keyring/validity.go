@@ -3,8 +3,8 @@ package keyring
 import (
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/keyring"
+	"github.com/slim-cp/slim-cp/internal/auth"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

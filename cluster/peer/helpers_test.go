@@ -12,7 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 const (

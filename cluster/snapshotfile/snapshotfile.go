@@ -10,8 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 // Write stores the snapshot that write produces at path, and returns its description. Afterwards the

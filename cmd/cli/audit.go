@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

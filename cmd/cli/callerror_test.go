@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"crypto/tls"
@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // hanger accepts connections and hangs up: it wants something that the client does

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // runConfig runs "slimctl config" with a file.

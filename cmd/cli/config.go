@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/preflight"
-	"github.com/slim-cp/slim-cp/internal/sidecar/process"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/server/preflight"
+	"github.com/slim-cp/slim-cp/sidecar/process"
 )
 
 // replicaConfigCommand builds "slim-cp config", which generates and checks the files of replicas. By

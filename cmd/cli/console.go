@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"crypto/tls"
@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/consoleproxy"
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/cmd/cli/consoleproxy"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // defaultAdmin is the default of --admin: the usual admin port, on the hosts of --server.

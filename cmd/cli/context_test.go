@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"os"
@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 func TestContextsChooseServerAndCredentials(t *testing.T) {

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // contextsVariable is the environment variable that names the contexts file.

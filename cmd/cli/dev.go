@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 )
 
 // devFallback has the addresses of the local dev cluster that a command uses when no server is set. It

@@ -1,4 +1,4 @@
-// Package operator is the command tree with which people and programs query and change the state of a
+// Package cli is the command tree with which people and programs query and change the state of a
 // control plane. Two programs share it: slim-cp, which uses this project's terms, and slimctl, which
 // keeps the terms, flags and tables that users of the upstream tool and their scripts know. What
 // differs between the two is a Dialect; everything else is the same code. Commands that only this
@@ -22,4 +22,4 @@
 //   - client.go has fetch and submit, through which commands call the control plane.
 //   - flags.go resolves which replica to connect to, and how.
 //   - print.go has the output formats.
-package operator
+package cli

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"crypto/ecdsa"
@@ -21,7 +21,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"pgregory.net/rapid"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // resolveLine parses connection flags as slimctl does and resolves them to one

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
-	"github.com/slim-cp/slim-cp/internal/expiry"
+	"github.com/slim-cp/slim-cp/internal/auth"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -22,11 +22,11 @@ func clusterStatusWithExpiry(ctx context.Context, c client) (answer *slimcppb.Cl
 	var replica peer.Peer
 	answer, err = c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{}, grpc.Peer(&replica))
 	now := time.Now()
-	if own := c.server.firstExpiringCertificate(); own != nil && expiry.Soon(own, now) {
-		warnings = append(warnings, "your client certificate "+expiry.Describe(own, now)+": get a new one before then")
+	if own := c.server.firstExpiringCertificate(); own != nil && auth.ExpiresSoon(own, now) {
+		warnings = append(warnings, "your client certificate "+auth.DescribeExpiry(own, now)+": get a new one before then")
 	}
-	if authority := lastExpiringRootCA(replica); authority != nil && expiry.Soon(authority, now) {
-		warnings = append(warnings, "the replicas' CA "+expiry.Describe(authority, now)+": replace it for operators and sites before then")
+	if authority := lastExpiringRootCA(replica); authority != nil && auth.ExpiresSoon(authority, now) {
+		warnings = append(warnings, "the replicas' CA "+auth.DescribeExpiry(authority, now)+": replace it for operators and sites before then")
 	}
 	return answer, warnings, err
 }
@@ -40,7 +40,7 @@ func (e endpoint) expiredCertificateNote() string {
 		return ""
 	}
 	return fmt.Sprintf("; your client certificate %s, and those of the replicas may have too: renew them, and see --%s",
-		expiry.Describe(own, now), certFileFlag)
+		auth.DescribeExpiry(own, now), certFileFlag)
 }
 
 // firstExpiringCertificate returns the certificate in the client's chain that expires first, or nil if the client

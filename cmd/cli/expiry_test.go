@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -13,8 +13,8 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	issuer "github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	issuer "github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // askingForCertificates serves a healthy cluster with mutual TLS. flagsFor issues a certificate of a

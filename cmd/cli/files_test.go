@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bufio"
@@ -19,7 +19,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/tap"
 
-	testca "github.com/slim-cp/slim-cp/test/authority"
+	testca "github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func wantOutcome(t *testing.T, got outcome, code int, parts ...string) {

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -14,8 +14,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // defaultTimeout is the timeout of a command if no flag, environment variable or file sets one.

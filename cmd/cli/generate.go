@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"errors"
@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 )
 
 const defaultClusterDir = "slim-cluster"

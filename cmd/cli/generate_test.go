@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"fmt"
@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
 // nextStep is an instruction that "config generate" prints for the user: a sentence and its shell commands.

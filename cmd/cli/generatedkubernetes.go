@@ -1,11 +1,11 @@
-package operator
+package cli
 
 import (
 	"fmt"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 // kubernetesSteps are the steps of "config generate" for a cluster whose replicas are pods.

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"fmt"
@@ -10,10 +10,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 // groupCommands builds the commands that manage groups. slimctl has both "domain" and "group", one for

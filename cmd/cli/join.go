@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -19,12 +19,12 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/sidecar/process"
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/process"
 )
 
 // groupJoin has the flags and the results of one run of "group join".

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 // print writes the result of the join: warnings about what keeps the site from working, and the

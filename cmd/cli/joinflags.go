@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 const (

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 // This file lets a repeated "group join" keep the settings of the earlier one.

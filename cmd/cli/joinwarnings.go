@@ -1,10 +1,10 @@
-package operator
+package cli
 
 import (
 	"fmt"
 	"net/netip"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 func (j *groupJoin) warnf(format string, args ...any) {

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -11,7 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -1,10 +1,10 @@
-package operator
+package cli
 
 import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

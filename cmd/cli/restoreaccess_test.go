@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

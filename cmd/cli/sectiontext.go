@@ -1,11 +1,11 @@
-package operator
+package cli
 
 import (
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
 
 // codeSpace stands for a space within code until the lines are wrapped, so that a command stays on one

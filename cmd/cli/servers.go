@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // connectTimeout is how long one of several servers has to accept a connection before the next server is tried.

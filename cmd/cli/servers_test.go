@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // deadAddress is an address that nobody listens on.

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/sidecar/process"
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/sidecar/process"
 )
 
 // NewSidecarCommand builds "slim-cp sidecar".

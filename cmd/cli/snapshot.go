@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -17,8 +17,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/bucket"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/server/backup/bucket"
 )
 
 // standardOutput is the FILE argument that writes a snapshot to standard output.

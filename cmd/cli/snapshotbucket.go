@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"bytes"
@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/bucket"
+	"github.com/slim-cp/slim-cp/server/backup/bucket"
 )
 
 // bucketHelp ends the help of each command that reads a bucket.

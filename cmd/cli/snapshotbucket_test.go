@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"path/filepath"
@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/bucket"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/hung"
-	"github.com/slim-cp/slim-cp/test/s3stub"
+	"github.com/slim-cp/slim-cp/server/backup/bucket"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
 
 func TestTheTimeoutEndsTheWaitForAProfile(t *testing.T) {

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"context"
@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

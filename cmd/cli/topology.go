@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"cmp"
@@ -9,9 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -80,7 +79,7 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {
 	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
-	wanted, warnings, err := fleetconfig.FromLoaded(config.LoadNotBlank(ctx, flags.file))
+	wanted, warnings, err := config.FleetOfLoaded(config.LoadNotBlank(ctx, flags.file))
 	if err != nil {
 		return err
 	}

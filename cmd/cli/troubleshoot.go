@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"fmt"
@@ -7,8 +7,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/nearest"
-	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
 
 // troubleshootPrefix, followed by a section's name, is the command that prints that section.

@@ -1,4 +1,4 @@
-package operator
+package cli
 
 import (
 	"os"
@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

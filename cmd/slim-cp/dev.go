@@ -16,9 +16,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/internal/dev"
-	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
 )
 
 // maxDevGroups is the maximum of --groups. A full mesh of that many groups stays within the default
@@ -38,7 +38,7 @@ func newDev() *cobra.Command {
 			"Each simulated node has a sidecar. " + simulatedMessages + "\n\n" +
 			"Everything listens on 127.0.0.1. Nodes and replicas connect with TLS; operators need no credentials, " +
 			"so every user of the machine can administer the cluster.\n\n" +
-			"Your other commands ask this cluster if no server or context is set and " + operator.DefaultServer + " refuses; " +
+			"Your other commands ask this cluster if no server or context is set and " + cli.DefaultServer + " refuses; " +
 			"a change says so on standard error. Of several dev clusters they ask the oldest.",
 		Example: "  slim-cp dev\n  slim-cp dev --groups 20 --topology star\n  slim-cp dev --no-fleet --data-dir ./dev",
 		Args:    cobra.NoArgs,
@@ -54,7 +54,7 @@ func newDev() *cobra.Command {
 	// The flags were defined just above; the only error is that they do not exist.
 	_ = command.MarkFlagDirname("data-dir")
 	_ = command.RegisterFlagCompletionFunc("topology", cobra.FixedCompletions([]string{"mesh", "star", "none"}, cobra.ShellCompDirectiveDefault))
-	operator.AddOutputFlag(command)
+	cli.AddOutputFlag(command)
 	command.AddCommand(
 		newDevAction("kill", "Kill a replica of the dev cluster with SIGKILL, by default the leader", "Killed"),
 		newDevAction("start", "Start a replica of the dev cluster again, by default all that do not run", "Started"),
@@ -97,8 +97,8 @@ func runDev(command *cobra.Command, options dev.Options) error {
 	command.PrintErrln("Starting three replicas…")
 	return dev.Run(ctx, options, func(cluster *dev.Cluster) error {
 		described := cluster.Describe()
-		text := devBanner(cluster, operator.DevPort(ctx) == described.Port, options.DataDir != "")
-		return operator.Print(command, text, described, described.Servers()...)
+		text := devBanner(cluster, cli.DevPort(ctx) == described.Port, options.DataDir != "")
+		return cli.Print(command, text, described, described.Servers()...)
 	})
 }
 
@@ -191,7 +191,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 				return err
 			}
 			if len(outcome.Nodes) > 0 {
-				return operator.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
+				return cli.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
 			}
 			text := "All replicas run (to start a node or a group, name it)"
 			if len(outcome.Replicas) > 0 {
@@ -202,7 +202,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 			} else {
 				text += "; " + outcome.Leader + " leads\n"
 			}
-			return operator.Print(command, text, outcome, outcome.Replicas...)
+			return cli.Print(command, text, outcome, outcome.Replicas...)
 		},
 	}
 	command.Flags().IntVar(&port, "port", 0, "the first port of the dev cluster (default: that of the oldest one)")
@@ -220,7 +220,7 @@ func newDevReplica() *cobra.Command {
 				// Exit when standard input closes. Only the parent has the pipe's other end, which the
 				// system closes however the parent dies.
 				_, _ = io.Copy(io.Discard, os.Stdin)
-				os.Exit(operator.ExitFailed)
+				os.Exit(cli.ExitFailed)
 			}()
 			return serve(command.Context(), args[0], command.OutOrStdout(), command.ErrOrStderr())
 		},

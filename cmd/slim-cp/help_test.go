@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/test/help"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/test/rig/help"
 )
 
 func TestEveryHelpHasExamples(t *testing.T) { help.Program(newRoot).CheckExamples(t) }
@@ -23,7 +23,7 @@ func printed(t *testing.T, line string) (string, int) {
 	root.SetOut(&output)
 	root.SetErr(&output)
 	root.SetArgs(strings.Fields(line))
-	code := operator.Execute(t.Context(), root)
+	code := cli.Execute(t.Context(), root)
 	return output.String(), code
 }
 
@@ -47,7 +47,7 @@ func TestJoinAcceptsTheConnectionFlagsThatItsHelpLeavesOut(t *testing.T) {
 		t.Errorf("want --server in:\n%s", text)
 	}
 	text, code := printed(t, "group --context prod join no-invitation --server cp-1:50051 -b alice:password")
-	if code != operator.ExitFailed || !strings.Contains(text, "names no file") {
+	if code != cli.ExitFailed || !strings.Contains(text, "names no file") {
 		t.Errorf("want a complaint about the invitation alone, got exit code %d: %s", code, text)
 	}
 }

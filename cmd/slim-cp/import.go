@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/server/migrate"
 )
 
@@ -29,14 +29,14 @@ func newImport() *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			if !dryRun {
-				return &exitError{code: operator.ExitUsage, err: errors.New(`--dry-run is required: "slim-cp serve" does the import`)}
+				return &exitError{code: cli.ExitUsage, err: errors.New(`--dry-run is required: "slim-cp serve" does the import`)}
 			}
 			return previewImport(command, file)
 		},
 	}
 	command.Flags().StringVarP(&file, "config", "c", defaultFile, "configuration `file` of the replica")
 	command.Flags().BoolVar(&dryRun, "dry-run", false, "only show what would be imported (required)")
-	operator.AddOutputFlag(command)
+	cli.AddOutputFlag(command)
 	return command
 }
 
@@ -56,13 +56,13 @@ func previewImport(command *cobra.Command, file string) error {
 	if err != nil {
 		return fmt.Errorf("set TMPDIR to a directory for a copy of the database: %w", err)
 	}
-	plan, err := migrate.Read(command.Context(), path, dir, fleetconfig.FromSettings(settings))
+	plan, err := migrate.Read(command.Context(), path, dir, config.FleetOf(settings))
 	if err := cmp.Or(err, os.RemoveAll(dir)); err != nil {
 		return fmt.Errorf("cannot import %s: %w", path, err)
 	}
 	var text strings.Builder
 	printPlan(&text, path, plan)
-	return operator.Print(command, text.String(), planDocument(path, plan), plan.Segments()...)
+	return cli.Print(command, text.String(), planDocument(path, plan), plan.Segments()...)
 }
 
 func planDocument(path string, plan *migrate.Plan) map[string]any {

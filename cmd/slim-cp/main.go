@@ -17,9 +17,9 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
-	"github.com/slim-cp/slim-cp/cmd/manual"
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/manual"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 )
 
 // flushTimeout bounds how long the program waits at exit for its buffered output to be read.
@@ -47,7 +47,7 @@ func main() {
 	grpclog.SetLoggerV2(grpclog.NewLoggerV2(io.Discard, io.Discard, stderr))
 	root := newRoot()
 	root.SetErr(stderr)
-	code := operator.Execute(ctx, root)
+	code := cli.Execute(ctx, root)
 	stop()
 	flushAndClose(stderr)
 	os.Exit(code)
@@ -78,12 +78,12 @@ func newRoot() *cobra.Command {
 	}
 	// For compatibility with upstream's control plane, which has no subcommands, "-c FILE" alone runs a replica.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
-	root.AddCommand(newServe(), operator.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
-	root.AddCommand(operator.NewCommands(operator.Options{
-		Dialect: operator.SlimCP,
+	root.AddCommand(newServe(), cli.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
+	root.AddCommand(cli.NewCommands(cli.Options{
+		Dialect: cli.SlimCP,
 		Offline: []*cobra.Command{newRecover()},
 	})...)
-	operator.AddVersion(root, versionText())
+	cli.AddVersion(root, versionText())
 	addHelpGroups(root)
 	endHelpWithExitCodes(root)
 	return root

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 )
 
 func TestMisspelledCommandGetsASuggestion(t *testing.T) {
@@ -18,7 +18,7 @@ func TestMisspelledCommandGetsASuggestion(t *testing.T) {
 		root := newRoot()
 		root.SetErr(&stderr)
 		root.SetArgs(strings.Fields(line))
-		if code := operator.Execute(t.Context(), root); code != operator.ExitUsage || !strings.Contains(stderr.String(), want) {
+		if code := cli.Execute(t.Context(), root); code != cli.ExitUsage || !strings.Contains(stderr.String(), want) {
 			t.Errorf("%s: exit code %d: %s", line, code, &stderr)
 		}
 	}

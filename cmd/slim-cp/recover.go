@@ -11,7 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 )
 
 // newRecover makes the command for a cluster that has lost its quorum. The command works on
@@ -40,7 +40,7 @@ func newRecover() *cobra.Command {
 			}
 			var text strings.Builder
 			printRecovery(&text, recovery, options)
-			return operator.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
+			return cli.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
 		},
 	}
 	command.Flags().StringVarP(&file, "config", "c", "", "configuration `file` of the replica")

@@ -14,10 +14,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/preflight"
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	"github.com/slim-cp/slim-cp/server"
+	"github.com/slim-cp/slim-cp/server/preflight"
 )
 
 // defaultFile is the configuration file that is read if it exists and no other file is named.

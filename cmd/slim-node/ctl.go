@@ -13,8 +13,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
-	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
+	"github.com/slim-cp/slim-cp/internal/simulator/fleetcontrol"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 

@@ -11,9 +11,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/internal/simulator/fleetcontrol"
 )
 
 // fleetFlags are the flags of "slim-node fleet".
@@ -68,7 +68,7 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 	if err != nil {
 		return err
 	}
-	fleet, err := dataplane.NewFleet(options)
+	fleet, err := simulator.NewFleet(options)
 	if err != nil {
 		return err
 	}
@@ -101,28 +101,28 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 	return nil
 }
 
-func (f fleetFlags) options(ctx context.Context) (dataplane.FleetOptions, error) {
+func (f fleetFlags) options(ctx context.Context) (simulator.FleetOptions, error) {
 	level := hclog.LevelFromString(f.logLevel)
 	if level == hclog.NoLevel {
-		return dataplane.FleetOptions{}, fmt.Errorf("--log-level %q: want trace, debug, info, warn or error", f.logLevel)
+		return simulator.FleetOptions{}, fmt.Errorf("--log-level %q: want trace, debug, info, warn or error", f.logLevel)
 	}
 	if f.reconnectMode != "real" && f.reconnectMode != "forever" {
-		return dataplane.FleetOptions{}, fmt.Errorf(`--reconnect %q: want "real" or "forever"`, f.reconnectMode)
+		return simulator.FleetOptions{}, fmt.Errorf(`--reconnect %q: want "real" or "forever"`, f.reconnectMode)
 	}
 	servers, err := parseServers(f.servers)
 	if err != nil {
-		return dataplane.FleetOptions{}, err
+		return simulator.FleetOptions{}, err
 	}
 	security, err := loadCA(ctx, f.caFile)
 	if err != nil {
-		return dataplane.FleetOptions{}, err
+		return simulator.FleetOptions{}, err
 	}
-	return dataplane.FleetOptions{
+	return simulator.FleetOptions{
 		Groups:        f.groups,
 		NodesPerGroup: f.nodesPerGroup,
 		Names:         f.namesPerGroup,
 		GroupPrefix:   f.groupPrefix,
-		Node: dataplane.NodeOptions{
+		Node: simulator.NodeOptions{
 			Servers:          servers,
 			TLS:              security,
 			ReconnectForever: f.reconnectMode == "forever",
@@ -133,10 +133,10 @@ func (f fleetFlags) options(ctx context.Context) (dataplane.FleetOptions, error)
 
 // parseServers parses the values of --server. Each value is one control plane, as a comma-separated
 // list of addresses.
-func parseServers(texts []string) ([]dataplane.Server, error) {
-	var servers []dataplane.Server
+func parseServers(texts []string) ([]simulator.Server, error) {
+	var servers []simulator.Server
 	for _, text := range texts {
-		server := dataplane.Server(strings.Split(text, ","))
+		server := simulator.Server(strings.Split(text, ","))
 		for _, address := range server {
 			if _, _, err := net.SplitHostPort(address); err != nil {
 				return nil, fmt.Errorf("--server %q: want HOST:PORT", address)
@@ -165,7 +165,7 @@ func parseTopology(text string) (func(from, to string) bool, error) {
 	kind, hub, _ := strings.Cut(text, ":")
 	switch {
 	case kind == "mesh" && hub == "", kind == "star" && hub != "":
-		return dataplane.Everything, nil
+		return simulator.Everything, nil
 	case kind == "segments" && hub != "":
 		return func(from, to string) bool { return from == hub || to == hub }, nil
 	}

@@ -17,9 +17,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/internal/simulator/fleetcontrol"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // timeout bounds every wait of a test.

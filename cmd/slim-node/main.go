@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 )
 
 // version is stamped by the build (-ldflags "-X main.version=...").
@@ -35,6 +35,6 @@ func newCommand() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.AddCommand(newFleetCommand(), newCtlCommand())
-	operator.AddVersion(root, operator.Version(version))
+	cli.AddVersion(root, cli.Version(version))
 	return root
 }

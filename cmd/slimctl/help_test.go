@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/help"
+	"github.com/slim-cp/slim-cp/test/rig/help"
 )
 
 func TestEveryHelpHasExamples(t *testing.T) { help.Program(newRoot).CheckExamples(t) }

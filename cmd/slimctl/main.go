@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/manual"
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/manual"
 )
 
 // version is stamped by the build (-ldflags "-X main.version=...").
@@ -19,7 +19,7 @@ var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := operator.Execute(ctx, newRoot())
+	code := cli.Execute(ctx, newRoot())
 	stop()
 	os.Exit(code)
 }
@@ -35,11 +35,11 @@ func newRoot() *cobra.Command {
 		Aliases: []string{"c", "ctrl"},
 		Short:   "Talk to the control plane",
 	}
-	controller.AddCommand(operator.NewCommands(operator.Options{
-		Dialect:         operator.Slimctl,
+	controller.AddCommand(cli.NewCommands(cli.Options{
+		Dialect:         cli.Slimctl,
 		ConnectionFlags: root.PersistentFlags(),
 	})...)
-	root.AddCommand(controller, operator.NewConfigCommand(), manual.NewCommand())
-	operator.AddVersion(root, operator.Version(version))
+	root.AddCommand(controller, cli.NewConfigCommand(), manual.NewCommand())
+	cli.AddVersion(root, cli.Version(version))
 	return root
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
 )
 
 func run(t *testing.T, arguments ...string) (stdout, stderr string, code int) {
@@ -18,13 +18,13 @@ func run(t *testing.T, arguments ...string) (stdout, stderr string, code int) {
 	root.SetOut(&output)
 	root.SetErr(&errors)
 	root.SetArgs(arguments)
-	code = operator.Execute(t.Context(), root)
+	code = cli.Execute(t.Context(), root)
 	return output.String(), errors.String(), code
 }
 
 func TestVersion(t *testing.T) {
 	stdout, _, code := run(t, "version")
-	if code != operator.ExitDone || !strings.HasPrefix(stdout, "slimctl ") || strings.Count(stdout, "\n") != 1 {
+	if code != cli.ExitDone || !strings.HasPrefix(stdout, "slimctl ") || strings.Count(stdout, "\n") != 1 {
 		t.Errorf("exit code %d, stdout %q", code, stdout)
 	}
 }
@@ -38,7 +38,7 @@ func TestControllerSpellings(t *testing.T) {
 		"ctrl --server 127.0.0.1:1 domain ls",
 	} {
 		_, stderr, code := run(t, strings.Fields(line)...)
-		if code != operator.ExitFailed || !strings.Contains(stderr, "127.0.0.1:1: UNAVAILABLE") {
+		if code != cli.ExitFailed || !strings.Contains(stderr, "127.0.0.1:1: UNAVAILABLE") {
 			t.Errorf("%s: exit code %d, stderr %q", line, code, stderr)
 		}
 	}
@@ -46,7 +46,7 @@ func TestControllerSpellings(t *testing.T) {
 
 func TestBareProgramPrintsHelp(t *testing.T) {
 	stdout, _, code := run(t)
-	if code != operator.ExitDone || !strings.Contains(stdout, "controller") {
+	if code != cli.ExitDone || !strings.Contains(stdout, "controller") {
 		t.Errorf("exit code %d, stdout %q", code, stdout)
 	}
 }

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // A real Prometheus scrapes three replicas. Each query of the dashboard parses and has
@@ -65,9 +65,9 @@ func TestPrometheus(t *testing.T) {
 // about the fleet may be pending at any time, and the check for a pager passes meanwhile.
 func expectQuietUnderChurn(t *testing.T, ca *authority.Authority, replicas []*process.Replica, p prometheus) {
 	t.Helper()
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: 5, NodesPerGroup: 1, Names: 2,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{replicas[1].Southbound}}, TLS: ca.Client(t, "leaf")},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{{replicas[1].Southbound}}, TLS: ca.Client(t, "leaf")},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -79,7 +79,7 @@ func expectQuietUnderChurn(t *testing.T, ca *authority.Authority, replicas []*pr
 	replicas[0].MustOperate(t, "status", "--wait", "--expect-nodes", "5")
 	const clients, lifetime = 50 * 55, 100
 	client := func(i int) *dataplanepb.Name {
-		return dataplane.NewName("org", "jobs", fmt.Sprint("client-", i), 0, uint64(i))
+		return simulator.NewName("org", "jobs", fmt.Sprint("client-", i), 0, uint64(i))
 	}
 	var churn sync.WaitGroup
 	defer churn.Wait()

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // keyUsageNames maps the extended key usages that a certificate may need to their names in openssl.

@@ -1,4 +1,4 @@
-package expiry
+package auth
 
 import (
 	"crypto/x509"
@@ -10,10 +10,10 @@ import (
 // time for a manual renewal.
 const warningPeriod = 30 * 24 * time.Hour
 
-// Soon reports whether a certificate is both in its last 30 days and in the last quarter of its
+// ExpiresSoon reports whether a certificate is both in its last 30 days and in the last quarter of its
 // lifetime. For a 90-day certificate that is the last 22.5 days, so a program that renews it after two
 // thirds of its lifetime causes no warning.
-func Soon(certificate *x509.Certificate, now time.Time) bool {
+func ExpiresSoon(certificate *x509.Certificate, now time.Time) bool {
 	return certificate.NotAfter.Sub(now) <= warningPeriod && InLastQuarter(certificate, now)
 }
 
@@ -30,8 +30,8 @@ func CertificateName(certificate *x509.Certificate) string {
 	return certificate.Subject.String()
 }
 
-// Describe returns a certificate's name and expiry, as in `"CN=admin" expires on 2027-01-01 at 10:00 UTC`.
-func Describe(certificate *x509.Certificate, now time.Time) string {
+// DescribeExpiry returns a certificate's name and expiry, as in `"CN=admin" expires on 2027-01-01 at 10:00 UTC`.
+func DescribeExpiry(certificate *x509.Certificate, now time.Time) string {
 	name, verb := CertificateName(certificate), "expires"
 	if now.After(certificate.NotAfter) {
 		verb = "expired"

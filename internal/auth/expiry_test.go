@@ -1,4 +1,4 @@
-package expiry
+package auth
 
 import (
 	"crypto/x509"
@@ -11,7 +11,7 @@ func TestSoonIsAMonthOrAQuarterOfTheLife(t *testing.T) {
 	now := time.Now()
 	for life, notice := range map[time.Duration]time.Duration{3650 * day: 30 * day, 365 * day: 30 * day, 80 * day: 20 * day, time.Hour: 15 * time.Minute} {
 		for left, want := range map[time.Duration]bool{notice + time.Second: false, notice - time.Second: true, -time.Second: true} {
-			if got := Soon(&x509.Certificate{NotBefore: now.Add(left - life), NotAfter: now.Add(left)}, now); got != want {
+			if got := ExpiresSoon(&x509.Certificate{NotBefore: now.Add(left - life), NotAfter: now.Add(left)}, now); got != want {
 				t.Errorf("%v before the end of %v: %v", left, life, got)
 			}
 		}

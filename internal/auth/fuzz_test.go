@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/internal/auth"
 )
 
 // FuzzToken checks that no text is accepted that was not made with the secret,

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func TestSecretVerifiesAsEitherSideReadsIt(t *testing.T) {

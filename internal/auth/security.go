@@ -12,9 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/expiry"
-	"github.com/slim-cp/slim-cp/spire"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // errNoCertificate ends a handshake for which there is no valid certificate.
@@ -157,9 +156,9 @@ func (s *Security) Expiring(now time.Time) (own, authority *x509.Certificate) {
 		return nil, nil
 	}
 	ifSoon := func(certificate *x509.Certificate, source config.SourceType) *x509.Certificate {
-		soon := expiry.Soon
+		soon := ExpiresSoon
 		if source == config.SourceSPIRE { // SPIRE renews at half of the lifetime, however long that is.
-			soon = expiry.InLastQuarter
+			soon = InLastQuarter
 		}
 		if certificate == nil || !soon(certificate, now) {
 			return nil

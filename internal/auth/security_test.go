@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // What cannot be a certificate is an error at once; that a file is missing, or a

@@ -9,9 +9,9 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/spire"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // ServerTLS returns the TLS configuration of a listener, or nil for plaintext. If client CAs are

@@ -18,7 +18,7 @@ import (
 
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // pair is a certificate and its key in PEM form.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 func TestReconcilerDefaults(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // What docs/config.md calls a default is what a file without the key means, and the key

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // The files in testdata say in comments what is to be said about them:

@@ -1,4 +1,4 @@
-package fleetconfig
+package config
 
 import (
 	"context"
@@ -7,36 +7,35 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Load reads a configuration file, and returns its fleet configuration and the file's warnings, such as
+// LoadFleet reads a configuration file, and returns its fleet configuration and the file's warnings, such as
 // ignored settings. It rejects a file with which no replica would start. The error may have several
 // lines.
-func Load(path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
-	return LoadContext(context.Background(), path)
+func LoadFleet(path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
+	return LoadFleetContext(context.Background(), path)
 }
 
-// LoadContext is like Load, but stops waiting for a pipe when the context ends.
-func LoadContext(ctx context.Context, path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
-	return FromLoaded(config.LoadContext(ctx, path))
+// LoadFleetContext is like LoadFleet, but stops waiting for a pipe when the context ends.
+func LoadFleetContext(ctx context.Context, path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
+	return FleetOfLoaded(LoadContext(ctx, path))
 }
 
-// FromLoaded returns the fleet configuration and the warnings of a file that is already loaded. Its
-// arguments are the results of a function such as config.Load.
-func FromLoaded(settings *config.Config, err error) (*slimcppb.FleetConfig, []string, error) {
+// FleetOfLoaded returns the fleet configuration and the warnings of a file that is already loaded. Its
+// arguments are the results of a function such as Load.
+func FleetOfLoaded(settings *Config, err error) (*slimcppb.FleetConfig, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}
 	if problems := settings.Unserved(); len(problems) > 0 {
-		return nil, nil, errors.New(config.Errors(problems).Error())
+		return nil, nil, errors.New(Errors(problems).Error())
 	}
-	return FromSettings(settings), settings.Warnings, nil
+	return FleetOf(settings), settings.Warnings, nil
 }
 
-// FromSettings returns the fleet configuration: the part of a replica's settings that all replicas share.
-func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
+// FleetOf returns the fleet configuration: the part of a replica's settings that all replicas share.
+func FleetOf(settings *Config) *slimcppb.FleetConfig {
 	fleet := &slimcppb.FleetConfig{
 		Topology:         &slimcppb.Topology{SegmentsTemplate: settings.Topology.SegmentsTemplate},
 		RegistrationAuth: string(settings.RegistrationAuth.Type),
@@ -48,14 +47,14 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 			TombstoneMs:     inMilliseconds(settings.Sessions.TombstoneRetention),
 			NodeRetentionMs: inMilliseconds(settings.Sessions.NodeRetention),
 		},
-		EnforcedConnection: enforcedConnection(settings.EnforceNodeConnection),
+		EnforcedConnection: enforcedConnectionProto(settings.EnforceNodeConnection),
 		Names:              settings.Names.Proto(),
 		Guard:              settings.Guard.Proto(),
 	}
 	if hold := settings.Sessions.Hold; hold != nil {
 		fleet.Graces.HoldMs = new(inMilliseconds(*hold))
 	}
-	if l := settings.Limits.Fleet; l != (config.FleetLimits{}) {
+	if l := settings.Limits.Fleet; l != (FleetLimits{}) {
 		fleet.Limits = &slimcppb.Limits{
 			Groups: l.Groups, Links: l.Links, SessionsPerGroup: l.SessionsPerGroup, SessionsPerNode: l.SessionsPerNode,
 			NamesPerNode: l.NamesPerNode, NamesPerGroup: l.NamesPerGroup,
@@ -77,21 +76,21 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		fleet.Secrets = append(fleet.Secrets, secret)
 	}
 	for _, group := range slices.Sorted(maps.Keys(settings.GroupConnections)) {
-		own := &slimcppb.GroupConnection{Group: group, Settings: enforcedConnection(settings.GroupConnections[group])}
+		own := &slimcppb.GroupConnection{Group: group, Settings: enforcedConnectionProto(settings.GroupConnections[group])}
 		fleet.GroupConnections = append(fleet.GroupConnections, own)
 	}
 	return fleet
 }
 
-func groupSecret(group string, value config.Secret) *slimcppb.GroupSecret {
-	if value == config.Keep {
+func groupSecret(group string, value Secret) *slimcppb.GroupSecret {
+	if value == Keep {
 		return &slimcppb.GroupSecret{Group: group, Keep: true}
 	}
 	return &slimcppb.GroupSecret{Group: group, Secret: []byte(value.Reveal())}
 }
 
-func enforcedConnection(settings config.EnforceNodeConnection) *slimcppb.EnforcedConnection {
-	if settings == (config.EnforceNodeConnection{}) {
+func enforcedConnectionProto(settings EnforceNodeConnection) *slimcppb.EnforcedConnection {
+	if settings == (EnforceNodeConnection{}) {
 		return nil // Store no defaults, or the same file would get another fingerprint whenever the defaults change.
 	}
 	enforced := &slimcppb.EnforcedConnection{

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // A file, whatever is in it, yields a configuration that a replica can work

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 const ruleForAll = "\nnames: {rules: [{match: $group/*/*, announce: [$group]}]}"

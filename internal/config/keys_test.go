@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 var updateDocs = flag.Bool("update", false, "write the table of docs/config.md anew")
@@ -59,7 +59,7 @@ func TestEveryKeyIsDescribed(t *testing.T) {
 }
 
 func TestDocsAreCurrent(t *testing.T) {
-	const page = "../docs/config.md"
+	const page = "../../docs/config.md"
 	text, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)

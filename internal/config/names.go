@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

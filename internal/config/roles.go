@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // roleFields returns the decoders of the keys that assign roles on a northbound listener.

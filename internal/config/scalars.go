@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // list decodes each element of a list. Null counts as an empty list.

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // A file that asks for protection and would not get it is refused, without showing a key.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/segmenttemplate"
+	"github.com/slim-cp/slim-cp/internal/config/segmenttemplate"
 )
 
 // topology decodes the topology section. As in upstream's files, that section also has the registration

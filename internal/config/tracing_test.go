@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 func TestCollectorEndpoint(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
 )
 
 // essentialKeys are the top-level keys whose misspelling is an error. Their defaults would give a very

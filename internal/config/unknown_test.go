@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // A warning often names the reason of an error: who mends the one wants to see both.

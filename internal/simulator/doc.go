@@ -1,4 +1,4 @@
-// Package dataplane simulates the control side of a SLIM data-plane node: it registers with each of its
+// Package simulator simulates the control side of a SLIM data-plane node: it registers with each of its
 // control planes, executes their commands, claims links, announces names and answers list requests just
 // as real nodes do, their faults included.
 //
@@ -20,4 +20,4 @@
 //   - node.go is one simulated node, and fleet.go a set of them.
 //   - command.go carries out what a control plane sends.
 //   - table.go and deliver.go decide where a message arrives, and advertise.go when a peer keeps a dead route.
-package dataplane
+package simulator

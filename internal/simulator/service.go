@@ -1,4 +1,4 @@
-package dataplane
+package simulator
 
 // deliveryOutcome is what can happen to a message without an instance id, which takes any one route of
 // its service. A worse outcome is greater.

@@ -1,12 +1,9 @@
-// Package retry waits between the attempts of an operation that must eventually succeed.
-package retry
+package sleep
 
 import (
 	"context"
 	"math/rand/v2"
 	"time"
-
-	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -35,6 +32,3 @@ func (b *Backoff) WaitOr(ctx context.Context, changed <-chan struct{}) bool {
 	}
 	return true
 }
-
-// Pause sleeps for d. It returns false if the context ends first.
-func Pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) }

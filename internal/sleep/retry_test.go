@@ -1,4 +1,4 @@
-package retry_test
+package sleep_test
 
 import (
 	"context"
@@ -6,12 +6,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/southbound/retry"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 func TestBackoffGrowsUpToItsBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var tries retry.Backoff
+		var tries sleep.Backoff
 		for i, most := range []time.Duration{50, 100, 200, 400, 800, 1600, 2000, 2000} {
 			most *= time.Millisecond
 			begun := time.Now()

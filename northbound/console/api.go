@@ -15,8 +15,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/watch"
 )
 
 const (

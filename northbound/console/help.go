@@ -5,8 +5,8 @@ import (
 	"net/url"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/internal/nearest"
-	"github.com/slim-cp/slim-cp/internal/troubleshooting"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/northbound/troubleshooting"
 )
 
 // troubleshootingQuery returns the section of the troubleshooting manual that the URL argument

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 )
 
 // Bounds on the size of the console's map of groups. A larger picture would be no more useful than a list.

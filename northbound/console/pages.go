@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

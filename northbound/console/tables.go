@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/watch"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 )
 
 // The tables of this file list groups, nodes, links and segments.

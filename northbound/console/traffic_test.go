@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/northbound"
+	"github.com/slim-cp/slim-cp/northbound/console"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // countedFleet has the hubs h and i, and the sites a and z. Only the sidecar of h counts.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 )
 
 const (

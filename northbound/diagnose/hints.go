@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
 )
 
 // This file has hints for errors: why a requested group or name does not exist, and what may have been meant.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/channelids"
+	"github.com/slim-cp/slim-cp/fsm/channelids"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

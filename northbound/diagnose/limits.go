@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 

@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
-	"github.com/slim-cp/slim-cp/internal/linkkey"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 // hasLinkKey reports whether the sidecar of a connected node gives it the files for links with mTLS.

@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // TrafficOf returns the traffic on a link, or nil if that is unknown. The accepting sidecar counts it,

@@ -10,11 +10,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/nearest"
-	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -31,7 +30,7 @@ const (
 )
 
 // Defaults returns the fleet configuration of an empty file.
-func Defaults() *slimcppb.FleetConfig { return fleetconfig.FromSettings(config.Default()) }
+func Defaults() *slimcppb.FleetConfig { return config.FleetOf(config.Default()) }
 
 // orDefaults returns the default fleet configuration if fleet is empty, as in a cluster that has none yet.
 func orDefaults(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {

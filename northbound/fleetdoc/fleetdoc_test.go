@@ -12,9 +12,8 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -143,7 +142,7 @@ func parse(t *testing.T, text string) *slimcppb.FleetConfig {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	return fleetconfig.FromSettings(settings)
+	return config.FleetOf(settings)
 }
 
 func TestFileGivesTheSameFleetConfiguration(t *testing.T) {

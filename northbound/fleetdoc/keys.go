@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/namerules"
-	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/watch"
 )
 
 func TestEventsFollowAClockThatIsSetBack(t *testing.T) {

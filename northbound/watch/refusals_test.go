@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func TestAChangedRuleIsAnEventOfTheNamesThatItRefuses(t *testing.T) {

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
-	"github.com/slim-cp/slim-cp/watch"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func TestRoutesThatMoveBetweenHubsAreEvents(t *testing.T) {

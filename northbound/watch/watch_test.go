@@ -14,11 +14,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/northbound/watch"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
-	"github.com/slim-cp/slim-cp/watch"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func follow(t *testing.T, w *world.World) *watch.History {
@@ -81,7 +81,7 @@ func TestListAndWatchGiveTheState(t *testing.T) {
 	for seed := range uint64(5) {
 		world.Run(t, world.Options{Seed: seed}, func(t *testing.T, w *world.World) {
 			history, random := follow(t, w), rand.New(rand.NewPCG(seed, 1))
-			nodes := []*dataplane.Node{w.Join("a", "1"), w.Join("a", "2"), w.Join("b", "1"), w.Join("c", "1")}
+			nodes := []*simulator.Node{w.Join("a", "1"), w.Join("a", "2"), w.Join("b", "1"), w.Join("c", "1")}
 			var lists []*fsm.View
 			for step := range 60 {
 				node, name := nodes[random.IntN(len(nodes))], world.Name(fmt.Sprint(step))
@@ -119,7 +119,7 @@ func flood(w *world.World, round, names int) {
 	announce := &slimcppb.Announce{Session: session.Name.Proto(), Sequence: session.Sequence + 1}
 	for i := range names {
 		long := strings.Repeat("x", 240)
-		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: world.Key(dataplane.InstanceName(long, long, fmt.Sprint(long, round, i))).Proto()})
+		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: world.Key(simulator.InstanceName(long, long, fmt.Sprint(long, round, i))).Proto()})
 	}
 	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: announce}})
 }

@@ -3,8 +3,8 @@ import globals from "globals";
 
 export default [
   js.configs.recommended,
-  { files: ["console/web/**"], languageOptions: { globals: globals.browser } },
-  { ignores: ["console/web/**"], languageOptions: { globals: globals.node } },
+  { files: ["northbound/console/web/**"], languageOptions: { globals: globals.browser } },
+  { ignores: ["northbound/console/web/**"], languageOptions: { globals: globals.node } },
   // These tests also have functions that run in the page.
   { files: ["test/console/**"], languageOptions: { globals: globals.browser } },
 ];

@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"context"
@@ -15,14 +15,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
+	"github.com/slim-cp/slim-cp/server/backup/snapshottest"
 )
 
 // run lets a process live for a time, and returns how many files there are then.
-func run(t *testing.T, c Replica, dir string, life time.Duration) int {
+func run(t *testing.T, c Source, dir string, life time.Duration) int {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), life)
 	defer cancel()

@@ -1,9 +1,9 @@
-package snapshots
+package backup
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 // Collectors returns the metrics of the schedule.

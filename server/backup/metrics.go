@@ -3,7 +3,7 @@ package backup
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 // Collectors returns the metrics of the uploads.

@@ -10,12 +10,12 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/leftovers"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/snapshotname"
+	"github.com/slim-cp/slim-cp/server/backup/snapshotname"
 )
 
 const (
@@ -88,7 +88,7 @@ func (r *ReplacedStates) write(path string, content []byte) error {
 // prune removes the files that are older than replacedRetention. It keeps as many as the schedule does
 // in any case, since a clock may be wrong. It ignores errors: such files only cost space.
 func (r *ReplacedStates) prune() {
-	_ = leftovers.Remove(r.settings.Path, string(snapshotname.Replaced)+"*.tmp")
+	_ = durable.RemoveLeftovers(r.settings.Path, string(snapshotname.Replaced)+"*.tmp")
 	entries, _ := os.ReadDir(r.settings.Path) // sorted by name, and so by time
 	entries = slices.DeleteFunc(entries, func(entry os.DirEntry) bool { return snapshotname.Replaced.Time(entry.Name()).IsZero() })
 	for _, entry := range entries[:max(0, len(entries)-r.settings.Retain)] {

@@ -13,11 +13,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
-	"github.com/slim-cp/slim-cp/server/snapshots"
+	"github.com/slim-cp/slim-cp/server/backup/snapshottest"
 )
 
 func withReplacedStates(t *testing.T, settings config.Snapshots, test func(*testing.T, *uploads, *ReplacedStates)) {
@@ -104,7 +103,7 @@ func TestReplacedStatesOutlastTheScheduleAndLaterRestoresForAMonth(t *testing.T)
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Hour)
 		defer cancel()
 		schedule := config.Snapshots{Path: r.settings.Path, Interval: time.Hour, Retain: 3}
-		snapshots.NewSchedule(u.cluster.BusyReplica, schedule, hclog.NewNullLogger()).Run(ctx)
+		NewSchedule(u.cluster.BusyReplica, schedule, hclog.NewNullLogger()).Run(ctx)
 		if all, err := os.ReadDir(r.settings.Path); len(all) != 4+3 {
 			t.Errorf("%d files after ten scheduled snapshots: %v", len(all), err)
 		}

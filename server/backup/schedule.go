@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"cmp"
@@ -16,13 +16,13 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/leftovers"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/snapshotname"
+	"github.com/slim-cp/slim-cp/server/backup/snapshotname"
 )
 
 const (
@@ -55,14 +55,14 @@ type Schedule struct {
 	}
 }
 
-// Replica is what a Schedule needs of a replica.
-type Replica interface {
+// Source is what a Schedule needs of a replica.
+type Source interface {
 	View() *fsm.View
 	SaveSnapshot(context.Context, io.Writer) (fsm.SnapshotInfo, error)
 }
 
 // NewSchedule returns a schedule that has saved nothing.
-func NewSchedule(replica Replica, settings config.Snapshots, logger hclog.Logger) *Schedule {
+func NewSchedule(replica Source, settings config.Snapshots, logger hclog.Logger) *Schedule {
 	return &Schedule{
 		settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now,
 		clusterIDByFile: map[string]string{},
@@ -173,7 +173,7 @@ func (s *Schedule) pruneOldFiles(written string) error {
 
 // removeLeftovers removes the temporary files of a process that was killed. It ignores errors, since
 // those files only cost space.
-func (s *Schedule) removeLeftovers() { _ = leftovers.Remove(s.settings.Path, "scheduled.*.tmp") }
+func (s *Schedule) removeLeftovers() { _ = durable.RemoveLeftovers(s.settings.Path, "scheduled.*.tmp") }
 
 // writeSnapshotFile saves the state in a file whose name has the time, the generation and the index,
 // and returns its path.

@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"context"
@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

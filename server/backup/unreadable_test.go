@@ -1,4 +1,4 @@
-package snapshots
+package backup
 
 import (
 	"os"
@@ -7,7 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
+	"github.com/slim-cp/slim-cp/server/backup/snapshottest"
 )
 
 // Such a file may be another cluster's backup.

@@ -15,13 +15,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/server/internal/snapshottest"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/server/backup/snapshottest"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // uploads is a running Uploader with a storage in memory.

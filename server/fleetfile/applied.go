@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // A replica submits its file when the fingerprint differs from the one in the state. If a new
@@ -23,7 +23,7 @@ func TestUnchangedFileKeepsItsFingerprint(t *testing.T) {
 		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		fleet, _, err := fleetconfig.Load(path)
+		fleet, _, err := config.LoadFleet(path)
 		if err != nil {
 			t.Fatal(err)
 		}

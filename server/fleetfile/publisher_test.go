@@ -12,10 +12,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/keyring"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -92,7 +91,7 @@ func fleetOf(t *testing.T, yaml string) *slimcppb.FleetConfig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return fleetconfig.FromSettings(settings)
+	return config.FleetOf(settings)
 }
 
 // replica is one of the replicas, with a file of its own.

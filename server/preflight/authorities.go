@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // SharedAuthorities warns of each northbound listener that shares a CA with a southbound listener, so

@@ -13,12 +13,11 @@ import (
 	"golang.org/x/crypto/chacha20poly1305"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/auth/login"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/auth/login"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/northbound/fleetdoc"
 )
 
 const (
@@ -144,7 +143,7 @@ func (c *checker) checkSPIRESocket(key, address string) {
 
 // checkFleetConfig validates the fleet configuration, and checks that it fits into one command of the Raft log.
 func (c *checker) checkFleetConfig(settings *config.Config) {
-	fleet := fleetdoc.WithDummySecrets(fleetconfig.FromSettings(settings))
+	fleet := fleetdoc.WithDummySecrets(config.FleetOf(settings))
 	for _, problem := range fsm.FleetProblems(fleet) {
 		c.addProblem("topology", fmt.Errorf("%s", problem))
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/hung"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
 )
 
 func TestRefreshTokenWhoseWriteHangsIsReported(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/oauth2"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 const (

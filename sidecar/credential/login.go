@@ -13,8 +13,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 // Login configures how the sidecar authenticates to a southbound listener.

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/internal/auth"
 )
 
 // Registration configures the credentials by which a node proves that it belongs to its group.

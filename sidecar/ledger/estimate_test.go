@@ -5,10 +5,9 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ledger"
 )
 
 func (r *rig) wantLacks(want bool, names ...string) {
@@ -50,7 +49,7 @@ func TestLedgerKnowsOfPeers(t *testing.T) {
 func TestLedgerFollowsPins(t *testing.T) {
 	r := listed(t, []string{"room"}, []string{"room", "far"})
 	plain, pinned := routes(new(link), "room"), routes(new(link), "room")
-	pinned[0].Name.StrName.StrComponent_2 += pin.Suffix
+	pinned[0].Name.StrName.StrComponent_2 += fsm.PinSuffix
 	obey := func(success bool, sets, deletes []*controllerpb.Route) {
 		ack := &controllerpb.ConfigurationCommandAck{OriginalMessageId: r.command(&controllerpb.ConfigurationCommand{RoutesToSet: sets, RoutesToDelete: deletes})}
 		for _, route := range slices.Concat(sets, deletes) {

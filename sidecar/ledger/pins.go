@@ -3,7 +3,7 @@ package ledger
 import (
 	"maps"
 
-	"github.com/slim-cp/slim-cp/internal/pin"
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
@@ -23,7 +23,7 @@ type pinnedRoutes struct{ routes *routeTable }
 // recordSetRoutes records, for each route that an acknowledged command has set, whether it is pinned.
 func (p pinnedRoutes) recordSetRoutes(sets []*controllerpb.Route) {
 	for _, set := range sets {
-		isPinned := pin.IsPinned(set.GetName())
+		isPinned := fsm.IsPinnedName(set.GetName())
 		if !isPinned && len(p.routes.hashesByLink[set.GetLinkId()]) == 0 {
 			continue
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/pin"
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
@@ -14,7 +14,7 @@ import (
 func (r *rig) setPinned(names ...string) {
 	sets := routes(new(link), names...)
 	for _, set := range sets {
-		set.Name.StrName.StrComponent_2 += pin.Suffix
+		set.Name.StrName.StrComponent_2 += fsm.PinSuffix
 	}
 	r.acknowledge(r.command(&controllerpb.ConfigurationCommand{RoutesToSet: sets}), true, names...)
 }

@@ -6,14 +6,14 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ledger"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 type message = controllerpb.ControlMessage
@@ -37,7 +37,7 @@ func listed(t *testing.T, own, routed []string) *rig {
 	return r
 }
 
-func wire(name string) *dataplanepb.Name { return dataplane.InstanceName("org", "ns", name) }
+func wire(name string) *dataplanepb.Name { return simulator.InstanceName("org", "ns", name) }
 
 func (r *rig) encoded(name string) string {
 	parsed, err := fsm.ParseName(wire(name))

@@ -3,9 +3,9 @@ package ledger_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ledger"
 )
 
 func TestALedgerFollowsWhatTheNodeAcknowledges(t *testing.T) {

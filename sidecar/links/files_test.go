@@ -7,8 +7,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/test/hung"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
 )
 
 func TestPipeInPlaceOfAFileIsReplaced(t *testing.T) {

@@ -17,11 +17,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/internal/linkkey"
-	"github.com/slim-cp/slim-cp/internal/sidecar/inbound"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/sidecar/links/inbound"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 const hubHost, nodeListener = "hub.example.org", "127.0.0.1:26358"

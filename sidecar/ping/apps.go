@@ -8,11 +8,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/redact"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/southbound/redact"
 )
 
 const (

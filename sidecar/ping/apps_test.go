@@ -14,12 +14,12 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Pings that succeed are tested with real nodes, in test/interop.

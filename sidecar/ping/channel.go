@@ -20,11 +20,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/redact"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/southbound/redact"
 )
 
 const (

@@ -10,12 +10,12 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func problemAt(t *testing.T, listeners ...*controllerpb.ConnectionDetails) string {

@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/admin"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/network/admin"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
+	"github.com/slim-cp/slim-cp/sidecar"
 )
 
 const (

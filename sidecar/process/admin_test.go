@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	testprocess "github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar"
+	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestPodStaysServedThroughAnOutageAndARestart(t *testing.T) {

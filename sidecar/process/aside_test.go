@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/sidecar"
 )
 
 func directoryWithKey(t *testing.T, name string, mode os.FileMode) Options {

@@ -11,9 +11,9 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/selfsigned"
+	"github.com/slim-cp/slim-cp/internal/auth/selfsigned"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // unusedFile marks certificates that PrepareForSystemdUnit has created, and that no sidecar has started with yet.

@@ -11,10 +11,10 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/test/hung"
-	testprocess "github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
+	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestAddressesAreUsedWhileTheirFileHangs(t *testing.T) {

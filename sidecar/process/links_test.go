@@ -11,10 +11,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/internal/sidecar/links"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
-	testprocess "github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/sidecar/links"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestEachCountOfWaitsHasItsMetric(t *testing.T) {

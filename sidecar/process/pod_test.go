@@ -13,11 +13,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	testprocess "github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	testprocess "github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // statusOf asks as the kubelet does. Without a dial function it uses the network.

@@ -6,9 +6,9 @@ import (
 	"net"
 	"net/http"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 )
 
 // wrapIfInconclusive wraps a probe's error in sidecar.ErrProbeInconclusive if it is no sign that the hub's

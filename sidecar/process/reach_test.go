@@ -8,9 +8,9 @@ import (
 	"net/http"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 )
 
 func TestOnlySomeStepsOfADialConcernTheHub(t *testing.T) {

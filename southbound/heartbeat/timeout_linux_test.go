@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestKernelBearsAStalledNetworkOnceHeartbeatsAreAgreed(t *testing.T) {

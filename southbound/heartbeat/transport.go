@@ -7,7 +7,7 @@ import (
 
 	"google.golang.org/grpc/credentials"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 // On a slow network a heartbeat may wait for many seconds behind a long message. So the Watch counts

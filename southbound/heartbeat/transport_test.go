@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/http2"
 	experimental "google.golang.org/grpc/experimental/credentials"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func TestOnlyThePayloadOfDataFramesIsFound(t *testing.T) {

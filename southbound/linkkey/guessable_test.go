@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 func TestTypedSecretsAreGuessable(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 const (

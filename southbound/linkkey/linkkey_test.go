@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 const secret = "0123456789abcdef0123456789abcdef"

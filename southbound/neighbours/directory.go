@@ -5,9 +5,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -8,10 +8,10 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/guard"
-	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/guard"
 )
 
 var hubs, everybody = []string{"h", "i"}, []string{"a", "b", "c", "d", "h", "i"}

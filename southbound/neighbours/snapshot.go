@@ -7,11 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/internal/linkkey"
-	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 // maxHosts bounds the host names of one group in its neighbours' lists.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"unicode"
 
-	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/budget"
-	"github.com/slim-cp/slim-cp/cluster/parts"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
+	"github.com/slim-cp/slim-cp/internal/network/parts"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -3,7 +3,7 @@ package relay
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 // Collectors returns a follower's metrics, which show whether its leader can reach its nodes.

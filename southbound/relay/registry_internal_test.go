@@ -12,9 +12,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 // lone is a leader whose log is a store alone.
@@ -102,7 +102,7 @@ func TestLeaderThatStoodStillGivesNobodyUp(t *testing.T) {
 			if rounds++; rounds == 3 {
 				d = 10 * time.Minute // the machine sleeps, or the process is stopped
 			}
-			return retry.Pause(ctx, d)
+			return sleep.For(ctx, d)
 		}
 		c.running.Go(c.watchReplicas)
 		pass(10*time.Minute + 4*time.Second)

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 const (

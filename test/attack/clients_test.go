@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -237,7 +237,7 @@ func announces(ctx context.Context, to port) error {
 	for i := uint64(0); err == nil && i < 1000; i++ {
 		command := &controllerpb.ConfigurationCommand{}
 		for j := range uint64(1000) {
-			command.RoutesToSet = append(command.RoutesToSet, &controllerpb.Route{Name: dataplane.NewName("org", "ns", "greedy", i+2, j)})
+			command.RoutesToSet = append(command.RoutesToSet, &controllerpb.Route{Name: simulator.NewName("org", "ns", "greedy", i+2, j)})
 		}
 		err = stream.Send(&controllerpb.ControlMessage{MessageId: fmt.Sprint(i), Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}})
 	}

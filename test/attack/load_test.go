@@ -20,13 +20,13 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/encoding/gzip"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 var attackTime = flag.Duration("attack.time", time.Second, "how long each attack lasts at least")
@@ -127,9 +127,9 @@ type victim struct {
 	// reader is for the metrics; nil: they need no certificate.
 	reader *tls.Config
 
-	network *dataplane.Network
+	network *simulator.Network
 	tls     *tls.Config
-	nodes   []*dataplane.Node
+	nodes   []*simulator.Node
 	counter uint64
 	usual   time.Duration // of an announcement
 	idle    int           // MiB
@@ -139,7 +139,7 @@ func newVictim(t *testing.T, replicas []*process.Replica, client *tls.Config) *v
 	t.Helper()
 	r := replicas[1]
 	v := &victim{
-		Replica: r, network: dataplane.NewNetwork(dataplane.NetworkOptions{}), tls: client,
+		Replica: r, network: simulator.NewNetwork(simulator.NetworkOptions{}), tls: client,
 		north:   port{"northbound", r.Northbound, controlplanepb.ControlPlaneService_AddSegment_FullMethodName, preface},
 		south:   port{"southbound", r.Southbound, controllerpb.ControllerService_OpenControlChannel_FullMethodName, preface},
 		cluster: port{"cluster", r.Cluster, slimcppb.ReplicaService_Join_FullMethodName, "scp1\x00\x00\x3f\xff"},
@@ -158,13 +158,13 @@ func newVictim(t *testing.T, replicas []*process.Replica, client *tls.Config) *v
 	return v
 }
 
-func (v *victim) startNode(t *testing.T, group string, on *process.Replica) *dataplane.Node {
+func (v *victim) startNode(t *testing.T, group string, on *process.Replica) *simulator.Node {
 	t.Helper()
 	v.counter++
 	id := fmt.Sprint("node-", v.counter)
-	node, err := v.network.NewNode(dataplane.NodeOptions{
+	node, err := v.network.NewNode(simulator.NodeOptions{
 		ID: id, Group: group, Endpoint: id + ".internal:46357", ExternalEndpoint: id + ".example:46357",
-		Servers: []dataplane.Server{{on.Southbound}}, TLS: v.tls,
+		Servers: []simulator.Server{{on.Southbound}}, TLS: v.tls,
 	})
 	if err == nil {
 		t.Cleanup(node.Kill)
@@ -182,8 +182,8 @@ func (v *victim) announce(t *testing.T, from, to int) time.Duration {
 	t.Helper()
 	v.counter++
 	began := time.Now()
-	v.nodes[from].Announce(dataplane.NewName("org", "ns", "honest", 1, v.counter))
-	for !slices.ContainsFunc(v.nodes[to].Table(), func(entry dataplane.TableEntry) bool {
+	v.nodes[from].Announce(simulator.NewName("org", "ns", "honest", 1, v.counter))
+	for !slices.ContainsFunc(v.nodes[to].Table(), func(entry simulator.TableEntry) bool {
 		id := entry.Name.GetName().GetNameId()
 		return id.GetId_0() == 1 && id.GetId_1() == v.counter
 	}) {

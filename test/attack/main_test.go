@@ -7,7 +7,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // binaries is set once, before any test runs.

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 var withSlowSyncs = flag.Bool("chaos.slow", true, "add slow syncs to the other faults")

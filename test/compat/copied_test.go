@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // An archive has copiedDir from schema 11 on. It is laid out like twoHubsDir. A copy of each of its two hubs was

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // An archive has these folders from schema 9 on. The first is laid out like twoHubsDir, and has a guard and a
@@ -66,8 +66,8 @@ func (s shell) runGuard(t *testing.T) {
 	const star = timeless + `topology: {links: [{group: group-1, neighbors: ["*"]}]}` + "\n"
 	r := process.Form(t, s.binaries, process.Member{Name: "cp-1", YAML: star})[0]
 	r.WaitStdout(t, process.StartedLine, commandTime)
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: 3, NodesPerGroup: 1, Names: 1, Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
+		Groups: 3, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
 	must(t, err)
 	t.Cleanup(fleet.Close)

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // An archive has heldDir from schema 10 on. It is laid out like twoHubsDir. Two of its hubs were held down and

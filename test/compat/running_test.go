@@ -18,14 +18,14 @@ import (
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/compat"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 const (
@@ -51,13 +51,13 @@ func must(t *testing.T, err error) {
 }
 
 // startFleet gives a replica three groups in a row, and returns when they are linked.
-func startFleet(t *testing.T, r *process.Replica) *dataplane.Fleet {
+func startFleet(t *testing.T, r *process.Replica) *simulator.Fleet {
 	t.Helper()
 	r.MustOperate(t, "link", "add", "group-1", "group-2")
 	r.MustOperate(t, "link", "add", "group-2", "group-3")
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: 3, NodesPerGroup: 2, Names: 2,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
 	must(t, err)
 	t.Cleanup(fleet.Close)
@@ -343,8 +343,8 @@ func (s shell) runRisks(t *testing.T) {
 	for i := 1; i < groups; i++ {
 		r.MustOperate(t, "link", "add", fmt.Sprint("group-", i), fmt.Sprint("group-", i+1))
 	}
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: groups, NodesPerGroup: 1, Names: 1, Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
+		Groups: groups, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
 	must(t, err)
 	t.Cleanup(fleet.Close)
@@ -365,8 +365,8 @@ func (s shell) runHubs(t *testing.T) {
 	const hubs = `topology: {links: [{group: group-1, neighbors: ["*"]}, {group: group-2, neighbors: ["*"]}]}` + "\n"
 	r := process.Form(t, s.binaries, process.Member{Name: "cp-1", YAML: timeless + hubs})[0]
 	r.WaitStdout(t, process.StartedLine, commandTime)
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: groups, NodesPerGroup: 1, Names: 1, Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
+		Groups: groups, NodesPerGroup: 1, Names: 1, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}},
 	})
 	must(t, err)
 	t.Cleanup(fleet.Close)
@@ -374,7 +374,7 @@ func (s shell) runHubs(t *testing.T) {
 	waitDelivery(t, r, fleet)
 	// The hub is still needed for as long as it has an application of its own.
 	s.run(t, r, "slim-cp node drain group-1/node-1")
-	fleet.Node("group-1/node-1").Withdraw(dataplane.InstanceName("org", "group-1", "app-1"))
+	fleet.Node("group-1/node-1").Withdraw(simulator.InstanceName("org", "group-1", "app-1"))
 	s.await(t, r, 0, "slim-cp node drain group-1/node-1")
 	s.omit("slim-cp node drain group-1/node-1", ".events[]") // Events come a moment late.
 	s.run(t, r, "slim-cp node undrain group-1/node-1")

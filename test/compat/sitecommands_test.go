@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // startForSites runs a replica that can invite sites, with the source of its certificate.
@@ -40,7 +40,7 @@ func (s shell) runSites(t *testing.T) {
 		s.run(t, r, "slim-cp group join $ $", line, strings.Join(joined.Flags(t, group), " "))
 		s.run(t, r, "slim-cp group join $ --node-id n --dir used-before", line)
 		site := sites.Start(t, s.binaries, filepath.Join(s.dir, group))
-		site.Node.Announce(dataplane.InstanceName("org", group, "app"))
+		site.Node.Announce(simulator.InstanceName("org", group, "app"))
 	}
 	r.MustOperate(t, "link", "add", "berlin", "paris")
 	start("berlin")

@@ -20,10 +20,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -177,8 +177,8 @@ func wantSecrets(t *testing.T, r *process.Replica, secrets []groupSecret) {
 	t.Helper()
 	for i, secret := range secrets {
 		id := fmt.Sprint("n", i)
-		node, err := dataplane.NewNetwork(dataplane.NetworkOptions{}).NewNode(dataplane.NodeOptions{
-			ID: id, Group: secret.group, Endpoint: id + ".internal:46357", Servers: []dataplane.Server{{r.Southbound}}, ReconnectForever: true,
+		node, err := simulator.NewNetwork(simulator.NetworkOptions{}).NewNode(simulator.NodeOptions{
+			ID: id, Group: secret.group, Endpoint: id + ".internal:46357", Servers: []simulator.Server{{r.Southbound}}, ReconnectForever: true,
 			Credentials: func() string {
 				token := fmt.Sprintf("%s/%s_AbCdEf12:%d:%s:", secret.group, id, time.Now().Unix(), rand.Text())
 				mac := hmac.New(sha256.New, []byte(secret.value))
@@ -388,10 +388,10 @@ func TestStore(t *testing.T) {
 	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, ".")
 }
 
-func waitDelivery(t *testing.T, r *process.Replica, fleet *dataplane.Fleet) {
+func waitDelivery(t *testing.T, r *process.Replica, fleet *simulator.Fleet) {
 	t.Helper()
 	eventually(t, "messages to arrive", func() bool {
-		return len(fleet.Network.MatrixFrom(dataplane.OneNode).Complete(dataplane.Everything)) == 0
+		return len(fleet.Network.MatrixFrom(simulator.OneNode).Complete(simulator.Everything)) == 0
 	})
 	r.MustOperate(t, "status", "--wait")
 }

@@ -21,9 +21,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/site"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 // An archive has these folders from schema 8 on. The first is laid out like generatedDir, and has a

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/s3stub"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
 
 var uploadsArchive = flag.String("uploads.archive", "", "TestRecordUploads writes this file, with the slim-cp of -store.binaries")

@@ -19,8 +19,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var pictures = flag.String("pictures", "", "folder for screenshots")
@@ -36,11 +36,11 @@ func build(t *testing.T) process.Binaries {
 	return binaries
 }
 
-func startFleet(t *testing.T, r *process.Replica, options dataplane.FleetOptions) *dataplane.Fleet {
+func startFleet(t *testing.T, r *process.Replica, options simulator.FleetOptions) *simulator.Fleet {
 	t.Helper()
 	r.WaitStdout(t, process.StartedLine, time.Minute)
-	options.Node = dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}, ReconnectForever: true}
-	fleet, err := dataplane.NewFleet(options)
+	options.Node = simulator.NodeOptions{Servers: []simulator.Server{{r.Southbound}}, ReconnectForever: true}
+	fleet, err := simulator.NewFleet(options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -83,10 +83,10 @@ func TestConsoleOfThreeGroups(t *testing.T) {
 	}
 	saved := filepath.Join(t.TempDir(), "saved")
 	replicas := process.Form(t, build(t), member("cp-1", t.TempDir()), member("cp-2", t.TempDir()), member("cp-3", saved))
-	fleet := startFleet(t, replicas[1], dataplane.FleetOptions{Groups: 3, NodesPerGroup: 2, Names: 2})
+	fleet := startFleet(t, replicas[1], simulator.FleetOptions{Groups: 3, NodesPerGroup: 2, Names: 2})
 	browse(t, replicas[1], "small",
 		fleet.Node("group-3/node-2").Kill,
-		func() { fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("<img src=x>", "\u202e", "app")) },
+		func() { fleet.Node("group-1/node-1").Announce(simulator.InstanceName("<img src=x>", "\u202e", "app")) },
 		func() { replaceByFile(t, saved) },
 		func() { replicas[0].Kill(t) },
 		func() { replicas[2].Kill(t) },
@@ -129,15 +129,15 @@ func TestConsoleOfThreeHundredGroups(t *testing.T) {
 		topology += fmt.Sprintf("\n - {group: group-%d, neighbors: [group-%d]}", g, g%5+1)
 	}
 	r := process.StartReplica(t, build(t), topology)
-	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 300, NodesPerGroup: 7})
+	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 300, NodesPerGroup: 7})
 	for _, node := range fleet.Nodes()[:10] {
-		node.Announce(dataplane.FleetName(node.Group(), 1))
+		node.Announce(simulator.FleetName(node.Group(), 1))
 	}
 	r.MustOperate(t, "status", "--wait", "--strict=false", "--timeout", "55s") // Some of its paths are too long.
 	browse(t, r, "large", kill(fleet, "group-42", "group-118/node-7"))
 }
 
-func kill(fleet *dataplane.Fleet, groupsOrNodes ...string) func() {
+func kill(fleet *simulator.Fleet, groupsOrNodes ...string) func() {
 	return func() {
 		for _, node := range fleet.Nodes() {
 			if slices.Contains(groupsOrNodes, node.Group()) || slices.Contains(groupsOrNodes, node.ID()) {
@@ -157,12 +157,12 @@ names:
     - {match: "acme/pay/*", announce: [group-1, group-2], prefer: nearest}
     - {match: "acme/internal/*", announce: [group-1], export: []}
     - {match: "platform/*/*", announce: ["*"]}`)
-	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 4, NodesPerGroup: 2, Names: 2})
+	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 4, NodesPerGroup: 2, Names: 2})
 	for _, id := range []string{"group-1/node-1", "group-2/node-2", "group-3/node-1"} {
-		fleet.Node(id).Announce(dataplane.InstanceName("acme", "pay", "api"))
+		fleet.Node(id).Announce(simulator.InstanceName("acme", "pay", "api"))
 	}
-	fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("acme", "internal", "db"))
-	fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("<img src=x>", "\u202e\x1b", "a?b#c&d"))
+	fleet.Node("group-1/node-1").Announce(simulator.InstanceName("acme", "internal", "db"))
+	fleet.Node("group-1/node-1").Announce(simulator.InstanceName("<img src=x>", "\u202e\x1b", "a?b#c&d"))
 	r.MustOperate(t, "status", "--wait")
 	r.MustOperate(t, "node", "drain", "group-1/node-2")
 	browse(t, r, "pages", kill(fleet, "group-4"))
@@ -170,25 +170,25 @@ names:
 
 func TestConsoleOfAMeshOfForty(t *testing.T) {
 	r := process.StartReplica(t, build(t), `topology: {links: [{group: "*", neighbors: ["*"]}]}`)
-	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 40, NodesPerGroup: 2, Names: 1})
+	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 40, NodesPerGroup: 2, Names: 1})
 	browse(t, r, "mesh", kill(fleet, "group-17", "group-31/node-2"))
 }
 
 func TestConsoleOfAStarOfThreeHundred(t *testing.T) {
 	r := process.StartReplica(t, build(t), `topology: {links: [{group: group-1, neighbors: ["*"]}]}`)
-	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 300, NodesPerGroup: 1})
+	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 300, NodesPerGroup: 1})
 	r.MustOperate(t, "status", "--wait", "--timeout", "55s")
 	browse(t, r, "star", kill(fleet, "group-42"))
 }
 
 func TestConsoleOfTwoHubs(t *testing.T) {
 	r := process.StartReplica(t, build(t), `topology: {links: [{group: group-1, neighbors: ["*"]}, {group: group-2, neighbors: ["*"]}]}`)
-	onlyHubsAreDialled := func(node *dataplane.NodeOptions) {
+	onlyHubsAreDialled := func(node *simulator.NodeOptions) {
 		if node.Group != "group-1" && node.Group != "group-2" {
 			node.ExternalEndpoint = ""
 		}
 	}
-	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 5, NodesPerGroup: 1, Adjust: onlyHubsAreDialled})
+	fleet := startFleet(t, r, simulator.FleetOptions{Groups: 5, NodesPerGroup: 1, Adjust: onlyHubsAreDialled})
 	browse(t, r, "hubs", func() { r.MustOperate(t, "node", "drain", "group-1/node-1") }, kill(fleet, "group-1"),
 		func() { r.MustOperate(t, "node", "forget", "group-1/node-1") })
 }

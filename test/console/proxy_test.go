@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // generateOnOneMachine makes a cluster whose replicas have an address of loopback each, and the usual ports.

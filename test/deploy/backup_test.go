@@ -12,7 +12,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // rclonePage has the steps for the files in deploy/backup. Its path begins in docs.

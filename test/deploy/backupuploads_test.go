@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // engine is a Docker engine of one test. Its bridges, firewall rules, published ports and

@@ -5,7 +5,7 @@ package deploy_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // wantGeneratedFolderServed follows the guide on a machine with systemd, for a cluster of one.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/clusterfiles"
+	"github.com/slim-cp/slim-cp/cmd/cli/clusterfiles"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // Not parallel: it sets the environment of a pod.

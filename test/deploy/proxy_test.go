@@ -15,10 +15,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // proxied are three replicas, a proxy of deploy/proxy, and a fleet that connects through it.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // cut is a loss of power during a step. A step's calls are the syncs, renames and removals of the one

@@ -7,7 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // changesPerRound is how many changes are made unless the power goes first. Each takes two syncs.

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // imageKind selects the past of an image's cluster.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (

@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // fate is what happens at a system call.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // bulkyLanes is how many lanes run the cases with a large log, since that image takes long to prepare.

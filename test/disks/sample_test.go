@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/volatile"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // TestSample runs the aimed cases with a fixed seed.

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/test/disks/internal/judge"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // step is something that a cluster does with several writes, and that must survive a cut between any two.

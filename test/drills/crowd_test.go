@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // crowd is crowd.py beside a node. It is safe for concurrent use.

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 var endedCount = flag.Int("traffic.ended", 1000, "channels that end in the benchmark")

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // installation gives a computer its disk, with the users that the package adds.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Each way to end a secret silences the real site that still has it. A site and a hub that have taken

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // A fleet of the guides that already talks follows the page on tenants. The audit cuts nothing and names all that

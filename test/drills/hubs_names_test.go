@@ -6,7 +6,7 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // manyNamesDrills have three sites of one node, each with 1,500 names.

@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // twoHubs is the topology of the guides: the sites a, b and c dial the hubs h and i.

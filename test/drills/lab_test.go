@@ -18,9 +18,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 var longRunTime = flag.Duration("longrun.time", 0, "how long TestLongRun lasts; connections reach their default age after two hours")

@@ -14,13 +14,13 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // This file holds each SIBLING_ROUTES finding against the nodes' own route lists.
@@ -43,7 +43,7 @@ func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn
 	for i, m := range nodes {
 		offers[m.id()] = append(announced(m.name, m.app), announced(serviceName, n.services[m])...)
 		for _, entry := range lists[i] {
-			name := dataplane.FormatName(entry.GetName())
+			name := simulator.FormatName(entry.GetName())
 			for _, over := range entry.GetConnections() {
 				if key := [2]string{m.id(), over.GetPeerNodeId()}; over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER {
 					routes[key] = append(routes[key], name)

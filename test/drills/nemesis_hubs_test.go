@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // This file has the seeds of a fleet with two hubs. They have a generator and steps of their own, so a

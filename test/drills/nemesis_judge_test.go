@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // This file has the property. After any faults and changes, and a bound, every pair of applications

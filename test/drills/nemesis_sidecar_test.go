@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // This file has the steps that a sidecar is there for, and those that only it can suffer.

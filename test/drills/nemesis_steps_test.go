@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // step is something that a seed can do. take returns false if the step does not fit the fleet as it is.

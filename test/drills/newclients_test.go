@@ -13,7 +13,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var older = flag.String("before", "", "absolute path of a folder with an older slim-cp, which the benchmarks also measure")

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var podBroadcasts = flag.Int("sdk.pods.broadcasts", 20, "broadcasts to the site of two pods in TestSDKAtPods")

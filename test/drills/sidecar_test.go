@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // away is for how long the cluster is out of reach. It outlasts every grace but detached_grace, and

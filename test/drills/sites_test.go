@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // evictionTime is how soon an evicted site has no route.

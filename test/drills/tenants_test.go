@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // platform is that of docs/tenants.md, with the hubs h and i. One tenant has the sites a and b, and another

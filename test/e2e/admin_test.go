@@ -12,8 +12,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // ask returns what an admin listener answers; nothing, status 0, if there is none.

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // clusterTime bounds what a cluster may take to settle after a failure: an election

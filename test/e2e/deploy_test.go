@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 const initFirst = "slim-cp cluster init --server cp-1.example.org:50051"

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func TestDevAsPrinted(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // secretPrefix begins every secret of the test, so that a search finds each.

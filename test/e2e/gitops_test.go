@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const roundTrip = `"$CP" topology show | "$CP" topology apply - --dry-run --exit-code`

@@ -16,8 +16,8 @@ import (
 	_ "modernc.org/sqlite" // plays upstream
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Upstream's tables in the order in which it introduced them, with some rows.

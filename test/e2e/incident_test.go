@@ -5,7 +5,7 @@ package e2e_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // An operator is paged for a site that is down, and not for a node whose group still serves.

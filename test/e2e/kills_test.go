@@ -12,11 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -95,7 +95,7 @@ func TestKilledLeaderLosesNoNode(t *testing.T) {
 
 // killFleet is a fleet of this process under replicas that are killed.
 type killFleet struct {
-	*dataplane.Fleet
+	*simulator.Fleet
 	operator *observer.Observer // at the first of the replicas
 }
 
@@ -104,14 +104,14 @@ type killFleet struct {
 func startKillFleet(t *testing.T, replicas []*process.Replica) *killFleet {
 	t.Helper()
 	f := &killFleet{operator: observer.Dial(t, replicas[0].Northbound)}
-	var server dataplane.Server
+	var server simulator.Server
 	for _, r := range replicas {
 		server = append(server, r.Southbound)
 	}
 	var err error
-	f.Fleet, err = dataplane.NewFleet(dataplane.FleetOptions{
+	f.Fleet, err = simulator.NewFleet(simulator.FleetOptions{
 		Groups: *killGroups, NodesPerGroup: *killNodes, Names: *killNames,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{server}, ReconnectForever: true},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{server}, ReconnectForever: true},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -137,7 +137,7 @@ func (f *killFleet) settle(t *testing.T, when string) {
 	for {
 		began := time.Now()
 		wanted := func(name string) bool { return !latest || strings.Contains(name, "/kill-") }
-		defects := f.Network.MatrixTo(dataplane.OneNode, wanted).Complete(dataplane.Everything)
+		defects := f.Network.MatrixTo(simulator.OneNode, wanted).Complete(simulator.Everything)
 		if len(defects) == 0 && !latest {
 			return
 		}
@@ -164,9 +164,9 @@ func (f *killFleet) announce(t *testing.T, kill int) {
 		if !strings.HasSuffix(node.ID(), "/node-1") {
 			continue
 		}
-		node.Announce(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("kill-%d", kill)))
+		node.Announce(simulator.InstanceName("org", node.Group(), fmt.Sprintf("kill-%d", kill)))
 		if kill > 0 {
-			node.Withdraw(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("kill-%d", kill-1)))
+			node.Withdraw(simulator.InstanceName("org", node.Group(), fmt.Sprintf("kill-%d", kill-1)))
 		}
 	}
 }

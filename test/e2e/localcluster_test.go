@@ -5,7 +5,7 @@ package e2e_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // The commands for a cluster on one machine run as printed, and print what the page shows.

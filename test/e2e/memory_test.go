@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/s3stub"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 var withMemory = flag.Bool("memory", false, "run the replicas under limits of memory; as root")

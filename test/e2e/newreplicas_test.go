@@ -14,9 +14,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // advertising returns a member that advertises its southbound port.
@@ -61,7 +61,7 @@ func TestSiteFollowsTheMembersOfItsCluster(t *testing.T) {
 	t.Parallel()
 	first := process.Form(t, binaries, advertising(t, "cp-1"))[0]
 	settings := fmt.Sprintf("controller: {endpoint: %q}", "http://"+first.Southbound)
-	site := startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "a", settings)
+	site := startHeld(t, simulator.NewNetwork(simulator.NetworkOptions{}), "a", settings)
 	site.waitLearnt(t, first.Southbound)
 
 	// The cluster grows while the list cannot be written. Each replica names the sidecar, and its version.

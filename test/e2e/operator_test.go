@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Both tools print the same lists of a small fleet; slimctl knows them under

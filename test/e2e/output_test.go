@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // A replica whose log is not read any more, or whose reader is gone, works as before

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // The commands for the simulated fleet print what the tutorial shows.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // A configuration that cannot be served ends the start with one line, which

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // A replica that the leader has removed returns by the steps of the page, and so does one that has left.

@@ -11,8 +11,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // settings are those of a lone durable replica of a full mesh, without a sweep

@@ -9,8 +9,8 @@ import (
 	"testing"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Each replica in turn is stopped and started again. No operator's call fails that

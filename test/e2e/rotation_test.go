@@ -17,9 +17,9 @@ import (
 	"google.golang.org/protobuf/types/known/emptypb"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // The certificates of all ports are replaced, then their authority, by the steps of

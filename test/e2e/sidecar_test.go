@@ -29,14 +29,14 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/prometheus/procfs"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/page"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/workloadapi"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/page"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/workloadapi"
 )
 
 const (
@@ -47,7 +47,7 @@ const (
 
 // heldNode is a simulated node with the real sidecar as a process.
 type heldNode struct {
-	*dataplane.Node
+	*simulator.Node
 	sidecar            *process.Process
 	dir, listen, admin string
 }
@@ -102,7 +102,7 @@ func (n *heldNode) trust() *tls.Config {
 	return &tls.Config{RootCAs: roots, NextProtos: []string{"h2"}}
 }
 
-func startHeld(tb testing.TB, network *dataplane.Network, group, settings string) *heldNode {
+func startHeld(tb testing.TB, network *simulator.Network, group, settings string) *heldNode {
 	tb.Helper()
 	n := &heldNode{dir: filepath.Join(tb.TempDir(), "dir"), listen: process.Loopback(process.FreePort(tb)), admin: process.Loopback(process.FreePort(tb))}
 	n.startSidecar(tb, settings)
@@ -112,10 +112,10 @@ func startHeld(tb testing.TB, network *dataplane.Network, group, settings string
 	return n
 }
 
-func startSimulated(tb testing.TB, network *dataplane.Network, group, server string, security *tls.Config) *dataplane.Node {
+func startSimulated(tb testing.TB, network *simulator.Network, group, server string, security *tls.Config) *simulator.Node {
 	tb.Helper()
-	node := must(network.NewNode(dataplane.NodeOptions{
-		ID: "n", Group: group, Endpoint: group + ".internal:1", ExternalEndpoint: joined.ClosedEndpoint(group), Servers: []dataplane.Server{{server}}, TLS: security,
+	node := must(network.NewNode(simulator.NodeOptions{
+		ID: "n", Group: group, Endpoint: group + ".internal:1", ExternalEndpoint: joined.ClosedEndpoint(group), Servers: []simulator.Server{{server}}, TLS: security,
 	}))
 	if err := node.Start(); err != nil {
 		tb.Fatal(err)
@@ -224,7 +224,7 @@ func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 			r := replicaWith(t, c.listener, c.replica)
 			behindProxy.Store(r)
 			settings := strings.ReplaceAll("controller: {"+c.controller+"}\n"+c.sidecar, "ADDRESS", r.Southbound)
-			startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "berlin", settings).waitMetric(t, "attached", 1)
+			startHeld(t, simulator.NewNetwork(simulator.NetworkOptions{}), "berlin", settings).waitMetric(t, "attached", 1)
 			if list := r.MustOperate(t, "node", "list"); !strings.Contains(list, "CONNECTED (sidecar)") {
 				t.Error(list)
 			}
@@ -241,11 +241,11 @@ func TestSidecarSaysWhichSettingKeepsItOut(t *testing.T) {
 	for endpoint, hint := range map[string]string{
 		"https://" + secure.Southbound: "controller.tls.ca_source", "http://" + secure.Southbound: "needs https://", "https://" + plain.Southbound: "needs http://",
 	} {
-		startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "a", "controller: {endpoint: "+endpoint+"}").waitLog(t, hint)
+		startHeld(t, simulator.NewNetwork(simulator.NetworkOptions{}), "a", "controller: {endpoint: "+endpoint+"}").waitLog(t, hint)
 	}
 }
 
-func waitLinks(tb testing.TB, network *dataplane.Network, want int) {
+func waitLinks(tb testing.TB, network *simulator.Network, want int) {
 	tb.Helper()
 	observer.Eventually(tb, "the links", func(context.Context) error {
 		if links := network.Links(); len(links) != want {
@@ -257,7 +257,7 @@ func waitLinks(tb testing.TB, network *dataplane.Network, want int) {
 
 func TestSidecarKeepsTheStreamThroughASlipAndNotThroughAnEviction(t *testing.T) {
 	t.Parallel()
-	r, network := replicaWith(t, plainTLS, "topology: {registration_auth: {type: shared_secret}}"), dataplane.NewNetwork(dataplane.NetworkOptions{})
+	r, network := replicaWith(t, plainTLS, "topology: {registration_auth: {type: shared_secret}}"), simulator.NewNetwork(simulator.NetworkOptions{})
 	secret := fileWith(t, sidecarSecret+"\n")
 	settings := fmt.Sprintf("controller: {endpoint: http://%s}\nauth: {type: shared_secret, secret: \"${file:%s}\"}", r.Southbound, secret)
 	for _, group := range []string{"a", "b"} {
@@ -307,7 +307,7 @@ func TestSidecarKeepsTheStreamThroughASlipAndNotThroughAnEviction(t *testing.T) 
 func TestSidecarServesOnlyItsNode(t *testing.T) {
 	t.Parallel()
 	const nobody = "controller: {endpoint: http://127.0.0.1:1}"
-	n := startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "a", nobody)
+	n := startHeld(t, simulator.NewNetwork(simulator.NetworkOptions{}), "a", nobody)
 	if err := n.WaitRegistered(t.Context()); err != nil {
 		t.Fatalf("without a replica: %v", err)
 	}
@@ -390,14 +390,14 @@ func TestSidecarStartsWithTheFileOfItsPage(t *testing.T) {
 // takes until a third node has its route. Then the sidecar passes on 10,000 routes, and their lists.
 func BenchmarkSidecar(b *testing.B) {
 	r, network := replicaWith(b, plainTLS, `topology: {links: [{group: "*", neighbors: ["*"]}]}`+"\nlimits: {names_per_node: 20000}\nreconciler: {reconcile_period: 2s}"),
-		dataplane.NewNetwork(dataplane.NetworkOptions{})
+		simulator.NewNetwork(simulator.NetworkOptions{})
 	held := startHeld(b, network, "held", "controller: {endpoint: http://"+r.Southbound+"}")
 	direct, far := startSimulated(b, network, "direct", r.Southbound, nil), startSimulated(b, network, "far", r.Southbound, nil)
 	r.MustOperate(b, "status", "--wait", "--expect-nodes", "3")
-	times := map[*dataplane.Node][]time.Duration{}
+	times := map[*simulator.Node][]time.Duration{}
 	for i := 0; b.Loop(); i++ {
-		for _, node := range []*dataplane.Node{held.Node, direct} {
-			name, began := dataplane.InstanceName("org", node.Group(), fmt.Sprint(i)), time.Now()
+		for _, node := range []*simulator.Node{held.Node, direct} {
+			name, began := simulator.InstanceName("org", node.Group(), fmt.Sprint(i)), time.Now()
 			node.Announce(name)
 			for tick := time.Tick(100 * time.Microsecond); network.Share(far.ID(), name) < 1 && time.Since(began) < sidecarWait; {
 				<-tick
@@ -411,7 +411,7 @@ func BenchmarkSidecar(b *testing.B) {
 		b.ReportMetric(all[len(all)/2].Seconds()*1000, node.Group()+"-ms")
 	}
 	for i := range 10_000 {
-		far.Announce(dataplane.InstanceName("org", "many", fmt.Sprint(i)))
+		far.Announce(simulator.InstanceName("org", "many", fmt.Sprint(i)))
 	}
 	var most uint64
 	for range 10 {

@@ -10,8 +10,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // The kernel of a frozen replica keeps its connections, and accepts new ones, as a proxy in front of a
@@ -24,7 +24,7 @@ func TestSidecarLeavesAFrozenReplica(t *testing.T) {
 		addresses = append(addresses, "http://"+r.Southbound)
 	}
 	settings := fmt.Sprintf("controller: {endpoint: %q, %s}\n", strings.Join(addresses, ","), plainTLS)
-	network := dataplane.NewNetwork(dataplane.NetworkOptions{})
+	network := simulator.NewNetwork(simulator.NetworkOptions{})
 	site := startHeld(t, network, "site", settings)
 	startHeld(t, network, "hub", settings)
 	replicas[0].MustOperate(t, "link", "add", "site", "hub")

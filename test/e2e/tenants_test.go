@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 // The guide's platform works as printed, and keeps its tenants apart in all three ways.
@@ -22,16 +22,16 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 	s.shell(workstation, "cat > platform.yaml <<'END'\n"+guide[0].Text+"END\n")
 	s.shell(workstation, guide[1].Text)
 
-	network, secrets := dataplane.NewNetwork(dataplane.NetworkOptions{}), map[string]string{}
+	network, secrets := simulator.NewNetwork(simulator.NetworkOptions{}), map[string]string{}
 	for _, group := range []string{"hub-a", "hub-b", "acme", "globex"} {
 		secrets[group] = s.shell(workstation, fmt.Sprintf("slim-cp group join - --dir %s < %[1]s.invitation &> /dev/null; cat %[1]s/secret", group))
 	}
-	hubA := s.startNode(network, dataplane.NodeOptions{Group: "hub-a", ID: "1", ExternalEndpoint: "hub-a.example:1"}, secrets["hub-a"],
+	hubA := s.startNode(network, simulator.NodeOptions{Group: "hub-a", ID: "1", ExternalEndpoint: "hub-a.example:1"}, secrets["hub-a"],
 		"hub/api/chat", "hub/internal/db", "hub-a/jobs/client")
-	hubB := s.startNode(network, dataplane.NodeOptions{Group: "hub-b", ID: "1", ExternalEndpoint: "hub-b.example:1"}, secrets["hub-b"])
-	hubB.Announce(dataplane.NewName("hub", "api", "chat", 3, 3))
-	acme := s.startNode(network, dataplane.NodeOptions{Group: "acme", ID: "1"}, secrets["acme"], "acme/app/client")
-	globex := s.startNode(network, dataplane.NodeOptions{Group: "globex", ID: "1"}, secrets["globex"], "globex/app/client")
+	hubB := s.startNode(network, simulator.NodeOptions{Group: "hub-b", ID: "1", ExternalEndpoint: "hub-b.example:1"}, secrets["hub-b"])
+	hubB.Announce(simulator.NewName("hub", "api", "chat", 3, 3))
+	acme := s.startNode(network, simulator.NodeOptions{Group: "acme", ID: "1"}, secrets["acme"], "acme/app/client")
+	globex := s.startNode(network, simulator.NodeOptions{Group: "globex", ID: "1"}, secrets["globex"], "globex/app/client")
 	s.awaitOutput("name list", "hub/api/chat", "hub-b/1", "hub/internal/db", "hub-a/jobs/client", "acme/app/client", "globex/app/client")
 	if printed := s.shell(workstation, guide[2].Text); !containsAll(printed, []string{"5 of 5 links applied", "the way back"}) {
 		t.Errorf("the check prints:\n%s", printed)
@@ -40,11 +40,11 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 
 	// The rules are enforced ahead of the guard, which would put the links of these hubs at risk.
 	s.shell(workstation, "sed -i.bak 's/^  mode: report/  mode: enforce/' platform.yaml; slim-cp topology apply platform.yaml")
-	acme.Announce(dataplane.NewName("hub", "api", "chat", 2, 2))
+	acme.Announce(simulator.NewName("hub", "api", "chat", 2, 2))
 	s.awaitOutput("status", "does not let group acme announce it")
-	s.startNode(network, dataplane.NodeOptions{Group: "hub-a", ID: "2"}, secrets["acme"])
+	s.startNode(network, simulator.NodeOptions{Group: "hub-a", ID: "2"}, secrets["acme"])
 	s.awaitOutput("status --wait", "Converged", "4 of 4 nodes", "node hub-a/2 from", "was refused")
-	for tenant, other := range map[*dataplane.Node]string{acme: "globex/", globex: "acme/"} {
+	for tenant, other := range map[*simulator.Node]string{acme: "globex/", globex: "acme/"} {
 		routes := s.shell(workstation, "slim-cp route list -n "+tenant.ID())
 		if !strings.Contains(routes, "hub/api/chat") || strings.Contains(routes, "hub/internal") || strings.Contains(routes, other) {
 			t.Errorf("%s holds:\n%s", tenant.ID(), routes)
@@ -61,9 +61,9 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 }
 
 // startNode starts a simulated node that presents a secret. "slim-node fleet" cannot do that.
-func (s *site) startNode(network *dataplane.Network, options dataplane.NodeOptions, secret string, names ...string) *dataplane.Node {
+func (s *site) startNode(network *simulator.Network, options simulator.NodeOptions, secret string, names ...string) *simulator.Node {
 	s.t.Helper()
-	options.Servers = []dataplane.Server{{s.addresses["cp-2.example.org:50052"]}}
+	options.Servers = []simulator.Server{{s.addresses["cp-2.example.org:50052"]}}
 	options.Endpoint, options.TLS = options.ID+"."+options.Group+".internal:1", &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	options.TLS.RootCAs.AppendCertsFromPEM([]byte(s.shell(workstation, "cat ca.pem")))
 	options.Credentials = func() string { return signed(secret, options.Group, options.ID) }
@@ -73,7 +73,7 @@ func (s *site) startNode(network *dataplane.Network, options dataplane.NodeOptio
 	}
 	for _, name := range names {
 		parts := strings.Split(name, "/")
-		node.Announce(dataplane.NewName(parts[0], parts[1], parts[2], 1, 1))
+		node.Announce(simulator.NewName(parts[0], parts[1], parts[2], 1, 1))
 	}
 	if err := node.Start(); err != nil {
 		s.t.Fatal(err)

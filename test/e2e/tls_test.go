@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // secured is a member with TLS on all ports.

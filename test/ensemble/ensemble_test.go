@@ -18,13 +18,13 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/logging"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/internal/telemetry/logging"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 const (
@@ -50,8 +50,8 @@ type ensemble struct {
 	t        *testing.T
 	links    *links
 	dirs     map[string]string
-	datapath *dataplane.Network
-	nodes    []*dataplane.Node
+	datapath *simulator.Network
+	nodes    []*simulator.Node
 	logged   sharedText
 	settings
 
@@ -159,7 +159,7 @@ func startAll(t *testing.T, settings settings) *ensemble {
 	}
 	e := &ensemble{
 		t: t, settings: settings, links: newLinks(), dirs: map[string]string{}, replicas: map[string]*replica{},
-		datapath: dataplane.NewNetwork(dataplane.NetworkOptions{}),
+		datapath: simulator.NewNetwork(simulator.NetworkOptions{}),
 	}
 	t.TempDir() // the first call registers the removal of all, which has to follow the replicas' end
 	t.Cleanup(e.close)
@@ -379,19 +379,19 @@ func (e *ensemble) throughout(d time.Duration, what string, condition func() err
 
 // join starts a node of a group with one name. It dials the first of the replicas
 // that accepts.
-func (e *ensemble) join(group, id string, replicas ...*replica) *dataplane.Node {
+func (e *ensemble) join(group, id string, replicas ...*replica) *simulator.Node {
 	e.t.Helper()
-	return e.joinWith(group, id, func(*dataplane.NodeOptions) {}, replicas...)
+	return e.joinWith(group, id, func(*simulator.NodeOptions) {}, replicas...)
 }
 
-func (e *ensemble) joinWith(group, id string, change func(*dataplane.NodeOptions), replicas ...*replica) *dataplane.Node {
+func (e *ensemble) joinWith(group, id string, change func(*simulator.NodeOptions), replicas ...*replica) *simulator.Node {
 	e.t.Helper()
-	var server dataplane.Server
+	var server simulator.Server
 	for _, r := range replicas {
 		server = append(server, r.name+nodePort)
 	}
-	options := dataplane.NodeOptions{
-		ID: id, Group: group, Servers: []dataplane.Server{server},
+	options := simulator.NodeOptions{
+		ID: id, Group: group, Servers: []simulator.Server{server},
 		Dialer:           e.dialAsNode,
 		Endpoint:         fmt.Sprintf("%s.%s.internal:1", id, group),
 		ExternalEndpoint: fmt.Sprintf("%s.%s.example:1", id, group),
@@ -401,7 +401,7 @@ func (e *ensemble) joinWith(group, id string, change func(*dataplane.NodeOptions
 	if err != nil {
 		e.t.Fatal(err)
 	}
-	node.Announce(dataplane.InstanceName("org", group, id))
+	node.Announce(simulator.InstanceName("org", group, id))
 	e.nodes = append(e.nodes, node)
 	if err := node.Start(); err != nil {
 		e.t.Fatal(err)
@@ -454,7 +454,7 @@ func (e *ensemble) converged() {
 
 // delivered reports what is wrong with the delivery matrix.
 func (e *ensemble) delivered() error {
-	if defects := e.datapath.Matrix().Complete(dataplane.Everything); len(defects) > 0 {
+	if defects := e.datapath.Matrix().Complete(simulator.Everything); len(defects) > 0 {
 		return fmt.Errorf("%d defects, first: %v", len(defects), defects[0])
 	}
 	return nil
@@ -474,7 +474,7 @@ func (e *ensemble) watchDelivery(newcomer string) (stop func()) {
 				return
 			case <-time.After(poll):
 			}
-			defects := slices.DeleteFunc(e.datapath.Matrix().Complete(dataplane.Everything), func(d dataplane.Defect) bool {
+			defects := slices.DeleteFunc(e.datapath.Matrix().Complete(simulator.Everything), func(d simulator.Defect) bool {
 				return newcomer != "" && strings.Contains(d.String(), newcomer+"/")
 			})
 			if count++; len(defects) > 0 {
@@ -530,4 +530,4 @@ func (e *ensemble) drain(r *replica) {
 }
 
 // onlyDials leaves a node without incoming links, whose sources would vouch for it (protocol D2).
-func onlyDials(options *dataplane.NodeOptions) { options.ExternalEndpoint = "" }
+func onlyDials(options *simulator.NodeOptions) { options.ExternalEndpoint = "" }

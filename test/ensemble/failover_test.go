@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -302,7 +302,7 @@ func TestRestoreKeepsStreams(t *testing.T) {
 	if _, err := leader.SaveSnapshot(t.Context(), &saved); err != nil {
 		t.Fatal("save:", err)
 	}
-	e.nodes[0].Announce(dataplane.InstanceName("org", "g0", "announced-later"))
+	e.nodes[0].Announce(simulator.InstanceName("org", "g0", "announced-later"))
 	e.converged()
 	stopWatching := e.watchDelivery("")
 	if _, err := leader.RestoreSnapshot(t.Context(), &saved, false); err != nil {

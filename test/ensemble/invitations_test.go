@@ -14,10 +14,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/site"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 // sharedText collects what several goroutines write.
@@ -94,7 +94,7 @@ func read(t *testing.T, path ...string) string {
 
 // startSite starts a simulated node with the secret that "group join" has written.
 func (e inviting) startSite(group, dir string) {
-	e.prove(group, "1", read(e.t, dir, "secret"), func(options *dataplane.NodeOptions) {
+	e.prove(group, "1", read(e.t, dir, "secret"), func(options *simulator.NodeOptions) {
 		options.TLS = e.ca.Trust()
 		options.TLS.ServerName = "127.0.0.1"
 	})
@@ -112,7 +112,7 @@ func TestOfSitesThatRedeemAtOnceExactlyOneSucceeds(t *testing.T) {
 			dir, line := filepath.Join(t.TempDir(), "site"), e.via(line, e.address(replica))
 			running.Go(func() {
 				_, stderr, code := e.try("a", joinAt(dir, line, "--no-sidecar")...)
-				if _, err := os.Stat(dir); code == operator.ExitDone {
+				if _, err := os.Stat(dir); code == cli.ExitDone {
 					winners <- dir
 				} else if !strings.Contains(stderr, "the invitation has been used") || err == nil {
 					t.Errorf("the loser keeps its directory, or is told: %s", stderr)
@@ -133,7 +133,7 @@ func TestJoinsInOneDirectoryAtOnceShareTheSecret(t *testing.T) {
 	var running sync.WaitGroup
 	for range 4 {
 		running.Go(func() {
-			if _, stderr, code := e.try("a", joinAt(dir, line)...); code != operator.ExitDone {
+			if _, stderr, code := e.try("a", joinAt(dir, line)...); code != cli.ExitDone {
 				t.Errorf("exit code %d: %s", code, stderr)
 			}
 		})

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func save(t *testing.T, dir, name, text string) string {
@@ -150,7 +150,7 @@ func TestARestoreLeavesEachSiteItsPresentSecret(t *testing.T) {
 	e.says([]string{"snapshot", "restore", backup}, "Restored", "!Warning")
 	for _, group := range groups {
 		for id, secret := range map[string]string{"site": newSecret, "thief": oldSecret} {
-			e.prove(group, id, secret, func(options *dataplane.NodeOptions) {
+			e.prove(group, id, secret, func(options *simulator.NodeOptions) {
 				options.TLS = e.ca.Trust()
 				options.TLS.ServerName = "127.0.0.1"
 			})

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 var kills = flag.Int("kills", 4, "how often replicas are killed under load")
@@ -14,7 +14,7 @@ var kills = flag.Int("kills", 4, "how often replicas are killed under load")
 // its id.
 func TestKilledReplicasChangeNoLinkID(t *testing.T) {
 	e := form(t)
-	var fleet []*dataplane.Node
+	var fleet []*simulator.Node
 	for group := range 5 {
 		for id := range 2 {
 			fleet = append(fleet, e.join(fmt.Sprintf("g%d", group), fmt.Sprintf("n%d", id), e.running()...))
@@ -24,7 +24,7 @@ func TestKilledReplicasChangeNoLinkID(t *testing.T) {
 	links := linkIDs(e.view())
 	for kill := range *kills {
 		for i, node := range fleet { // routes are on their way when the replicas end
-			node.Announce(dataplane.InstanceName("org", "ns", fmt.Sprintf("name-%d-%d", kill, i)))
+			node.Announce(simulator.InstanceName("org", "ns", fmt.Sprintf("name-%d-%d", kill, i)))
 		}
 		victims := e.followers()
 		switch kill % 3 {

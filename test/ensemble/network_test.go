@@ -8,7 +8,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // links connect everybody in a test. Names stand for addresses: HOST:cluster and

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -282,7 +282,7 @@ func TestUnreachedNodeIsNotDialledWithCredentials(t *testing.T) {
 	settings.timings, settings.graces.ReplicaMs = steady, 60_000
 	e := formWith(t, settings)
 	leader, lone := e.leader(), e.followers()[0]
-	e.joinWith("secure", "n1", func(o *dataplane.NodeOptions) { o.TLSRequired = true }, lone)
+	e.joinWith("secure", "n1", func(o *simulator.NodeOptions) { o.TLSRequired = true }, lone)
 	e.converged()
 	e.eventually("the replica is reached", func() error {
 		if !leader.Router.Reached(lone.ReplicaID()) {
@@ -297,7 +297,7 @@ func TestUnreachedNodeIsNotDialledWithCredentials(t *testing.T) {
 		}
 		return nil
 	})
-	e.joinWith("dials", "n1", func(o *dataplane.NodeOptions) {
+	e.joinWith("dials", "n1", func(o *simulator.NodeOptions) {
 		o.OutboundCredentials = []string{"https://n1.secure.example:1"}
 	}, leader)
 	e.eventually("there is a link", func() error {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 // Three replicas become a cluster, a fleet comes, messages
@@ -53,15 +53,15 @@ func TestQuickStart(t *testing.T) {
 }
 
 // fleet starts simulated nodes that try the replicas in order.
-func (e *ensemble) fleet(groups, nodesPerGroup, appNames int) *dataplane.Fleet {
+func (e *ensemble) fleet(groups, nodesPerGroup, appNames int) *simulator.Fleet {
 	e.t.Helper()
-	var servers dataplane.Server
+	var servers simulator.Server
 	for _, name := range names {
 		servers = append(servers, name+nodePort)
 	}
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: groups, NodesPerGroup: nodesPerGroup, Names: appNames, Network: e.datapath,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{servers}, Dialer: e.dialAsNode},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{servers}, Dialer: e.dialAsNode},
 	})
 	if err != nil {
 		e.t.Fatal(err)
@@ -95,7 +95,7 @@ func (e *ensemble) connected() error {
 func (e *ensemble) operate(name string, arguments ...string) string {
 	e.t.Helper()
 	stdout, stderr, code := e.try(name, arguments...)
-	if code != operator.ExitDone {
+	if code != cli.ExitDone {
 		e.t.Fatalf("slim-cp %s: exit code %d: %s", strings.Join(arguments, " "), code, stderr)
 	}
 	return stdout
@@ -104,7 +104,7 @@ func (e *ensemble) operate(name string, arguments ...string) string {
 // try is operate for a command that may fail.
 func (e *ensemble) try(name string, arguments ...string) (stdout, stderr string, code int) {
 	root := &cobra.Command{Use: "slim-cp"}
-	root.AddCommand(operator.NewCommands(operator.Options{Dialect: operator.SlimCP})...)
+	root.AddCommand(cli.NewCommands(cli.Options{Dialect: cli.SlimCP})...)
 	var out, errs bytes.Buffer
 	root.SetOut(&out)
 	root.SetErr(&errs)
@@ -112,6 +112,6 @@ func (e *ensemble) try(name string, arguments ...string) (stdout, stderr string,
 		arguments = append(arguments, "--server", "unix://"+e.operators(name), "--timeout", timeout.String())
 	}
 	root.SetArgs(arguments)
-	code = operator.Execute(e.t.Context(), root)
+	code = cli.Execute(e.t.Context(), root)
 	return out.String(), errs.String(), code
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var oldSecret, newSecret, hubSecret = strings.Repeat("old-", 8), strings.Repeat("new-", 8), strings.Repeat("hub-", 8)
@@ -33,8 +33,8 @@ func siteSettings(topology string) settings {
 }
 
 // prove starts a node that presents tokens made with a secret. It tries the replicas in order.
-func (e *ensemble) prove(group, id, secret string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
-	return e.joinWith(group, id, func(options *dataplane.NodeOptions) {
+func (e *ensemble) prove(group, id, secret string, changes ...func(*simulator.NodeOptions)) *simulator.Node {
+	return e.joinWith(group, id, func(options *simulator.NodeOptions) {
 		for _, change := range changes {
 			change(options)
 		}
@@ -79,7 +79,7 @@ func (e *ensemble) prints(arguments, texts []string) error {
 }
 
 // returns ends a node's stream, and waits until it has registered again.
-func (e *ensemble) returns(node *dataplane.Node) {
+func (e *ensemble) returns(node *simulator.Node) {
 	e.t.Helper()
 	before := sessions(e.view())[node.ID()]
 	node.CloseStream()

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 // The ids are those of pods of a Deployment, and the addresses those of a cloud's load balancers.
@@ -15,12 +15,12 @@ func TestDefaultOutputFitsATerminal(t *testing.T) {
 	e := formInviting(t, secretsFile(hub+": "+hubSecret+", "+site+": "+oldSecret+", "+lost+": "+oldSecret))
 	for _, group := range [][2]string{{hub, hubSecret}, {site, oldSecret}, {lost, oldSecret}} {
 		for _, letter := range []string{"k", "m", "q"} {
-			node := e.prove(group[0], pod+letter, group[1], func(options *dataplane.NodeOptions) {
+			node := e.prove(group[0], pod+letter, group[1], func(options *simulator.NodeOptions) {
 				options.TLS = e.ca.Trust()
 				options.TLS.ServerName = "127.0.0.1"
 				options.ExternalEndpoint = "a1b2c3d4e5f6" + letter + "-1234567890." + group[0] + ".elb.example:46357"
 			})
-			node.Announce(dataplane.InstanceName("acme", "payments", "fraud-detection"))
+			node.Announce(simulator.InstanceName("acme", "payments", "fraud-detection"))
 		}
 	}
 	e.converged()

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 var (

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/page"
 )
 
 const ledger = "acme/pay/ledger"

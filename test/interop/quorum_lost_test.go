@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 // closedWithin is the longest that a replica without a leader may accept nodes.

@@ -17,7 +17,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 // A replica that is stopped and started on its disk, with all nodes alive,

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // What was saved comes back, on the nodes too, but for what these say of

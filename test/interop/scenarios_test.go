@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -127,7 +127,7 @@ func describeName(name *dataplanepb.Name) string {
 		word += "p"
 	}
 	hasHashesOf := func(text string) bool {
-		return proto.Equal(name.GetName(), dataplane.NewName("org", "ns", text, id.GetId_0(), id.GetId_1()).GetName())
+		return proto.Equal(name.GetName(), simulator.NewName("org", "ns", text, id.GetId_0(), id.GetId_1()).GetName())
 	}
 	switch {
 	case hasHashesOf(service):

@@ -18,10 +18,10 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // machines are all in which real and simulated nodes differ for a test: what no control plane can make them do.
@@ -40,22 +40,22 @@ type machines interface {
 
 type simulatedMachines struct {
 	t       *testing.T
-	network *dataplane.Network
+	network *simulator.Network
 }
 
 func newSimulatedMachines(t *testing.T, seed uint64) simulatedMachines {
-	return simulatedMachines{t, dataplane.NewNetwork(dataplane.NetworkOptions{StalePeerRoutes: true, Seed: seed})}
+	return simulatedMachines{t, simulator.NewNetwork(simulator.NetworkOptions{StalePeerRoutes: true, Seed: seed})}
 }
 
-func (m simulatedMachines) node(id string) *dataplane.Node {
+func (m simulatedMachines) node(id string) *simulator.Node {
 	return m.network.Node(groupOf(id) + "/" + id)
 }
 
 func (m simulatedMachines) start(spec nodeSpec) {
 	if m.node(spec.id) == nil {
-		node, err := m.network.NewNode(dataplane.NodeOptions{
+		node, err := m.network.NewNode(simulator.NodeOptions{
 			ID: spec.id, Group: spec.group, Endpoint: spec.endpoint(), ExternalEndpoint: spec.endpoint(),
-			StaticPeers: true, ConnectionPerApplication: true, Servers: []dataplane.Server{{spec.controlPlane}},
+			StaticPeers: true, ConnectionPerApplication: true, Servers: []simulator.Server{{spec.controlPlane}},
 		})
 		if err != nil {
 			m.t.Fatal(err)
@@ -140,7 +140,7 @@ func (m *realMachines) attach(id string, name *dataplanepb.Name) {
 func (m *realMachines) detach(id string, name *dataplanepb.Name, unsubscribes bool) {
 	at := slices.IndexFunc(m.apps[id], func(app *bareApp) bool { return proto.Equal(app.subscription.GetHeader().GetSource(), name) })
 	if at < 0 {
-		m.t.Fatalf("%s has no application %s", id, dataplane.FormatName(name))
+		m.t.Fatalf("%s has no application %s", id, simulator.FormatName(name))
 	}
 	if unsubscribes {
 		m.apps[id][at].unsubscribe()
@@ -207,7 +207,7 @@ func (a *bareApp) within(call func() error) {
 	a.t.Helper()
 	defer time.AfterFunc(stubAnswer, a.close).Stop()
 	if err := call(); err != nil {
-		a.t.Fatalf("the application %s: %v", dataplane.FormatName(a.subscription.GetHeader().GetSource()), err)
+		a.t.Fatalf("the application %s: %v", simulator.FormatName(a.subscription.GetHeader().GetSource()), err)
 	}
 }
 

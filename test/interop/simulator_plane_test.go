@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // scriptedPlane is the control plane of one node, real or simulated. It sends only what a test tells it to.

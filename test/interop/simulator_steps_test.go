@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Steps are text, so that a random sequence that fails can become a row of the table.
@@ -221,7 +221,7 @@ func (s *side) name(word string) *dataplanepb.Name {
 	if parts == nil {
 		s.t.Fatalf("%q is no name", word)
 	}
-	name := dataplane.NewName("org", "ns", parts[1], math.MaxUint64, math.MaxUint64)
+	name := simulator.NewName("org", "ns", parts[1], math.MaxUint64, math.MaxUint64)
 	if instance, _ := strconv.ParseUint(parts[2], 10, 64); instance > 0 { // The pattern has only digits there.
 		name.Name.NameId = &dataplanepb.NameId{Id_1: instance}
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 // standInTimeout bounds the life of a stand-in, which needs a small part of it.
@@ -19,16 +19,16 @@ const standInTimeout = 10 * time.Second
 // does by itself.
 func standIn(t *testing.T, l *lab, spec nodeSpec, apps []*app) {
 	t.Helper()
-	node, err := dataplane.NewNetwork(dataplane.NetworkOptions{}).NewNode(dataplane.NodeOptions{
+	node, err := simulator.NewNetwork(simulator.NetworkOptions{}).NewNode(simulator.NodeOptions{
 		ID: spec.id, Group: spec.group, Endpoint: spec.endpoint(), ExternalEndpoint: spec.endpoint(),
-		Servers: []dataplane.Server{{spec.controlPlane}}, TLS: l.trust(),
+		Servers: []simulator.Server{{spec.controlPlane}}, TLS: l.trust(),
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer node.Kill()
 	for _, a := range apps {
-		name, err := dataplane.ParseName(a.name + "/" + a.id)
+		name, err := simulator.ParseName(a.name + "/" + a.id)
 		if err != nil {
 			t.Fatal(err)
 		}

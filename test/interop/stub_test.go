@@ -13,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // stubAnswer bounds each wait for something that a node says to the stub.

@@ -10,11 +10,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // countedStar is a hub whose sidecar accepts the links of three sites.
@@ -103,7 +103,7 @@ func TestCountsAgreeWithWhatApplicationsSend(t *testing.T) {
 func TestHungApplicationIsNamedWithThoseWhoWait(t *testing.T) {
 	t.Parallel()
 	s := startCountedStar(t)
-	caller, agent := dataplane.FleetName("berlin", 1), dataplane.FleetName("rome", 1)
+	caller, agent := simulator.FleetName("berlin", 1), simulator.FleetName("rome", 1)
 	running, stopCalling := context.WithCancel(t.Context())
 	defer stopCalling()
 	hanging, endAgent := context.WithCancel(t.Context())

@@ -15,10 +15,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -245,16 +245,16 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	defer cancel()
 	var set atomic.Int64
 	routed, turn := make(chan struct{}, 4*groups), 0
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: groups, NodesPerGroup: 1, Names: names / groups,
-		Network: dataplane.NewNetwork(dataplane.NetworkOptions{FullSettings: true, OnRoute: func(_ string, name *dataplanepb.Name) {
+		Network: simulator.NewNetwork(simulator.NetworkOptions{FullSettings: true, OnRoute: func(_ string, name *dataplanepb.Name) {
 			if set.Add(1); name.GetStrName().GetStrComponent_0() == "timed" && len(routed) < cap(routed) {
 				routed <- struct{}{}
 			}
 		}}),
-		Adjust: func(node *dataplane.NodeOptions) {
+		Adjust: func(node *simulator.NodeOptions) {
 			turn++
-			node.Servers = []dataplane.Server{{c.southbound[turn%len(c.southbound)]}}
+			node.Servers = []simulator.Server{{c.southbound[turn%len(c.southbound)]}}
 		},
 	})
 	if err != nil {
@@ -278,7 +278,7 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	isLate := func() bool { return time.Since(began) > coldStartLimit }
 	poll("routed", 20*time.Millisecond, func() bool { return isLate() || set.Load() >= wanted })
 	poll("complete", time.Second, func() bool {
-		return isLate() || len(fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything)) == 0
+		return isLate() || len(fleet.Network.Sample(simulator.OneNode, 500).Complete(simulator.Everything)) == 0
 	})
 	took := time.Since(began)
 	if took > coldStartLimit {
@@ -308,7 +308,7 @@ func measureFleet(b *testing.B, c contender, groups, names int) []measurement {
 	poll("timed", time.Millisecond, func() bool {
 		awaitQuiet(300 * time.Millisecond)
 		began := time.Now()
-		fleet.Nodes()[1+len(delays)%(groups-1)].Announce(dataplane.InstanceName("timed", "agents", fmt.Sprint(len(delays))))
+		fleet.Nodes()[1+len(delays)%(groups-1)].Announce(simulator.InstanceName("timed", "agents", fmt.Sprint(len(delays))))
 		for range groups - 1 {
 			select {
 			case <-routed:

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 const (

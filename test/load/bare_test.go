@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var bareMembers = flag.String("bare.members", "", "for BenchmarkMutations' own use: RAFT=GRPC addresses, this member's first")

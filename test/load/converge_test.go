@@ -9,8 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 // hub is the group that all others are linked with.
@@ -51,9 +51,9 @@ topology: {links: [{group: %q, neighbors: ["*"]}]}
 `, filepath.Join(tb.TempDir(), "data"), hub))
 	defer r.stop(tb)
 	r.waitServing(tb)
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
 		Groups: size.groups, NodesPerGroup: size.nodesPerGroup, Names: size.names,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.address}}},
+		Node: simulator.NodeOptions{Servers: []simulator.Server{{r.address}}},
 	})
 	if err != nil {
 		tb.Fatal(err)
@@ -114,9 +114,9 @@ func confirmed(view *fsm.View) error {
 // delivered returns nil if a message from every node to every name arrives
 // exactly once. One node of each group goes first: that is quick, and shows most
 // defects.
-func delivered(fleet *dataplane.Fleet) error {
-	for _, senders := range []dataplane.Senders{dataplane.OneNode, dataplane.EveryNode} {
-		if defects := fleet.Network.MatrixFrom(senders).Complete(dataplane.Everything); len(defects) > 0 {
+func delivered(fleet *simulator.Fleet) error {
+	for _, senders := range []simulator.Senders{simulator.OneNode, simulator.EveryNode} {
+		if defects := fleet.Network.MatrixFrom(senders).Complete(simulator.Everything); len(defects) > 0 {
 			return fmt.Errorf("%d defects, such as %v", len(defects), defects[0])
 		}
 	}

@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var leaderChanges = flag.Int("failover.rounds", 20, "how often BenchmarkFailover and BenchmarkHandOver change the leader")
@@ -105,18 +105,18 @@ func reportTimes(b *testing.B, what string, times []time.Duration) time.Duration
 
 // linkedPair runs a node on each of two replicas, in groups that are linked. routed gets the
 // time of each route that one of them sets.
-func linkedPair(b *testing.B, members []*member, round int, routed chan<- time.Time) (pair []*dataplane.Node) {
+func linkedPair(b *testing.B, members []*member, round int, routed chan<- time.Time) (pair []*simulator.Node) {
 	b.Helper()
-	network := dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: func(string, *dataplanepb.Name) {
+	network := simulator.NewNetwork(simulator.NetworkOptions{OnRoute: func(string, *dataplanepb.Name) {
 		select {
 		case routed <- time.Now():
 		default:
 		}
 	}})
 	for i, m := range members {
-		fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		fleet, err := simulator.NewFleet(simulator.FleetOptions{
 			Groups: 1, NodesPerGroup: 1, GroupPrefix: fmt.Sprintf("g%d-%d-", round, i), Network: network,
-			Node: dataplane.NodeOptions{Servers: []dataplane.Server{{m.Southbound}}},
+			Node: simulator.NodeOptions{Servers: []simulator.Server{{m.Southbound}}},
 		})
 		if err == nil {
 			err = fleet.Start()
@@ -139,7 +139,7 @@ func loseLeader(b *testing.B, members []*member, fault fault, round int) (write,
 	// spread has each node announce a name, and returns when the second route was set.
 	spread := func(name string) (last time.Time) {
 		for _, node := range pair {
-			node.Announce(dataplane.InstanceName("org", node.Group(), name))
+			node.Announce(simulator.InstanceName("org", node.Group(), name))
 		}
 		for range pair {
 			select {

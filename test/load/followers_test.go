@@ -9,7 +9,7 @@ import (
 	"time"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // besideOlder runs a measurement with the binaries of -before, if there are any, and with this source's.

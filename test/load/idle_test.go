@@ -12,9 +12,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var idleTime = flag.Duration("idle.time", time.Minute, "how long BenchmarkIdle measures")
@@ -94,9 +94,9 @@ func idleReplicas(b *testing.B, name string, binaries process.Binaries, ca *auth
 	for _, replica := range replicas {
 		system.processes, system.addresses = append(system.processes, replica.Process), append(system.addresses, replica.Cluster)
 	}
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: 5, NodesPerGroup: 1, GroupPrefix: "site-", Network: dataplane.NewNetwork(dataplane.NetworkOptions{}),
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{replicas[2].Southbound}}},
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
+		Groups: 5, NodesPerGroup: 1, GroupPrefix: "site-", Network: simulator.NewNetwork(simulator.NetworkOptions{}),
+		Node: simulator.NodeOptions{Servers: []simulator.Server{{replicas[2].Southbound}}},
 	})
 	if err == nil {
 		err = fleet.Start()
@@ -107,7 +107,7 @@ func idleReplicas(b *testing.B, name string, binaries process.Binaries, ca *auth
 	for _, node := range fleet.Nodes() {
 		b.Cleanup(node.Kill)
 		for i := range 20 {
-			node.Announce(dataplane.InstanceName("org", node.Group(), fmt.Sprint("app-", i)))
+			node.Announce(simulator.InstanceName("org", node.Group(), fmt.Sprint("app-", i)))
 		}
 	}
 	replicas[0].MustOperate(b, "status", "--wait", "--expect-nodes", "5")

@@ -21,7 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var mutationsTime = flag.Duration("mutations.time", 5*time.Second, "how long BenchmarkMutations measures each system")

@@ -13,9 +13,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // operate returns all that a command of slim-cp prints.
@@ -23,11 +23,11 @@ func (r *replica) operate(t *testing.T, line string, code int) string {
 	t.Helper()
 	var output strings.Builder
 	root := &cobra.Command{Use: "slim-cp"}
-	root.AddCommand(operator.NewCommands(operator.Options{})...)
+	root.AddCommand(cli.NewCommands(cli.Options{})...)
 	root.SetOut(&output)
 	root.SetErr(&output)
 	root.SetArgs(append(strings.Fields(line), "--timeout", "3m", "--server", r.northbound))
-	if got := operator.Execute(t.Context(), root); got != code {
+	if got := cli.Execute(t.Context(), root); got != code {
 		t.Fatalf("%s: exit code %d, want %d:\n%s", line, got, code, &output)
 	}
 	return output.String()
@@ -40,23 +40,23 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 	r := startReplica(t, hclog.NewNullLogger(), fmt.Sprintf(`topology: {links: [{group: %q, neighbors: ["*"]}]}`, hub))
 	defer r.stop(t)
 	r.waitServing(t)
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: 300, NodesPerGroup: 7, Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.address}}},
+	fleet, err := simulator.NewFleet(simulator.FleetOptions{
+		Groups: 300, NodesPerGroup: 7, Node: simulator.NodeOptions{Servers: []simulator.Server{{r.address}}},
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer fleet.Close()
-	fleet.Node("group-300/node-7").Announce(dataplane.FleetName("group-300", 1)) // each group gets a route
+	fleet.Node("group-300/node-7").Announce(simulator.FleetName("group-300", 1)) // each group gets a route
 	ctx, cancel := context.WithTimeout(t.Context(), benchmarkTimeout/2)
 	defer cancel()
 	if err := errors.Join(fleet.Start(), fleet.WaitRegistered(ctx)); err != nil {
 		t.Fatal(err)
 	}
-	wantShortStatus(t, r.operate(t, "status --wait", operator.ExitDone), "299 of 299 links")
+	wantShortStatus(t, r.operate(t, "status --wait", cli.ExitDone), "299 of 299 links")
 	for _, list := range []string{"node list", "group list", "group list -v", "segment list", "segment list -v", "link list -a", "route list -a"} {
 		widest := 0
-		for line := range strings.SplitSeq(r.operate(t, list, operator.ExitDone), "\n") {
+		for line := range strings.SplitSeq(r.operate(t, list, cli.ExitDone), "\n") {
 			widest = max(widest, utf8.RuneCountInString(line))
 		}
 		if t.Logf("%s: %d columns", list, widest); widest > 100 {
@@ -74,8 +74,8 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 		}
 		return nil
 	})
-	wantShortStatus(t, r.operate(t, "status --expect-all", operator.ExitNotConverged), " like this: group group-1 is down")
-	if all := r.operate(t, "status --expect-all -o wide", operator.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
+	wantShortStatus(t, r.operate(t, "status --expect-all", cli.ExitNotConverged), " like this: group group-1 is down")
+	if all := r.operate(t, "status --expect-all -o wide", cli.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
 		t.Errorf("-o wide names %d nodes", strings.Count(all, " [NODE_"))
 	}
 	r.wantSmallMetrics(ctx, t)

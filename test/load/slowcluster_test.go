@@ -4,8 +4,8 @@ import (
 	"context"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // The systems that BenchmarkSlowDisks compares.

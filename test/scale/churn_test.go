@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
@@ -53,7 +53,7 @@ func (r *run) churn(ctx context.Context, rate int, life time.Duration) (starts [
 		start := time.Now()
 		starts = append(starts, start)
 		node := nodes[random.IntN(len(nodes))]
-		name := dataplane.NewName(agents, "default", fmt.Sprint("agent-", len(starts)),
+		name := simulator.NewName(agents, "default", fmt.Sprint("agent-", len(starts)),
 			uint64(start.UnixNano()), random.Uint64())
 		living.Go(func() {
 			node.Announce(name)

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // compare runs two fleets in turns, and reports the ratio of their median processor times.
@@ -58,7 +58,7 @@ func BenchmarkHub(b *testing.B) {
 				}
 				r.yaml = "limits: {groups: 5000}\ntopology: {" + strings.Replace(form.topology, "TENANTS", eachTenant(r.groups, form.tenant), 1) + "}\n"
 				r.start(binaries)
-				r.fleet.Nodes()[0].Announce(dataplane.FleetName("hub", 1))
+				r.fleet.Nodes()[0].Announce(simulator.FleetName("hub", 1))
 				r.added = 1
 				return r.costOfStart()
 			})

@@ -18,14 +18,14 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // adjust fits a node to the scenario. Unless that asks for more, only the metered site has processes of
 // the measured binaries as its sidecars, since hundreds of them would take the replicas' processors.
-func (r *run) adjust(binaries process.Binaries, node *dataplane.NodeOptions) {
+func (r *run) adjust(binaries process.Binaries, node *simulator.NodeOptions) {
 	if r.realistic && node.Group != hubGroup {
 		node.ExternalEndpoint = ""
 	}
@@ -37,7 +37,7 @@ func (r *run) adjust(binaries process.Binaries, node *dataplane.NodeOptions) {
 	}
 }
 
-func (r *run) holdByProcess(binaries process.Binaries, node *dataplane.NodeOptions) {
+func (r *run) holdByProcess(binaries process.Binaries, node *simulator.NodeOptions) {
 	var endpoints []string
 	for _, member := range r.members {
 		endpoints = append(endpoints, "http://"+r.proxies[member].Addr().String())
@@ -54,13 +54,13 @@ func (r *run) holdByProcess(binaries process.Binaries, node *dataplane.NodeOptio
 	if err != nil {
 		r.Fatal(err)
 	}
-	node.Servers = []dataplane.Server{{s.listen}}
+	node.Servers = []simulator.Server{{s.listen}}
 	node.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}, NextProtos: []string{"h2"}}
 	node.TLS.RootCAs.AppendCertsFromPEM(ca)
 }
 
 // holdInProcess gives a node a sidecar of this version. The sidecars' attempts go to the replicas in turn.
-func (r *run) holdInProcess(node *dataplane.NodeOptions) {
+func (r *run) holdInProcess(node *simulator.NodeOptions) {
 	listener, plain := bufconn.Listen(64<<10), insecure.NewCredentials()
 	s := sidecar.New(sidecar.Options{
 		Logger: hclog.NewNullLogger(),

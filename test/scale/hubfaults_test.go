@@ -11,9 +11,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // siteRoundTrip is the time from a machine to the leader and back, in the cases with stand-ins.
@@ -101,7 +101,7 @@ func newStandInFleet(tb testing.TB, binaries process.Binaries, sites, namesOfSit
 	var names []*dataplanepb.Name
 	for _, site := range f.sites {
 		for i := range namesOfSite {
-			names = append(names, dataplane.FleetName(site.node.Group(), i+1))
+			names = append(names, simulator.FleetName(site.node.Group(), i+1))
 		}
 	}
 	catalog := newCatalog(names)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -77,7 +77,7 @@ func (r *run) measureHubs(binaries process.Binaries) {
 		r.note("leader's peak memory to the earlier cold start's", peak/r.earlier.coldPeak)
 	}
 	r.harm = append(r.harm, f.harm()...)
-	r.wantNone("defects of delivery", float64(len(f.network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything))))
+	r.wantNone("defects of delivery", float64(len(f.network.Sample(simulator.OneNode, 500).Complete(simulator.Everything))))
 }
 
 // hubEvent notes what an event costs until the leader is quiet, and returns the leader's processor time.

@@ -10,9 +10,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // countWithdrawals returns how many withdrawals a real sidecar passes to its replica when a hub crashes. Its simulated
@@ -21,7 +21,7 @@ func countWithdrawals(tb testing.TB, binaries process.Binaries, routes int) int 
 	f := newHubFleet(tb, binaries, 1, 2, 0)
 	counted, other := f.sites[0], f.sites[1]
 	for i := range routes {
-		other.node.Announce(dataplane.FleetName(other.node.Group(), i+1))
+		other.node.Announce(simulator.FleetName(other.node.Group(), i+1))
 	}
 	f.routes = int64(routes)
 	var passed atomic.Int64
@@ -34,7 +34,7 @@ func countWithdrawals(tb testing.TB, binaries process.Binaries, routes int) int 
 	f.moveBy(f.boot)
 	f.awaitWhole()
 
-	counted.node.WithdrawLate(dataplane.Lateness{EachReport: withdrawalTime})
+	counted.node.WithdrawLate(simulator.Lateness{EachReport: withdrawalTime})
 	withdrawn := time.After(time.Duration(routes) * withdrawalTime)
 	f.moveBy(f.hub.node.Kill)
 	<-withdrawn

@@ -10,12 +10,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const (
@@ -67,7 +67,7 @@ func BenchmarkLinks(b *testing.B) {
 func guardWithRules(count int) string {
 	rules := []string{`{match: "$group/*/*", announce: [$group]}`}
 	for _, group := range []string{"hub", "dialler"} {
-		parts := dataplane.FleetName(group, 1).GetStrName()
+		parts := simulator.FleetName(group, 1).GetStrName()
 		rules = append(rules, fmt.Sprintf(`{match: "%s/%s/%s", announce: [%s], export: [hub, dialler]}`,
 			parts.GetStrComponent_0(), parts.GetStrComponent_1(), parts.GetStrComponent_2(), group))
 	}
@@ -128,7 +128,7 @@ type realSite struct {
 type siteSettings struct{ sidecar, listener, dialTLS string }
 
 func startRealSite(b *testing.B, binaries process.Binaries, replica, group string, settings siteSettings, threads int) *realSite {
-	s := &realSite{name: dataplane.FleetName(group, 1)}
+	s := &realSite{name: simulator.FleetName(group, 1)}
 	s.sidecar = startSidecar(b, binaries, fmt.Sprintf(
 		"controller: {endpoint: 'http://%s', tls: {insecure: true}}\nauth: {type: shared_secret, secret: %q}\n%s",
 		replica, linkSecret, settings.sidecar))

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
@@ -37,7 +37,7 @@ func (n *nodeModel) list(asked *slimcppb.SumRoutes, arrived time.Time) (list rou
 	}
 	for number, name := range n.catalog.names {
 		if n.hasRoute(number) && (asked.GetDigest() == nil || excepted[string(name.encoded)]) {
-			list.entries = append(list.entries, listEntry(dataplane.TableEntry{Name: name.wire, Connections: n.connectionsOf(number)}))
+			list.entries = append(list.entries, listEntry(simulator.TableEntry{Name: name.wire, Connections: n.connectionsOf(number)}))
 		}
 	}
 	list.sums = &slimcppb.RouteSums{Digest: n.digest(asked.GetDigest()), Peers: n.peerSums(asked.GetPeerSeed(), own)}
@@ -45,7 +45,7 @@ func (n *nodeModel) list(asked *slimcppb.SumRoutes, arrived time.Time) (list rou
 }
 
 // connectionsOf needs n.mu, as do digest and peerSums.
-func (n *nodeModel) connectionsOf(name int) (connections []dataplane.Connection) {
+func (n *nodeModel) connectionsOf(name int) (connections []simulator.Connection) {
 	for _, link := range n.links {
 		if link.routes[name] {
 			connections = append(connections, link.Connection)
@@ -72,7 +72,7 @@ func (n *nodeModel) digest(asked *slimcppb.DigestRequest) *slimcppb.Digest {
 }
 
 // peerSums are those of a node without peers.
-func (n *nodeModel) peerSums(seed uint64, own []dataplane.TableEntry) *slimcppb.PeerSums {
+func (n *nodeModel) peerSums(seed uint64, own []simulator.TableEntry) *slimcppb.PeerSums {
 	if seed == 0 {
 		return nil
 	}
@@ -88,7 +88,7 @@ func (n *nodeModel) peerSums(seed uint64, own []dataplane.TableEntry) *slimcppb.
 	return sums
 }
 
-func listEntry(entry dataplane.TableEntry) *controllerpb.RouteEntry {
+func listEntry(entry simulator.TableEntry) *controllerpb.RouteEntry {
 	listed := &controllerpb.RouteEntry{Name: entry.Name}
 	for _, c := range entry.Connections {
 		listed.Connections = append(listed.Connections, &controllerpb.ConnectionEntry{

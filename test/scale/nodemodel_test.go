@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -26,7 +26,7 @@ const (
 // nodeModel has the routes of one site's node, and calculates when a real node would be done with its work. The links
 // and the site's own names stay with the simulated node. Names are numbers of the fleet's catalog.
 type nodeModel struct {
-	simulated *dataplane.Node
+	simulated *simulator.Node
 	catalog   *catalog
 
 	mu    sync.Mutex // guards the following fields
@@ -44,7 +44,7 @@ type nodeModel struct {
 }
 
 type modelLink struct {
-	dataplane.Connection
+	simulator.Connection
 	// routes is true for each name that has a route over the link.
 	routes []bool
 	// dead is true if the link leads to the hub that has failed.
@@ -73,7 +73,7 @@ func (n *nodeModel) failHub(linkID string, at time.Time) (names int) {
 
 // followLinks adopts the links of the simulated node. It returns the names of the routes that have ended with a link.
 func (n *nodeModel) followLinks() (lost []int) {
-	present := slices.DeleteFunc(n.simulated.Connections(), func(c dataplane.Connection) bool {
+	present := slices.DeleteFunc(n.simulated.Connections(), func(c simulator.Connection) bool {
 		return c.Type != controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE
 	})
 	n.mu.Lock()

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 func (r *run) leader() (leader *process.Replica) {

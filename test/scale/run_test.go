@@ -15,12 +15,12 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 const (
@@ -45,7 +45,7 @@ type run struct {
 	yaml    string // in place of the settings
 	members []*process.Replica
 	client  slimcppb.ClusterServiceClient
-	fleet   *dataplane.Fleet
+	fleet   *simulator.Fleet
 	routed  chan time.Time // when a node set the route of a watched name
 	routes  atomic.Int64   // that nodes have set
 	added   int            // names beyond those of each group
@@ -101,14 +101,14 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 		r.checkLog(member)
 	}
 	r.wantNone("nodes gave up", float64(len(r.fleet.GaveUp())))
-	r.wantNone("defects of delivery", float64(len(r.fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything))))
+	r.wantNone("defects of delivery", float64(len(r.fleet.Network.Sample(simulator.OneNode, 500).Complete(simulator.Everything))))
 }
 
 // start forms the cluster, and makes the fleet.
 func (r *run) start(binaries process.Binaries) {
 	members, ca := make([]process.Member, r.replicas), authority.New(r)
 	// Thousands of handshakes share the processors. Nodes that gave up early would repeat them.
-	node := dataplane.NodeOptions{DialTimeout: time.Minute}
+	node := simulator.NodeOptions{DialTimeout: time.Minute}
 	for i := range members {
 		// With the default stabilization time: a short one makes the leader poll the members.
 		members[i] = process.Member{
@@ -135,18 +135,18 @@ func (r *run) start(binaries process.Binaries) {
 	}
 	r.Cleanup(func() { _ = conn.Close() })
 	r.client, r.routed = slimcppb.NewClusterServiceClient(conn), make(chan time.Time, r.groups)
-	node.Servers = []dataplane.Server{{r.members[r.holder].Southbound, survivor.Southbound}}
-	r.fleet, err = dataplane.NewFleet(dataplane.FleetOptions{
+	node.Servers = []simulator.Server{{r.members[r.holder].Southbound, survivor.Southbound}}
+	r.fleet, err = simulator.NewFleet(simulator.FleetOptions{
 		Groups: r.groups, NodesPerGroup: r.nodes, Names: r.names, Node: node,
-		Network: dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: r.onRoute, FullSettings: r.realistic}),
-		Adjust:  func(node *dataplane.NodeOptions) { r.adjust(binaries, node) },
+		Network: simulator.NewNetwork(simulator.NetworkOptions{OnRoute: r.onRoute, FullSettings: r.realistic}),
+		Adjust:  func(node *simulator.NodeOptions) { r.adjust(binaries, node) },
 	})
 	if err != nil {
 		r.Fatal(err)
 	}
 	for range r.hubNames {
 		r.added++
-		r.fleet.Nodes()[0].Announce(dataplane.FleetName(hubGroup, r.names+r.added))
+		r.fleet.Nodes()[0].Announce(simulator.FleetName(hubGroup, r.names+r.added))
 	}
 	r.Cleanup(func() {
 		r.fleet.Close()

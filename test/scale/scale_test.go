@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -148,7 +148,7 @@ func (r *run) announce() {
 func (r *run) spreadName() (first, last time.Duration) {
 	r.added++
 	begun := time.Now()
-	r.fleet.Node("group-2/node-1").Announce(dataplane.InstanceName(watched, "ns", fmt.Sprint(r.added)))
+	r.fleet.Node("group-2/node-1").Announce(simulator.InstanceName(watched, "ns", fmt.Sprint(r.added)))
 	for i := range r.groups - 1 {
 		select {
 		case at := <-r.routed:

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 const (
@@ -55,7 +55,7 @@ func (r *run) meterWithdrawals() {
 	r.note("restart: a site sends, KB", float64(r.sent.Swap(0))/1000)
 	count := min(r.names, 6)
 	for i := range count {
-		r.fleet.Node(fmt.Sprint(meteredGroup, "/node-", i%r.nodes+1)).Withdraw(dataplane.FleetName(meteredGroup, i+1))
+		r.fleet.Node(fmt.Sprint(meteredGroup, "/node-", i%r.nodes+1)).Withdraw(simulator.FleetName(meteredGroup, i+1))
 		r.added--
 		r.converge()
 		r.awaitSilence(time.Second)

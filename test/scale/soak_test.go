@@ -14,8 +14,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 var (
@@ -55,7 +55,7 @@ func BenchmarkSoak(b *testing.B) {
 		}
 	}
 	r.converge()
-	if defects := r.fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything); len(defects) > 0 {
+	if defects := r.fleet.Network.Sample(simulator.OneNode, 500).Complete(simulator.Everything); len(defects) > 0 {
 		b.Errorf("%d defects of delivery, such as %v", len(defects), defects[0])
 	}
 }

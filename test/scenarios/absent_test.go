@@ -5,15 +5,15 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // cutOff does what the leader does when it cannot reach a node's replica. The node notices nothing.
-func (s *sites) cutOff(node *dataplane.Node) {
+func (s *sites) cutOff(node *simulator.Node) {
 	session, _ := s.Record(node.ID()).CommandSession()
 	s.Replica().Refuse(func(command *slimcppb.Command) error {
 		if command.GetRegisterNode().GetResumed() {
@@ -66,7 +66,7 @@ func TestGatewayThatNobodyWatchesDepartsWithItsReplica(t *testing.T) {
 // A site often loses its replica and its nodes at once. Its grace is then ten minutes.
 func TestTransitGroupOfALostReplicaIsAvoidedOnlyIfItsLinksAreDown(t *testing.T) {
 	suite.Long(t)
-	for name, direction := range map[string]func(*dataplane.NodeOptions){"dialling": world.NoExternal, "accepting": func(*dataplane.NodeOptions) {}} {
+	for name, direction := range map[string]func(*simulator.NodeOptions){"dialling": world.NoExternal, "accepting": func(*simulator.NodeOptions) {}} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
 				b := s.add("b", "n", direction)

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // routesOverAppliedLinks makes the test fail for each route that is set over a link
@@ -31,7 +31,7 @@ func routesOverAppliedLinks(t *testing.T, w *world.World) *atomic.Int64 {
 // lostLink is a link of node a to node b that has ended. Both ends are known, so there
 // are routes over it in the state. While b refuses connections it stays failed. There is
 // a way around it, so no dial of it is without a bound.
-func lostLink(t *testing.T, w *world.World) (a, b *dataplane.Node, id string) {
+func lostLink(t *testing.T, w *world.World) (a, b *simulator.Node, id string) {
 	a, b = w.Join("a", "n", world.NoExternal), w.Join("b", "n")
 	a.Announce(world.Name("x"))
 	b.Announce(world.Name("y"))
@@ -61,7 +61,7 @@ func TestRoutesWaitWhileTheirLinkIsDown(t *testing.T) {
 			b.Announce(world.Name(fmt.Sprint("at-b-", i)))
 			pass(time.Second)
 		}
-		w.Join("secure", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = true }).Announce(world.Name("z"))
+		w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true }).Announce(world.Name("z"))
 		w.Eventually("the other links stand", time.Minute, func() error {
 			if err := applied(w, "a", "secure")(); err != nil {
 				return err

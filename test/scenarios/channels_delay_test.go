@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A new link closes a ring, so that d hears the channel from a, and no longer from c. But c has a command in flight,

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about the routes that the members of channels leave behind (protocol N13).
@@ -29,10 +29,10 @@ func withoutPins(t *testing.T, options world.Options, links []string, play func(
 	})
 }
 
-func forgetsByHashes(options *dataplane.NodeOptions) { options.ForgetsByHashes = true }
+func forgetsByHashes(options *simulator.NodeOptions) { options.ForgetsByHashes = true }
 
 // each does something at some nodes, half a second apart.
-func (s *sites) each(do func(*dataplane.Node), ids ...string) {
+func (s *sites) each(do func(*simulator.Node), ids ...string) {
 	for _, id := range ids {
 		do(s.Network.Node(id))
 		pass(500 * time.Millisecond)
@@ -46,9 +46,9 @@ func (s *sites) visit(ids ...string) {
 }
 
 // replaced returns how many of some links have ended.
-func (s *sites) replaced(before []dataplane.Link) int {
+func (s *sites) replaced(before []simulator.Link) int {
 	now := s.Network.Links()
-	return len(slices.DeleteFunc(slices.Clone(before), func(link dataplane.Link) bool { return slices.Contains(now, link) }))
+	return len(slices.DeleteFunc(slices.Clone(before), func(link simulator.Link) bool { return slices.Contains(now, link) }))
 }
 
 // routesRoom reports whether a group sends the room's messages to a neighbour.
@@ -242,7 +242,7 @@ func TestSharedIdentitiesAreNoChannel(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			withoutPins(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 				s.addGroups("a", "b")
-				start := func(node *dataplane.Node) {
+				start := func(node *simulator.Node) {
 					for _, name := range room[:c.identities] {
 						node.Announce(name)
 					}
@@ -346,7 +346,7 @@ func TestUndeletableRoutesAreBoundedOverAllLinksOfAHub(t *testing.T) {
 		hub, a, b := s.Join("h", "n"), s.Join("a", "n", world.NoExternal), s.Join("b", "n", world.NoExternal)
 		s.Settle()
 		before := s.Network.Links()
-		leaveRoutes := func(node *dataplane.Node, count int) {
+		leaveRoutes := func(node *simulator.Node, count int) {
 			for i := range count {
 				node.Announce(world.Name(fmt.Sprint(count, "-", i)))
 			}

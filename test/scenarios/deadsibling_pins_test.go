@@ -5,15 +5,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // withPinsBesideDeadPod plays after the second pod of site x has lost power. Each channel has members at x/n and at
 // y/n. The pod is never removed while the test passes its time with wait, so each command costs x/n 5 s.
 func withPinsBesideDeadPod(t *testing.T, channels []world.Channel, play func(t *testing.T, f *hubFleet, wait func(time.Duration))) {
 	t.Helper()
-	pod := func(options *dataplane.NodeOptions) { world.WithSidecar(options); asPod(options) }
+	pod := func(options *simulator.NodeOptions) { world.WithSidecar(options); asPod(options) }
 	withHubsAnd(t, world.Options{}, pod, func(t *testing.T, f *hubFleet) {
 		second := f.add("x", "second", pod, world.NoExternal)
 		second.Announce(world.NewChannel("room", "agent")[0])

@@ -9,18 +9,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
-func asPod(options *dataplane.NodeOptions) { options.NoPeerKeepalive = true }
+func asPod(options *simulator.NodeOptions) { options.NoPeerKeepalive = true }
 
 // podsAndNames makes two pods of group a, and a group b with twenty further names. The group
 // that is named dials.
-func podsAndNames(s *sites, dialling string) (b *dataplane.Node, names []string) {
-	role := func(group string) func(*dataplane.NodeOptions) {
+func podsAndNames(s *sites, dialling string) (b *simulator.Node, names []string) {
+	role := func(group string) func(*simulator.NodeOptions) {
 		if group == dialling {
 			return world.NoExternal
 		}
@@ -164,7 +164,7 @@ func TestOneQuickFullStateShowsThatNoPeerIsDead(t *testing.T) {
 func TestASlowDeltaShowsThatASiblingWithoutAStreamHasDied(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 		var cut atomic.Bool
-		s.changes = append(s.changes, func(options *dataplane.NodeOptions) {
+		s.changes = append(s.changes, func(options *simulator.NodeOptions) {
 			options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
 				if cut.Load() {
 					return nil, net.ErrClosed

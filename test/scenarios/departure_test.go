@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func departed(w *world.World, id string) bool {
@@ -236,8 +236,8 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 		w.Join("b", "n").Announce(world.Name("y"))
 		w.Settle()
 		// The second process lives in a network of its own, where it reaches nobody.
-		twin, err := dataplane.NewNetwork(dataplane.NetworkOptions{}).NewNode(dataplane.NodeOptions{
-			ID: "n", Group: "a", Servers: []dataplane.Server{{"control-plane"}}, Dialer: w.Dial, Endpoint: "twin:1",
+		twin, err := simulator.NewNetwork(simulator.NetworkOptions{}).NewNode(simulator.NodeOptions{
+			ID: "n", Group: "a", Servers: []simulator.Server{{"control-plane"}}, Dialer: w.Dial, Endpoint: "twin:1",
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -247,7 +247,7 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 		if sessions := len(w.Record("a/n").Sessions); sessions != 2 {
 			t.Errorf("the node has %d sessions", sessions)
 		}
-		if a.Phase() != dataplane.Registered || twin.Phase() != dataplane.Registered {
+		if a.Phase() != simulator.Registered || twin.Phase() != simulator.Registered {
 			t.Errorf("the first is %s, the second %s", a.Phase(), twin.Phase())
 		}
 		twin.Kill()
@@ -272,7 +272,7 @@ func TestLeadershipLostWithWorkUnderWay(t *testing.T) {
 				w.Network.Node("a/n1").Withdraw(world.Name("app-a"))
 				w.Resign()
 				// A real node that is cut off while it registers is lost.
-				if b := w.Network.Node("b/n1"); b.Phase() == dataplane.Registered {
+				if b := w.Network.Node("b/n1"); b.Phase() == simulator.Registered {
 					b.CloseStream()
 				}
 				w.Lead()

@@ -7,12 +7,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func (s *sites) drain(id string) {
@@ -21,7 +21,7 @@ func (s *sites) drain(id string) {
 
 // hub starts hub/n1 with a link to each of ten spokes, and then its siblings. It returns the spokes.
 func (s *sites) hub(siblings int, dials bool) (spokes []string) {
-	var ofHub, ofSpokes []func(*dataplane.NodeOptions)
+	var ofHub, ofSpokes []func(*simulator.NodeOptions)
 	if ofSpokes = append(ofSpokes, world.NoExternal); dials {
 		ofHub, ofSpokes = ofSpokes, nil
 	}
@@ -51,7 +51,7 @@ func (s *sites) watchDrain(spokes []string, gap time.Duration, halfway func()) {
 			} else if down = append(down, id); time.Since(worked[id]) > gap {
 				s.t.Fatalf("after %v: %v", time.Since(began), s.arrive(id, "hub/n2"))
 			}
-			if links := slices.DeleteFunc(s.Network.Node(id).Connections(), func(c dataplane.Connection) bool { return c.Type != controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE }); len(links) > 1 {
+			if links := slices.DeleteFunc(s.Network.Node(id).Connections(), func(c simulator.Connection) bool { return c.Type != controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE }); len(links) > 1 {
 				s.t.Fatalf("%s has the connections %+v", id, links)
 			}
 		}

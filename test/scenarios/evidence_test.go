@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // The tests of this file are about a node that dies just as the leader changes (protocol D3).

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // What a node withdrew just before it stopped is gone at once, also if the log was

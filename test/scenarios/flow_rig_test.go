@@ -6,10 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 const (
@@ -27,7 +27,7 @@ var ring = []string{"a~b", "b~c", "c~d", "d~a"}
 type sites struct {
 	*world.World
 	t       *testing.T
-	changes []func(*dataplane.NodeOptions) // of every node
+	changes []func(*simulator.NodeOptions) // of every node
 }
 
 // withSites plays a test on a topology of links such as "a~b".
@@ -57,12 +57,12 @@ func onBothKinds(t *testing.T, links []string, play func(*testing.T, *sites)) {
 	})
 }
 
-func withTLS(options *dataplane.NodeOptions) { options.TLSRequired = true }
+func withTLS(options *simulator.NodeOptions) { options.TLSRequired = true }
 
-func withServerKeepalive(options *dataplane.NodeOptions) { options.ServerKeepalive = 8 * time.Second }
+func withServerKeepalive(options *simulator.NodeOptions) { options.ServerKeepalive = 8 * time.Second }
 
 // add starts a node with its application, and gives it the time to register.
-func (s *sites) add(group, id string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
+func (s *sites) add(group, id string, changes ...func(*simulator.NodeOptions)) *simulator.Node {
 	node := s.Join(group, id, append(changes, s.changes...)...)
 	node.Announce(world.Name(node.ID()))
 	synctest.Wait()
@@ -103,12 +103,12 @@ func (s *sites) expectGap(gap time.Duration, ids ...string) {
 }
 
 // gateway returns the node at a group's end of its link with a peer.
-func (s *sites) gateway(group, peer string) *dataplane.Node {
+func (s *sites) gateway(group, peer string) *simulator.Node {
 	return s.Network.Node(s.Link(group, peer).End(group))
 }
 
 // other returns the id of a running node of a group other than the given one.
-func (s *sites) other(node *dataplane.Node) string {
+func (s *sites) other(node *simulator.Node) string {
 	for id := range s.View().ConnectedMembers(node.Group()) {
 		if id != node.ID() {
 			return id
@@ -119,7 +119,7 @@ func (s *sites) other(node *dataplane.Node) string {
 }
 
 // reconnect cuts a node's stream. It can then no longer delete its routes over incoming links.
-func (s *sites) reconnect(node *dataplane.Node) {
+func (s *sites) reconnect(node *simulator.Node) {
 	node.CloseStream()
 	pass(time.Second)
 	s.Settle()

@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file judge by the messages that arrive, and by the seconds in which they
 // do not.
 
 // twoByTwo makes two nodes of group a that dial two of group b.
-func twoByTwo(s *sites, changes ...func(*dataplane.NodeOptions)) {
+func twoByTwo(s *sites, changes ...func(*simulator.NodeOptions)) {
 	for _, id := range []string{"n1", "n2"} {
 		s.add("b", id, changes...)
 		s.add("a", id, append(changes, world.NoExternal)...)
@@ -28,11 +28,11 @@ func TestGatewayWithASiblingFails(t *testing.T) {
 	suite.Long(t)
 	for _, fault := range []struct {
 		name  string
-		cause func(*dataplane.Node)
+		cause func(*simulator.Node)
 		gap   time.Duration
 	}{
-		{"killed", (*dataplane.Node).Kill, 3 * time.Second},
-		{"loses power", (*dataplane.Node).PowerOff, 20 * time.Second},
+		{"killed", (*simulator.Node).Kill, 3 * time.Second},
+		{"loses power", (*simulator.Node).PowerOff, 20 * time.Second},
 	} {
 		for role, groups := range map[string][2]string{"dialling": {"a", "b"}, "accepting": {"b", "a"}} {
 			t.Run(role+" "+fault.name, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestLinkCanNoLongerBeDialled(t *testing.T) {
 }
 
 // transitRing makes a ring in which a and c talk through b.
-func transitRing(s *sites, transit ...func(*dataplane.NodeOptions)) *dataplane.Node {
+func transitRing(s *sites, transit ...func(*simulator.NodeOptions)) *simulator.Node {
 	s.addGroups("a", "c", "d")
 	b := s.add("b", "n", transit...)
 	s.Settle()
@@ -248,7 +248,7 @@ func TestLinkMovesInsideAHubOfThree(t *testing.T) {
 	for name, reconnected := range map[string]bool{"routes can be deleted": false, "routes cannot be deleted": true} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, []string{"hub~a"}, func(t *testing.T, s *sites) {
-				slow := func(options *dataplane.NodeOptions) { options.ServerKeepalive = 40 * time.Second }
+				slow := func(options *simulator.NodeOptions) { options.ServerKeepalive = 40 * time.Second }
 				ids := []string{s.add("hub", "n1", slow).ID(), s.add("hub", "n2", slow).ID(), s.add("hub", "n3", slow).ID()}
 				ids = append(ids, s.add("a", "n", world.NoExternal).ID())
 				s.Settle()

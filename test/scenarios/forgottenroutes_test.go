@@ -9,7 +9,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // After a reconnect, a node has forgotten the routes over the links that it accepts, so a full state

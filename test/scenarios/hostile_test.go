@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/auth"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // What a node answers may be malformed in every way that its messages can be. It
@@ -121,8 +121,8 @@ func TestLostWithdrawalIsFoundByASweep(t *testing.T) {
 // ended, and they are not let in again.
 func TestRemovedGroupIsEvicted(t *testing.T) {
 	secret := []byte(strings.Repeat("s", fsm.MinSecretBytes))
-	proving := func(group, id string) func(*dataplane.NodeOptions) {
-		return func(o *dataplane.NodeOptions) {
+	proving := func(group, id string) func(*simulator.NodeOptions) {
+		return func(o *simulator.NodeOptions) {
 			o.Credentials = func() string {
 				token, err := auth.SignToken(secret, group, id, time.Now())
 				if err != nil {
@@ -167,7 +167,7 @@ func TestRemovedGroupIsEvicted(t *testing.T) {
 			}
 			return nil
 		})
-		if a.Phase() != dataplane.Registered {
+		if a.Phase() != simulator.Registered {
 			t.Errorf("a node of another group is %s", a.Phase())
 		}
 	})

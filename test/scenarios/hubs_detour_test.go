@@ -5,7 +5,7 @@ import (
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // Replicas of 0.7.0 compute the detour, and all replicas must agree on the paths.

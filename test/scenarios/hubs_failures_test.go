@@ -5,17 +5,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // crash returns three seconds after the node's unit has started it again.
-func (f *hubFleet) crash(node *dataplane.Node) {
+func (f *hubFleet) crash(node *simulator.Node) {
 	node.Kill()
 	pass(time.Second)
 	f.Start(node)
@@ -172,7 +172,7 @@ func TestHubOfTwoNodesIsSuspectedWhenBothAre(t *testing.T) {
 func TestNodesThatBecomeUnreachableOneByOneAreOneFailure(t *testing.T) {
 	suite.Long(t)
 	withEachShape(t, world.Options{}, func(t *testing.T, f *hubFleet) {
-		nodes := []*dataplane.Node{f.a, f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)}
+		nodes := []*simulator.Node{f.a, f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)}
 		f.Settle()
 		for _, node := range nodes {
 			f.Hang(node, true)

@@ -6,23 +6,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // busyPeer is what a real node waits after each route while messages pass between it and its peer.
-var busyPeer = dataplane.Lateness{EachName: 40 * time.Millisecond}
+var busyPeer = simulator.Lateness{EachName: 40 * time.Millisecond}
 
 // addPod gives the site x a further node.
-func (f *hubFleet) addPod(id string) *dataplane.Node {
+func (f *hubFleet) addPod(id string) *simulator.Node {
 	return f.add("x", id, world.WithSidecar, world.NoExternal)
 }
 
 // addBusyPods gives x a second node, and so many names that an increment takes either node 12 s.
-func (f *hubFleet) addBusyPods() (second *dataplane.Node) {
+func (f *hubFleet) addBusyPods() (second *simulator.Node) {
 	f.announceMany("y/n", 300)
 	second = f.addPod("second")
 	f.Network.Node("x/n").WithdrawLate(busyPeer)
@@ -31,7 +31,7 @@ func (f *hubFleet) addBusyPods() (second *dataplane.Node) {
 }
 
 // reboot lasts until the hub has departed, so that it gets new links.
-func (f *hubFleet) reboot(hub *dataplane.Node) {
+func (f *hubFleet) reboot(hub *simulator.Node) {
 	f.ShutDown(hub)
 	pass(15 * time.Second)
 	f.Start(hub)
@@ -352,7 +352,7 @@ func TestAHubStaysDrainedBesideTwoGatewaysWhenAnUpgradeIsFinalized(t *testing.T)
 	})
 }
 
-func (f *hubFleet) expectDrained(node *dataplane.Node) {
+func (f *hubFleet) expectDrained(node *simulator.Node) {
 	f.t.Helper()
 	if drain := f.drainWithin(node, 3*time.Second); drain.GetMoving() > 0 {
 		f.t.Errorf("the drain is %v", drain)

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // answerProbes replaces the sidecars' answers about a suspect. It may delay them, and nil is no answer.
@@ -90,7 +90,7 @@ func TestTwoOfThreeHubsLosePowerTogether(t *testing.T) {
 	suite.Long(t)
 	for _, dead := range []string{"ab", "ac", "bc"} {
 		withSites(t, world.Options{}, []string{"a~*", "b~*", "c~*"}, func(t *testing.T, s *sites) {
-			hubs := map[rune]*dataplane.Node{}
+			hubs := map[rune]*simulator.Node{}
 			for _, group := range "abc" {
 				hubs[group] = s.Join(string(group), "n", world.WithSidecar, withTLS, withServerKeepalive)
 			}

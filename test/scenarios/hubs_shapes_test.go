@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // siteShape is what all sites of a fleet look like. A fleet of mixed sites hides faults, since a single site of
@@ -85,14 +85,14 @@ func (f *hubFleet) hasShape() bool {
 }
 
 // atSite does something to each node of a site.
-func (f *hubFleet) atSite(site string, do func(*dataplane.Node)) {
+func (f *hubFleet) atSite(site string, do func(*simulator.Node)) {
 	for id := range f.View().Members(site) {
 		do(f.Network.Node(id))
 	}
 }
 
 func (f *hubFleet) isolateSite(site string, on bool) {
-	f.atSite(site, func(node *dataplane.Node) { f.Isolate(node, on) })
+	f.atSite(site, func(node *simulator.Node) { f.Isolate(node, on) })
 }
 
 func (f *hubFleet) elect() {

@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func (f *hubFleet) announceMany(nodeID string, count int) {
@@ -47,7 +47,7 @@ func (f *hubFleet) crashAndReturn() {
 func TestWithdrawalsThatReachTheLeaderLateCostNoRoute(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
-		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{OnTheWay: 3 * time.Second})
+		f.Network.Node("x/n").WithdrawLate(simulator.Lateness{OnTheWay: 3 * time.Second})
 		f.crashAndReturn()
 	})
 }
@@ -57,7 +57,7 @@ func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.setDrained(f.addPod("second"), true) // Both links stay with x/n.
 		f.announceMany("y/n", 600)
-		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{EachName: 4 * time.Millisecond})
+		f.Network.Node("x/n").WithdrawLate(simulator.Lateness{EachName: 4 * time.Millisecond})
 		f.crashAndReturn()
 	})
 }
@@ -66,7 +66,7 @@ func TestANodeThatForgetsItsRoutesSlowlyKeepsItsHealthyLink(t *testing.T) {
 	suite.Long(t)
 	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 		f.announceMany("y/n", 500)
-		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{EachReport: 5 * time.Millisecond})
+		f.Network.Node("x/n").WithdrawLate(simulator.Lateness{EachReport: 5 * time.Millisecond})
 		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if !call.ListRoutes {
 				return nil
@@ -100,10 +100,10 @@ func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
 func TestMaybeUndeletableRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
 	suite.Long(t)
 	const roundTrip = 50 * time.Millisecond
-	withHubsAnd(t, world.Options{}, func(*dataplane.NodeOptions) {}, func(t *testing.T, f *hubFleet) {
+	withHubsAnd(t, world.Options{}, func(*simulator.NodeOptions) {}, func(t *testing.T, f *hubFleet) {
 		f.setDrained(f.add("x", "second", world.WithSidecar, world.NoExternal), true) // Both links stay with x/n.
 		f.announceMany("y/n", 800)
-		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{OnTheWay: 6 * time.Second})
+		f.Network.Node("x/n").WithdrawLate(simulator.Lateness{OnTheWay: 6 * time.Second})
 		f.a.Kill()
 		pass(8 * time.Second)
 		f.Settle()

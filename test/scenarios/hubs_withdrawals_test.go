@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // withdrawalsDuring counts the names that the replica proposes while the steps run.
@@ -21,7 +21,7 @@ func (f *hubFleet) withdrawalsDuring(steps func()) int {
 // reportAtPace makes the nodes withdraw one name after the other, so that their queues drop none.
 func (f *hubFleet) reportAtPace(each time.Duration, ids ...string) {
 	for _, id := range ids {
-		f.Network.Node(id).WithdrawLate(dataplane.Lateness{EachReport: each})
+		f.Network.Node(id).WithdrawLate(simulator.Lateness{EachReport: each})
 	}
 }
 
@@ -123,7 +123,7 @@ func (m *crashModel) disturb() {
 }
 
 // toggle starts an agent, or ends it if it runs.
-func (m *crashModel) toggle(site *dataplane.Node, agent string) {
+func (m *crashModel) toggle(site *simulator.Node, agent string) {
 	m.agents[agent] = !m.agents[agent]
 	m.t.Logf("%s runs: %t", agent, m.agents[agent])
 	if m.agents[agent] {

@@ -4,20 +4,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A short list is read after each such deletion, so the leader knows of the route before it does harm.
 func TestRouteSetTwiceMisleadsOnlyForSecondsInASmallFleet(t *testing.T) {
-	for event, mislead := range map[string]func(b, c *dataplane.Node){
-		"its name moves": func(b, c *dataplane.Node) {
+	for event, mislead := range map[string]func(b, c *simulator.Node){
+		"its name moves": func(b, c *simulator.Node) {
 			c.Announce(serviceInstance(1))
 			b.Withdraw(serviceInstance(1))
 		},
-		"another instance starts later": func(b, c *dataplane.Node) {
+		"another instance starts later": func(b, c *simulator.Node) {
 			b.Withdraw(serviceInstance(1))
 			pass(time.Minute)
 			c.Announce(serviceInstance(2))

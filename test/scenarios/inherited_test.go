@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A list shows a route once, however often it was set, and a new leader does not know how often that was.
@@ -39,7 +39,7 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsNameMoves(t *testing.T) {
 func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsInstanceIsReplaced(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
-		ended, next := dataplane.NewName("org", "ns", "service", 0, 1), dataplane.NewName("org", "ns", "service", 0, 2)
+		ended, next := simulator.NewName("org", "ns", "service", 0, 1), simulator.NewName("org", "ns", "service", 0, 2)
 		b.Announce(ended)
 		s.Settle()
 		link := s.Link("a", "b").ID
@@ -109,12 +109,12 @@ func TestInheritedRoutesThatHaveMovedAndReturnedMoveAgainWithoutAList(t *testing
 
 // withRouteSetTwice plays with a large fleet without sweeps. Node a/n links groups b and c, and an earlier leader
 // has set its route to the instance at b/n twice.
-func withRouteSetTwice(t *testing.T, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {
+func withRouteSetTwice(t *testing.T, play func(t *testing.T, s *sites, a, b, c *simulator.Node)) {
 	t.Helper()
 	withRouteSetTwiceAnd(t, reconciler.Options{LongList: 1}, play)
 }
 
-func withRouteSetTwiceAnd(t *testing.T, options reconciler.Options, play func(t *testing.T, s *sites, a, b, c *dataplane.Node)) {
+func withRouteSetTwiceAnd(t *testing.T, options reconciler.Options, play func(t *testing.T, s *sites, a, b, c *simulator.Node)) {
 	t.Helper()
 	withSites(t, noSweep(world.Options{Reconciler: options}), []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
@@ -139,7 +139,7 @@ func TestRouteSetTwiceGoesInALargeFleetOnceItTakesSessions(t *testing.T) {
 		"the node itself gets one later on": {isLocal: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, host *dataplane.Node) {
+			withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, host *simulator.Node) {
 				if test.isLocal {
 					host = a
 				}
@@ -165,7 +165,7 @@ func TestRouteSetTwiceGoesInALargeFleetOnceItTakesSessions(t *testing.T) {
 
 // Another instance can lose sessions to the route only after the paths have changed.
 func TestRouteSetTwiceGoesWhenAnotherInstanceGetsANewPath(t *testing.T) {
-	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *simulator.Node) {
 		s.SetTopology(world.Segment("default", "a~b", "b~c"))
 		pass(time.Minute)
 		c.Announce(serviceInstance(2))
@@ -184,7 +184,7 @@ func TestRouteSetTwiceGoesWhenAnotherInstanceGetsANewPath(t *testing.T) {
 
 // A node takes no command while it makes its list, so the restart of an agent must not cost each site one.
 func TestInheritedInstanceThatIsReplacedInItsGroupCostsNoList(t *testing.T) {
-	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, _ *dataplane.Node) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, _ *simulator.Node) {
 		s.Taps.Record()
 		b.Withdraw(serviceInstance(1))
 		pass(time.Minute)
@@ -197,7 +197,7 @@ func TestInheritedInstanceThatIsReplacedInItsGroupCostsNoList(t *testing.T) {
 
 // A list shows the route once, whether or not the node has kept it beside the new one.
 func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAndEndedAgain(t *testing.T) {
-	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+	withRouteSetTwice(t, func(t *testing.T, s *sites, a, b, c *simulator.Node) {
 		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 		s.Taps.Record()
 		b.Withdraw(serviceInstance(1))
@@ -217,7 +217,7 @@ func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAndEndedAgain(t *testing.T)
 
 // In a small fleet a list follows each deletion of an inherited route. It proves nothing if the route is back by then.
 func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAheadOfTheList(t *testing.T) {
-	withRouteSetTwiceAnd(t, reconciler.Options{}, func(t *testing.T, s *sites, a, b, c *dataplane.Node) {
+	withRouteSetTwiceAnd(t, reconciler.Options{}, func(t *testing.T, s *sites, a, b, c *simulator.Node) {
 		route := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 		b.Withdraw(serviceInstance(1))
 		pass(5 * time.Second)
@@ -234,7 +234,7 @@ func TestRouteSetTwiceGoesAfterItsInstanceHasReturnedAheadOfTheList(t *testing.T
 
 // The list that checks a recall can be minutes away, and the ledger believes the node's acknowledgement.
 func TestUnprovenDeletionIsRememberedWhenTheSidecarMoves(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.SetTopology(world.Segment("default", "a~b"))
 		for i := range 100 { // The checks of recalls are spread over a second for each group.
 			w.Join(fmt.Sprint("unlinked-", i), "n")
@@ -258,7 +258,7 @@ func TestUnprovenDeletionIsRememberedWhenTheSidecarMoves(t *testing.T) {
 
 func TestHarmlessDeletionsOfInheritedRoutesCostOneListForAThousand(t *testing.T) {
 	suite.Long(t)
-	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		const count = 1500
 		for id := range uint64(count) {
 			a.Announce(serviceInstance(id + 1))
@@ -281,7 +281,7 @@ func TestHarmlessDeletionsOfInheritedRoutesCostOneListForAThousand(t *testing.T)
 
 // An earlier leader may have left a route of the same name behind, so the node may have this one twice.
 func TestDeletionOfATakeoversRouteIsCheckedIfItCouldTakeSessions(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		b.Announce(serviceInstance(2))
 		pass(10 * time.Second)
 		w.Resign()

@@ -4,25 +4,25 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // Without a quorum, a link that is dialled again carries the replies too. The next leader finds
 // every route set once, and can delete it (protocol C3).
 func TestLinkThatIsDialledWithoutALeaderWorksBothWays(t *testing.T) {
-	for name, reconnect := range map[string]func(source, acceptor *dataplane.Node){
-		"the source reconnects": func(source, _ *dataplane.Node) { source.CloseStream() },
-		"both ends reconnect": func(source, acceptor *dataplane.Node) {
+	for name, reconnect := range map[string]func(source, acceptor *simulator.Node){
+		"the source reconnects": func(source, _ *simulator.Node) { source.CloseStream() },
+		"both ends reconnect": func(source, acceptor *simulator.Node) {
 			source.CloseStream()
 			acceptor.CloseStream()
 		},
-		"the source reconnects twice": func(source, _ *dataplane.Node) {
+		"the source reconnects twice": func(source, _ *simulator.Node) {
 			source.CloseStream()
 			pass(5 * time.Second)
 			source.CloseStream()
 		},
-		"the accepting end reconnects, and keeps its routes": func(_, acceptor *dataplane.Node) { acceptor.CloseStream() },
+		"the accepting end reconnects, and keeps its routes": func(_, acceptor *simulator.Node) { acceptor.CloseStream() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {

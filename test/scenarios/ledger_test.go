@@ -5,19 +5,19 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about what a sidecar's ledger spares, and about when it must not be
 // believed (protocol H10, H11).
 
 // largeAndHeld is like large, with sidecars. Node a dials, and node b has routes to its names x and y.
-func largeAndHeld(t *testing.T, play func(t *testing.T, w *world.World, a, b *dataplane.Node)) {
+func largeAndHeld(t *testing.T, play func(t *testing.T, w *world.World, a, b *simulator.Node)) {
 	t.Helper()
 	options := world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}, Journal: true}
 	world.Run(t, options, func(t *testing.T, w *world.World) {
@@ -41,7 +41,7 @@ func largeAndHeld(t *testing.T, play func(t *testing.T, w *world.World, a, b *da
 }
 
 // countNodeLists returns how many route lists the nodes have made since the call, for whoever has asked.
-func countNodeLists(w *world.World, nodes ...*dataplane.Node) func() int {
+func countNodeLists(w *world.World, nodes ...*simulator.Node) func() int {
 	total := func() (lists int) {
 		for _, node := range nodes {
 			lists += w.RouteLists(node)
@@ -52,7 +52,7 @@ func countNodeLists(w *world.World, nodes ...*dataplane.Node) func() int {
 	return func() int { return total() - before }
 }
 
-func wantRouted(t *testing.T, w *world.World, from *dataplane.Node, name string, want bool) {
+func wantRouted(t *testing.T, w *world.World, from *simulator.Node, name string, want bool) {
 	t.Helper()
 	if _, known := w.View().NameRecord(world.Key(world.Name(name))); known != want {
 		t.Errorf("the state has the name %s: %v", name, known)
@@ -63,13 +63,13 @@ func wantRouted(t *testing.T, w *world.World, from *dataplane.Node, name string,
 }
 
 // changesOfCluster each take away the leader, the nodes' streams or both while something happens.
-var changesOfCluster = map[string]func(w *world.World, nodes []*dataplane.Node, meanwhile func()){
-	"the leader": func(w *world.World, _ []*dataplane.Node, meanwhile func()) {
+var changesOfCluster = map[string]func(w *world.World, nodes []*simulator.Node, meanwhile func()){
+	"the leader": func(w *world.World, _ []*simulator.Node, meanwhile func()) {
 		w.Resign()
 		meanwhile()
 		w.Lead()
 	},
-	"the replica": func(w *world.World, nodes []*dataplane.Node, meanwhile func()) {
+	"the replica": func(w *world.World, nodes []*simulator.Node, meanwhile func()) {
 		for _, node := range nodes {
 			w.Isolate(node, true)
 		}
@@ -78,16 +78,16 @@ var changesOfCluster = map[string]func(w *world.World, nodes []*dataplane.Node, 
 			w.Isolate(node, false)
 		}
 	},
-	"both": func(w *world.World, _ []*dataplane.Node, meanwhile func()) { w.Outage(meanwhile) },
+	"both": func(w *world.World, _ []*simulator.Node, meanwhile func()) { w.Outage(meanwhile) },
 }
 
 func TestAChangeOfLeaderOrReplicaNeedsNoRouteList(t *testing.T) {
 	suite.Long(t)
 	for name, change := range changesOfCluster {
 		t.Run(name, func(t *testing.T) {
-			largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+			largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 				lists := countNodeLists(w, a, b)
-				change(w, []*dataplane.Node{a, b}, func() {
+				change(w, []*simulator.Node{a, b}, func() {
 					a.Announce(world.Name("new"))
 					a.Withdraw(world.Name("x"))
 					b.Announce(world.Name("new of b"))
@@ -117,7 +117,7 @@ func TestACommandInFlightIsNeitherLostNorRepeated(t *testing.T) {
 	for name, change := range changesOfCluster {
 		for _, arrived := range []bool{true, false} {
 			t.Run(fmt.Sprint(name, ", arrived ", arrived), func(t *testing.T) {
-				largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+				largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 					w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 						if call.Command == nil {
 							return nil
@@ -132,7 +132,7 @@ func TestACommandInFlightIsNeitherLostNorRepeated(t *testing.T) {
 					pass(100 * time.Millisecond)
 					w.Taps.Set(nil)
 					lists := countNodeLists(w, a, b)
-					change(w, []*dataplane.Node{a, b}, func() { pass(100 * time.Millisecond) })
+					change(w, []*simulator.Node{a, b}, func() { pass(100 * time.Millisecond) })
 					pass(5 * time.Second)
 					wantRouted(t, w, b, "new", true)
 					if lists() != 0 || len(world.Routes(b)) != 2 {
@@ -146,7 +146,7 @@ func TestACommandInFlightIsNeitherLostNorRepeated(t *testing.T) {
 
 // A replica has heard the notice long ago, but its log has never taken it.
 func TestAnUnconfirmedNoticeIsSentAgainHoweverOld(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Replica().Stall(true)
 		a.Announce(world.Name("new"))
 		a.Withdraw(world.Name("x"))
@@ -164,7 +164,7 @@ func TestAnUnconfirmedNoticeIsSentAgainHoweverOld(t *testing.T) {
 
 func TestConfirmedNoticesLeaveCapacityForFurtherOnes(t *testing.T) {
 	suite.Long(t)
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		for i := range 200 {
 			a.Announce(world.Name(fmt.Sprint("agent ", i)))
 			pass(100 * time.Millisecond)
@@ -179,7 +179,7 @@ func TestConfirmedNoticesLeaveCapacityForFurtherOnes(t *testing.T) {
 }
 
 func TestMoreNoticesThanALedgerKeepsAreRepeatedFromTheList(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Outage(func() {
 			for i := range 200 {
 				a.Announce(world.Name(fmt.Sprint("agent ", i)))
@@ -196,7 +196,7 @@ func TestMoreNoticesThanALedgerKeepsAreRepeatedFromTheList(t *testing.T) {
 
 // The cluster has confirmed a name, and then forgets it.
 func TestALedgerDoesNotHideARestore(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		saved := w.Save()
 		a.Announce(world.Name("new"))
 		a.Withdraw(world.Name("x"))
@@ -210,7 +210,7 @@ func TestALedgerDoesNotHideARestore(t *testing.T) {
 }
 
 func TestRoutesThatEndBehindALedgersBackAreFound(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 		w.Outage(b.Forget)
 		pass(30 * time.Second)
 		wantRouted(t, w, b, "x", true)
@@ -218,7 +218,7 @@ func TestRoutesThatEndBehindALedgersBackAreFound(t *testing.T) {
 }
 
 func TestANameOutlivesAnOverlappingRestartDuringAnOutage(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Outage(func() {
 			a.Announce(world.Name("x"))
 			pass(100 * time.Millisecond)
@@ -233,7 +233,7 @@ func TestANameOutlivesAnOverlappingRestartDuringAnOutage(t *testing.T) {
 
 // The second application is not told apart from a repetition of the first, unless the replica marks it.
 func TestANameOutlivesOneOfTwoApplicationsAfterAMove(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.CloseStream(a)
 		pass(time.Minute)
 		a.Announce(world.Name("x"))
@@ -246,7 +246,7 @@ func TestANameOutlivesOneOfTwoApplicationsAfterAMove(t *testing.T) {
 
 // The node may have dropped names in a burst. The list that would show them is lost with the stream.
 func TestAListThatTheLastDriverWantedIsReadAfterAMove(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, _ *simulator.Node) {
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			if !call.ListRoutes {
 				return nil
@@ -266,7 +266,7 @@ func TestAListThatTheLastDriverWantedIsReadAfterAMove(t *testing.T) {
 	})
 }
 
-func announceBurst(node *dataplane.Node) {
+func announceBurst(node *simulator.Node) {
 	for i := range 70 {
 		node.Announce(world.Name(fmt.Sprint("agent ", i)))
 		pass(time.Millisecond)
@@ -275,7 +275,7 @@ func announceBurst(node *dataplane.Node) {
 
 // A repetition has the names that are left, and says nothing of those that have ended.
 func TestANameThatARepetitionLacksEndsBeforeTheRecallIsChecked(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Outage(func() {
 			announceBurst(a)
 			a.Withdraw(world.Name("x"))
@@ -288,7 +288,7 @@ func TestANameThatARepetitionLacksEndsBeforeTheRecallIsChecked(t *testing.T) {
 
 // After a restore, deletions wait for the unread nodes. A recall tells none of a node's own names.
 func TestANodeIsUnreadUntilAListHasCheckedItsRecall(t *testing.T) {
-	largeAndHeld(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, _, _ *simulator.Node) {
 		unread := func() float64 {
 			return scrape.Collect(t, w.Reconciler().Collectors()...).Series["slimcp_reconciler_unread_nodes"]
 		}

@@ -8,10 +8,10 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A node announces a name once. If a limit keeps it out, the node's own list brings it in
@@ -110,7 +110,7 @@ func TestLimitLetsAllNamesInAtOnceThatFit(t *testing.T) {
 				config := proto.CloneOf(w.View().Fleet())
 				config.Limits = &slimcppb.Limits{NamesPerGroup: uint32(2 * waiting / groups)}
 				w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
-				start := func(kind string) (nodes []*dataplane.Node) {
+				start := func(kind string) (nodes []*simulator.Node) {
 					for i := range waiting {
 						node := w.Join(fmt.Sprint("g", i%groups), fmt.Sprint(kind, i))
 						node.Announce(world.Name(node.ID() + "-1"))

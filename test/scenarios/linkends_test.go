@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about what is concluded of the accepting end of a link.
@@ -69,7 +69,7 @@ func TestGatewayWithALinkThatIsDownIsNotVouchedFor(t *testing.T) {
 
 func TestLinkKeepsItsIDIfItsOldConnectionEndsASecondLate(t *testing.T) {
 	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
-		s.add("b", "n", func(options *dataplane.NodeOptions) { options.ServerKeepalive = 9500 * time.Millisecond })
+		s.add("b", "n", func(options *simulator.NodeOptions) { options.ServerKeepalive = 9500 * time.Millisecond })
 		s.add("a", "n", world.NoExternal)
 		s.Settle()
 		id := s.Link("a", "b").ID

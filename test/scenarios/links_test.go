@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // noSweep leaves it to events alone to find what is wrong.
@@ -254,14 +254,14 @@ func TestTopologyChangeRemovesLinksAtTheNodes(t *testing.T) {
 
 func TestLinkWithCredentialsLeavesTheOthersAlone(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
-		a := w.Join("a", "n", world.NoExternal, func(o *dataplane.NodeOptions) {
+		a := w.Join("a", "n", world.NoExternal, func(o *simulator.NodeOptions) {
 			o.OutboundCredentials = []string{"https://n.secure.example:1"}
 		})
 		a.Announce(world.Name("x"))
 		w.Join("plain", "n").Announce(world.Name("y"))
 		w.Settle()
 		before := w.Link("a", "plain")
-		secure := w.Join("secure", "n", func(o *dataplane.NodeOptions) {
+		secure := w.Join("secure", "n", func(o *simulator.NodeOptions) {
 			o.TLSRequired, o.AuthMethod = true, controllerpb.AuthMethod_AUTH_METHOD_BASIC
 		})
 		secure.Announce(world.Name("z"))
@@ -281,7 +281,7 @@ func TestLinkWithCredentialsLeavesTheOthersAlone(t *testing.T) {
 func TestLinkWithoutCredentialsForItFailsWithTheNodesWords(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "n", world.NoExternal)
-		w.Join("secure", "n", func(o *dataplane.NodeOptions) {
+		w.Join("secure", "n", func(o *simulator.NodeOptions) {
 			o.TLSRequired, o.AuthMethod = true, controllerpb.AuthMethod_AUTH_METHOD_BASIC
 		})
 		w.Join("plain", "n")
@@ -355,11 +355,11 @@ func TestALinkIsDialledWhenTheOtherGroupIsBack(t *testing.T) {
 // stream is not reached: such a dial has no bound (protocol C7).
 func TestNoDialWithCredentialsWhileTheOtherEndIsNotReached(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
-		w.Join("secure", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = true })
+		w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true })
 		w.Settle()
 		w.Taps.Record()
 		w.Taps.Unreach(true)
-		a := w.Join("a", "n", world.NoExternal, func(o *dataplane.NodeOptions) {
+		a := w.Join("a", "n", world.NoExternal, func(o *simulator.NodeOptions) {
 			o.OutboundCredentials = []string{"https://n.secure.example:1"}
 		})
 		pass(5 * time.Second)

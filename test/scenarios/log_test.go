@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func TestLogTellsTheLifeOfALink(t *testing.T) {

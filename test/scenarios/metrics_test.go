@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // What the leader does to nodes, and what becomes of it, is counted.

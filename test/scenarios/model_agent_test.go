@@ -4,9 +4,9 @@ import (
 	"math/rand/v2"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // movingAgent keeps its id when it moves, as an agent does whose id comes from a JWT or from SPIRE. It has a
@@ -15,7 +15,7 @@ type movingAgent struct {
 	*hubFleet
 	random *rand.Rand
 	name   *dataplanepb.Name
-	host   *dataplane.Node
+	host   *simulator.Node
 }
 
 func newMovingAgent(f *hubFleet, seed uint64) *movingAgent {
@@ -26,7 +26,7 @@ func newMovingAgent(f *hubFleet, seed uint64) *movingAgent {
 }
 
 // visit moves the agent to one of the pods, and on to another site.
-func (a *movingAgent) visit(pods []*dataplane.Node) {
+func (a *movingAgent) visit(pods []*simulator.Node) {
 	a.moveTo(pods[a.random.IntN(len(pods))])
 	a.expectReached(pods)
 	a.moveTo(a.Network.Node([]string{"y/n", "z/n"}[a.random.IntN(2)]))
@@ -35,7 +35,7 @@ func (a *movingAgent) visit(pods []*dataplane.Node) {
 
 // moveTo starts the new process just before the old one ends. The old node is slow for that moment. So it
 // carries out the commands for a name with two announcers when the agent has left it.
-func (a *movingAgent) moveTo(next *dataplane.Node) {
+func (a *movingAgent) moveTo(next *simulator.Node) {
 	overlap := time.Duration(a.random.IntN(300)) * time.Millisecond
 	a.t.Logf("the agent moves from %s to %s, and runs at both for %v", a.host.ID(), next.ID(), overlap)
 	a.host.Stall(true)
@@ -48,7 +48,7 @@ func (a *movingAgent) moveTo(next *dataplane.Node) {
 }
 
 // expectReached follows messages through the nodes' tables, whatever their lists and "status" say.
-func (a *movingAgent) expectReached(pods []*dataplane.Node) {
+func (a *movingAgent) expectReached(pods []*simulator.Node) {
 	a.t.Helper()
 	for _, pod := range pods {
 		if share := a.Network.Share(pod.ID(), a.name); share < 1 {
@@ -57,10 +57,10 @@ func (a *movingAgent) expectReached(pods []*dataplane.Node) {
 	}
 }
 
-func (a *movingAgent) routesAt(pods []*dataplane.Node) string {
+func (a *movingAgent) routesAt(pods []*simulator.Node) string {
 	var members []*member
 	for _, pod := range pods {
 		members = append(members, &member{node: pod})
 	}
-	return routesOf(members, dataplane.FormatName(a.name))
+	return routesOf(members, simulator.FormatName(a.name))
 }

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // TestModelOfBroadcasts has channels with an agent's name, and with one member at most at each of a site's two or
@@ -40,7 +40,7 @@ type broadcastModel struct {
 	pods   []string
 	// busy has a member at each pod and one in y, for the whole round.
 	busy  world.Channel
-	links []dataplane.Link
+	links []simulator.Link
 }
 
 func (m *broadcastModel) busyMembers() []string { return append([]string{"y/n"}, m.pods...) }
@@ -62,7 +62,7 @@ func (m *broadcastModel) populate() {
 		m.reboot(m.b) // Its new link may go to another pod.
 	}
 	for _, id := range m.pods {
-		m.Network.Node(id).WithdrawLate(dataplane.Lateness{EachName: time.Duration(m.random.Int64N(int64(busyPeer.EachName)))})
+		m.Network.Node(id).WithdrawLate(simulator.Lateness{EachName: time.Duration(m.random.Int64N(int64(busyPeer.EachName)))})
 	}
 	m.each(m.busy.Join, m.busyMembers()...)
 	m.Settle()
@@ -100,7 +100,7 @@ func (m *broadcastModel) broadcast() {
 }
 
 func (m *broadcastModel) moveAgentAndAddPod(agent *movingAgent) {
-	var pods []*dataplane.Node
+	var pods []*simulator.Node
 	for _, id := range m.pods {
 		pods = append(pods, m.Network.Node(id))
 	}

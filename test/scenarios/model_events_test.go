@@ -9,12 +9,12 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // reportedEvents are those of which some node, or its stream, tells the control plane.
@@ -164,7 +164,7 @@ func (m *model) powerOff() bool {
 // spoilRoutedLink takes a link over which the source has a route: nodes report the end of no other.
 func (m *model) spoilRoutedLink(what string, spoil func(linkID string) bool) bool {
 	synctest.Wait()
-	return m.spoilLink(what, func(link dataplane.Link) bool {
+	return m.spoilLink(what, func(link simulator.Link) bool {
 		for route := range world.Routes(m.w.Network.Node(link.Source)) {
 			if strings.HasSuffix(route, link.ID) {
 				return spoil(link.ID)

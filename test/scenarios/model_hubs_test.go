@@ -5,9 +5,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // In every fourth round g1 and g2 are the hubs of the guides: each has one node with a sidecar, and the
@@ -133,7 +133,7 @@ func (m *model) crashHubWithLateWithdrawals() bool {
 	if !ok {
 		return false
 	}
-	late := dataplane.Lateness{
+	late := simulator.Lateness{
 		EachName: time.Duration(m.random.IntN(4)) * time.Millisecond, OnTheWay: time.Duration(m.random.IntN(3000)) * time.Millisecond,
 	}
 	late.EachReport = late.EachName
@@ -145,7 +145,7 @@ func (m *model) crashHubWithLateWithdrawals() bool {
 	hub.node.Kill()
 	m.pass(2 * time.Second)
 	for _, member := range m.members {
-		member.node.WithdrawLate(dataplane.Lateness{})
+		member.node.WithdrawLate(simulator.Lateness{})
 	}
 	m.pass(5 * time.Second)
 	before := m.routesRemovedByDials()

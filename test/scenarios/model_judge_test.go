@@ -10,13 +10,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // This file has the property of both models. After any faults and changes, and a bound, every pair
@@ -36,7 +36,7 @@ const (
 )
 
 // callerName is the application that each node has for as long as it runs.
-func callerName(node *dataplane.Node) *dataplanepb.Name {
+func callerName(node *simulator.Node) *dataplanepb.Name {
 	return world.Name("caller-" + node.Group() + "-" + strings.TrimPrefix(node.ID(), node.Group()+"/"))
 }
 
@@ -198,7 +198,7 @@ func (m *model) unwitnessed() []*member {
 			})
 		}
 		return slices.ContainsFunc(m.members, func(other *member) bool {
-			lists := slices.ContainsFunc(other.node.Connections(), func(c dataplane.Connection) bool {
+			lists := slices.ContainsFunc(other.node.Connections(), func(c simulator.Connection) bool {
 				return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && c.Peer == node.LocalID
 			})
 			return other.running && other.node.Group() == node.Group && !lists
@@ -241,7 +241,7 @@ func (m *model) wedged() []*member {
 			}
 			return answers
 		}
-		return member.node.GaveUp() == nil && member.node.Phase() != dataplane.Registered || known && node.Connected() ||
+		return member.node.GaveUp() == nil && member.node.Phase() != simulator.Registered || known && node.Connected() ||
 			m.w.HasSidecar(member.node) && m.w.SidecarStatus(member.node).NodeConnected
 	})
 }
@@ -277,7 +277,7 @@ func (m *model) status() *slimcppb.ConvergenceResponse {
 // session is one direction between two applications. A reply is a session of its own here, so each
 // direction needs a cause of its own.
 type session struct {
-	from *dataplane.Node
+	from *simulator.Node
 	name string    // as "explain route" takes it
 	to   []*member // the nodes that have the name
 	lost string    // what goes wrong; empty if nothing does
@@ -303,7 +303,7 @@ func (m *model) sessions() (all []session) {
 			}
 		}
 		hosts := slices.DeleteFunc(slices.Clone(running), func(host *member) bool { return !m.serves(host, from.Group(), reaches) })
-		share, servers := m.w.Network.Serve(from.ID(), dataplane.NewName("org", "ns", "service", ^uint64(0), ^uint64(0)))
+		share, servers := m.w.Network.Serve(from.ID(), simulator.NewName("org", "ns", "service", ^uint64(0), ^uint64(0)))
 		lost := loss(share)
 		for _, id := range servers {
 			if !reaches(m.w.Network.Node(id).Group(), from.Group()) {
@@ -363,7 +363,7 @@ func routesOf(members []*member, prefix string) (text string) {
 	for _, member := range members {
 		text += member.node.ID() + ":"
 		for _, entry := range member.node.Table() {
-			if name := dataplane.FormatName(entry.Name); strings.HasPrefix(name, prefix) {
+			if name := simulator.FormatName(entry.Name); strings.HasPrefix(name, prefix) {
 				for _, over := range entry.Connections {
 					text += fmt.Sprintf(" %.4s>%s(%s)", name[strings.LastIndex(name, "/")+1:], strings.ToLower(strings.TrimPrefix(over.Type.String(), "CONNECTION_TYPE_")), over.Peer)
 				}
@@ -386,7 +386,7 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 
 // isStranger reports whether a node was cut off, gave up or hung before the log had its registration. Nothing can
 // name such a node.
-func (m *model) isStranger(node *dataplane.Node) bool {
+func (m *model) isStranger(node *simulator.Node) bool {
 	_, known := m.w.View().Node(node.ID())
 	return !known && slices.ContainsFunc(m.members, func(member *member) bool {
 		return member.node == node && (member.isolated || member.hangsUnregistered || node.GaveUp() != nil)

@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/findings"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/findings"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // This file has the judges' rules for two losses that no control plane can prevent. Each rule demands what the manual
@@ -64,22 +64,22 @@ func TestJudgeExcusesOnlyWhatLooksLikeAScaleDown(t *testing.T) {
 
 // A node whose record the control plane has lost is no stranger, although the state knows neither.
 func TestJudgeExcusesOnlyANodeThatHungBeforeItRegistered(t *testing.T) {
-	register := func(w *world.World, node *dataplane.Node) {
+	register := func(w *world.World, node *simulator.Node) {
 		w.Start(node)
 		w.Settle()
 	}
-	loseRecord := func(w *world.World, node *dataplane.Node) {
+	loseRecord := func(w *world.World, node *simulator.Node) {
 		w.Isolate(node, true)
 		pass(time.Minute)
 		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: node.ID()}}})
 	}
-	kill := func(_ *world.World, node *dataplane.Node) { node.Kill() }
-	startUnheard := func(w *world.World, node *dataplane.Node) {
+	kill := func(_ *world.World, node *simulator.Node) { node.Kill() }
+	startUnheard := func(w *world.World, node *simulator.Node) {
 		w.Isolate(node, true)
 		w.Start(node)
 		pass(time.Second)
 	}
-	type steps = []func(*world.World, *dataplane.Node)
+	type steps = []func(*world.World, *simulator.Node)
 	for name, c := range map[string]struct {
 		steps
 		excused bool

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // TestModelOfPods gives a site two or three pods that wait for each other, and withdraw names late. One thing
@@ -20,7 +20,7 @@ func TestModelOfPods(t *testing.T) {
 	for _, seed := range modelSeeds(2, 4) { // 1 and 2 find a pin that is the first text of a service, and 4 one that outlasts its agent.
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			withHubs(t, world.Options{Seed: seed}, func(_ *testing.T, f *hubFleet) {
-				m := &podModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 7)), pods: []*dataplane.Node{f.Network.Node("x/n")}}
+				m := &podModel{hubFleet: f, random: rand.New(rand.NewPCG(seed, 7)), pods: []*simulator.Node{f.Network.Node("x/n")}}
 				f.announceMany("y/n", m.random.IntN(120))
 				agent := newMovingAgent(f, seed)
 				for range 6 {
@@ -38,7 +38,7 @@ func TestModelOfPods(t *testing.T) {
 type podModel struct {
 	*hubFleet
 	random  *rand.Rand
-	pods    []*dataplane.Node
+	pods    []*simulator.Node
 	started int
 	// isPair says that there are two pods with one link each.
 	isPair bool
@@ -56,7 +56,7 @@ func (m *podModel) changePods() {
 		m.pods = append(m.pods, m.addPod(fmt.Sprint("pod-", m.started)))
 	case changes:
 		m.EndPod(m.pods[1])
-		m.pods = []*dataplane.Node{m.pods[0], m.pods[2]}
+		m.pods = []*simulator.Node{m.pods[0], m.pods[2]}
 	}
 	if m.random.IntN(2) == 0 {
 		m.Settle()
@@ -70,7 +70,7 @@ func (m *podModel) changePods() {
 }
 
 func (m *podModel) loseHub() {
-	late := dataplane.Lateness{EachName: m.upTo(busyPeer.EachName), OnTheWay: m.upTo(3 * time.Second)}
+	late := simulator.Lateness{EachName: m.upTo(busyPeer.EachName), OnTheWay: m.upTo(3 * time.Second)}
 	healthy, kind, down := m.Link("x", "b"), m.random.IntN(3), m.upTo(20*time.Second)
 	m.isPair = len(m.pods) == 2 && healthy.SourceNode != m.Link("x", "a").SourceNode
 	if len(m.pods) == 2 && !m.isPair && kind > 0 {
@@ -106,7 +106,7 @@ func (m *podModel) loseHub() {
 		m.t.Fatal("the link with the healthy hub was replaced")
 	}
 	for _, pod := range m.pods {
-		pod.WithdrawLate(dataplane.Lateness{}) // A real node tells nobody of the names of a lost peer, and so does not wait.
+		pod.WithdrawLate(simulator.Lateness{}) // A real node tells nobody of the names of a lost peer, and so does not wait.
 		if removed := pod.RoutesRemovedByDials(); removed > 0 {
 			m.t.Fatalf("the dials of %s have removed %d routes", pod.ID(), removed)
 		}

@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // This file knows from the nodes' own tables which routes between siblings are wrong. It fails a
@@ -86,7 +86,7 @@ func (m *model) sampleGroupOf(nodeID string) {
 	var group []*member
 	for _, each := range m.members {
 		if strings.HasPrefix(nodeID, each.node.Group()+"/") {
-			group = append(group, &member{node: each.node, running: each.node.Phase() != dataplane.Stopped})
+			group = append(group, &member{node: each.node, running: each.node.Phase() != simulator.Stopped})
 		}
 	}
 	var watch siblingWatch

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // event is one kind of what may happen. do returns false if the earlier steps rule it out.
@@ -143,12 +143,12 @@ func (m *model) reconnect() bool {
 }
 
 func (m *model) breakLink() bool {
-	return m.spoilLink("break", func(link dataplane.Link) bool { return m.w.Network.Break(link.ID) })
+	return m.spoilLink("break", func(link simulator.Link) bool { return m.w.Network.Break(link.ID) })
 }
 
 // spoilLink draws a pair of groups that should be linked, and spoils the connections that it has.
 // spoil reports whether it has done anything.
-func (m *model) spoilLink(what string, spoil func(dataplane.Link) bool) bool {
+func (m *model) spoilLink(what string, spoil func(simulator.Link) bool) bool {
 	pairs := m.w.LinkedPairs(m.topology)
 	if len(pairs) == 0 {
 		return false
@@ -178,7 +178,7 @@ func modelName(text string) *dataplanepb.Name {
 		return name
 	}
 	id := name.GetName().GetNameId()
-	return dataplane.NewName("org", "ns", "service", id.GetId_0(), id.GetId_1())
+	return simulator.NewName("org", "ns", "service", id.GetId_0(), id.GetId_1())
 }
 
 func (m *model) announce() bool {
@@ -257,7 +257,7 @@ func (m *model) stall() bool {
 	}
 	member.stalled = !member.stalled
 	m.note("stall %s %v", member.node.ID(), member.stalled)
-	member.silent = member.stalled && member.node.Phase() == dataplane.Registered
+	member.silent = member.stalled && member.node.Phase() == simulator.Registered
 	if member.silent != member.stalled {
 		m.miss("the node is not registered")
 	}

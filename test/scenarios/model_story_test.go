@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The story of a round has steps and remarks. A step follows from the seed alone, so it names its

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // This file has what applications do all day, and the model in which nothing else happens.
@@ -142,7 +142,7 @@ func (m *model) nextClient() bool {
 	m.traffic.serial++
 	client := modelClient{host, uint64(m.traffic.serial)}
 	m.note("client %d starts at %s", client.id, host.node.ID())
-	host.node.Announce(dataplane.NewName("org", "ns", "client", 1, client.id))
+	host.node.Announce(simulator.NewName("org", "ns", "client", 1, client.id))
 	m.traffic.clients = append(m.traffic.clients, client)
 	m.endClients(modelClients)
 	return true
@@ -152,7 +152,7 @@ func (m *model) endClients(keep int) {
 	for ; len(m.traffic.clients) > keep; m.traffic.clients = m.traffic.clients[1:] {
 		client := m.traffic.clients[0]
 		m.note("client %d ends", client.id)
-		client.at.node.Abandon(dataplane.NewName("org", "ns", "client", 1, client.id))
+		client.at.node.Abandon(simulator.NewName("org", "ns", "client", 1, client.id))
 	}
 }
 
@@ -213,7 +213,7 @@ func playRoundWithoutFaults(t *testing.T, r round) {
 }
 
 // expectUndisturbed fails unless the links are the same, and the nodes' own applications reach each other.
-func (m *model) expectUndisturbed(links []dataplane.Link) {
+func (m *model) expectUndisturbed(links []simulator.Link) {
 	if now := m.w.Network.Links(); !slices.Equal(now, links) {
 		m.t.Fatalf("the links were %v, and are %v", links, now)
 	}

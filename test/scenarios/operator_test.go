@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/northbound"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // worldReader gives the operators' API the state of a world.

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
@@ -17,7 +17,7 @@ func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
 	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("all", "hub~*")}}
 	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
 		hub := w.Join("hub", "n")
-		var tenant *dataplane.Node
+		var tenant *simulator.Node
 		for i := range tenants {
 			tenant = w.Join(fmt.Sprint("t", i), "n", world.NoExternal)
 		}

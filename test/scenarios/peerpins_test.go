@@ -11,14 +11,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/pin"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about pinned routes at a site of several nodes (protocol N14).
@@ -80,7 +80,7 @@ func (f *hubFleet) withoutRecalls() {
 // refusePins keeps each command with a pin from its node, so that the present leader sets plain routes.
 // Nodes keep such routes of old versions through any upgrade.
 func refusePins(w *world.World) {
-	isPinned := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) }
+	isPinned := func(route *controllerpb.Route) bool { return fsm.IsPinnedName(route.GetName()) }
 	w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 		if !slices.ContainsFunc(call.Command.GetRoutesToSet(), isPinned) {
 			return nil
@@ -175,7 +175,7 @@ func TestNewRouteAtPodsIsPinnedAtOnce(t *testing.T) {
 			var lost atomic.Bool
 			f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 				sets := call.Command.GetRoutesToSet()
-				if !isAnswerLost || call.NodeID != "x/n" || len(sets) == 0 || !pin.IsPinned(sets[0].GetName()) || lost.Swap(true) {
+				if !isAnswerLost || call.NodeID != "x/n" || len(sets) == 0 || !fsm.IsPinnedName(sets[0].GetName()) || lost.Swap(true) {
 					return nil
 				}
 				return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrTimeout} }
@@ -263,8 +263,8 @@ func TestManyChannelsArePinnedAtPods(t *testing.T) {
 		for i := range 20 {
 			channels = append(channels, world.NewChannel("room", fmt.Sprint("host-", i)))
 		}
-		inAll := func(do func(world.Channel, *dataplane.Node)) func(*dataplane.Node) {
-			return func(node *dataplane.Node) {
+		inAll := func(do func(world.Channel, *simulator.Node)) func(*simulator.Node) {
+			return func(node *simulator.Node) {
 				for _, channel := range channels {
 					do(channel, node)
 				}
@@ -381,7 +381,7 @@ func TestRouteThatIsDeletedAheadOfADialReturnsPinned(t *testing.T) {
 		for _, command := range f.Taps.Commands("x/n") {
 			for _, route := range withoutSpares(command.GetRoutesToSet()) {
 				if !command.GetReconcile() {
-					pinned = append(pinned, pin.IsPinned(route.GetName()))
+					pinned = append(pinned, fsm.IsPinnedName(route.GetName()))
 				}
 			}
 		}

@@ -8,14 +8,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
-	"github.com/slim-cp/slim-cp/internal/pin"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about what a node tells a sibling that connects later: one text for each
@@ -33,7 +33,7 @@ func (f *hubFleet) leaveDuringNextCommand(names ...*dataplanepb.Name) {
 
 // leaveAtNextPin lets them leave just before the next command arrives that sets a pinned or a spare route.
 func (f *hubFleet) leaveAtNextPin(names ...*dataplanepb.Name) {
-	isOfPin := func(route *controllerpb.Route) bool { return pin.IsPinned(route.GetName()) || isSpare(route) }
+	isOfPin := func(route *controllerpb.Route) bool { return fsm.IsPinnedName(route.GetName()) || isSpare(route) }
 	setsPin := func(c *controllerpb.ConfigurationCommand) bool {
 		return slices.ContainsFunc(c.GetRoutesToSet(), isOfPin)
 	}
@@ -56,7 +56,7 @@ func (f *hubFleet) atNextCommand(counts func(*controllerpb.ConfigurationCommand)
 	})
 }
 
-func isSpare(route *controllerpb.Route) bool { return world.Key(route.GetName()).ID == pin.SpareID }
+func isSpare(route *controllerpb.Route) bool { return world.Key(route.GetName()).ID == fsm.SpareID }
 
 func withoutSpares(routes []*controllerpb.Route) []*controllerpb.Route {
 	return slices.DeleteFunc(slices.Clone(routes), isSpare)
@@ -67,7 +67,7 @@ func (f *hubFleet) expectPlainTexts(ids ...string) {
 	f.t.Helper()
 	for _, id := range ids {
 		for _, entry := range f.Network.Node(id).Table() {
-			if pin.IsPinned(entry.Name) || world.Key(entry.Name).ID == pin.SpareID {
+			if fsm.IsPinnedName(entry.Name) || world.Key(entry.Name).ID == fsm.SpareID {
 				f.t.Errorf("%s lists %v", id, entry.Name)
 			}
 		}
@@ -183,7 +183,7 @@ func TestSpareRouteThatStaysIsFoundAndDeleted(t *testing.T) {
 // setPinnedFirst does what 0.8.0 did to an agent that had just moved away from x/n.
 func (f *hubFleet) setPinnedFirst(agent *dataplanepb.Name) {
 	route := push.Route(world.Key(agent), f.Link("x", "a").ID)
-	route.Name.StrName.StrComponent_2 += pin.Suffix
+	route.Name.StrName.StrComponent_2 += fsm.PinSuffix
 	f.Push("x/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{route}})
 }
 
@@ -226,9 +226,9 @@ func TestSiblingThatConnectedLaterKeepsAChannelWhoseMemberLeavesTheGateway(t *te
 				for _, text := range strings.Fields("a b c d e f") {
 					channels = append(channels, world.NewChannel("room-"+text, "host"))
 				}
-				inAll := func(do func(world.Channel, *dataplane.Node), ids ...string) {
+				inAll := func(do func(world.Channel, *simulator.Node), ids ...string) {
 					for _, channel := range channels {
-						f.each(func(node *dataplane.Node) { do(channel, node) }, ids...)
+						f.each(func(node *simulator.Node) { do(channel, node) }, ids...)
 					}
 					pass(3 * time.Second)
 				}

@@ -8,11 +8,11 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/northbound/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // These tests are of what a healthy fleet must not say.
@@ -32,11 +32,11 @@ func TestCleanRebootOfAHubLeavesNoServiceWithoutAPath(t *testing.T) {
 				withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
 					f.enforceGuard(&slimcppb.NameRule{Match: "*/*/*"}, &slimcppb.NameRule{Match: "org/ns/service", Nearest: nearest})
 					for i, group := range hosts {
-						f.Network.Node(string(group) + "/n").Announce(dataplane.NewName("org", "ns", "service", 0, uint64(i+1)))
+						f.Network.Node(string(group) + "/n").Announce(simulator.NewName("org", "ns", "service", 0, uint64(i+1)))
 					}
 					pass(15 * time.Second)
 					for _, down := range []time.Duration{4 * time.Second, 15 * time.Second} {
-						for _, hub := range []*dataplane.Node{f.b, f.a} {
+						for _, hub := range []*simulator.Node{f.b, f.a} {
 							f.ShutDown(hub)
 							f.expectNever(slimcppb.Reason_REASON_NO_PATH, down)
 							f.Start(hub)

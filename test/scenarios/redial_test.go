@@ -5,18 +5,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
-func lookupsTake(d time.Duration) func(*dataplane.NodeOptions) {
-	return func(options *dataplane.NodeOptions) { options.LookupTime = d }
+func lookupsTake(d time.Duration) func(*simulator.NodeOptions) {
+	return func(options *simulator.NodeOptions) { options.LookupTime = d }
 }
 
-func withTLS12(options *dataplane.NodeOptions) { options.TLSRequired, options.TLS12 = true, true }
+func withTLS12(options *simulator.NodeOptions) { options.TLSRequired, options.TLS12 = true, true }
 
 // neverSilent lets time pass, and fails the test if one of the nodes is taken for silent meanwhile.
 func (s *sites) neverSilent(period time.Duration, ids ...string) {
@@ -46,7 +46,7 @@ func TestSlowLookupDelaysALinkButDoesNotPreventIt(t *testing.T) {
 	})
 }
 
-func withBoundedDials(options *dataplane.NodeOptions) { options.BoundedDials = true }
+func withBoundedDials(options *simulator.NodeOptions) { options.BoundedDials = true }
 
 // The files of "group join" give the real dial 2 s.
 func TestRealDialGetsTheTimeThatItsTestNeeded(t *testing.T) {
@@ -199,7 +199,7 @@ func TestNoRedialToAGatewayWithoutPowerDelaysItsSibling(t *testing.T) {
 
 // The back-off reaches a minute, so a step that is lost to the wrong version of TLS is a long outage.
 func TestFirstRedialAfterAnOutageMakesATLSLink(t *testing.T) {
-	for name, version := range map[string]func(*dataplane.NodeOptions){"1.3": withTLS, "1.2": withTLS12} {
+	for name, version := range map[string]func(*simulator.NodeOptions){"1.3": withTLS, "1.2": withTLS12} {
 		for _, failures := range []uint32{1, 2} {
 			t.Run(fmt.Sprint(name, " after ", failures), func(t *testing.T) {
 				withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {

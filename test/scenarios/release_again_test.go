@@ -5,11 +5,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A link keeps its id when it is dialled again. A wait over it must not count from an earlier one.
@@ -71,7 +71,7 @@ func TestSecondReleaseOfALinkIsWaitedFor(t *testing.T) {
 	suite.Long(t)
 	withSites(t, world.Options{}, []string{"b~g", "b~c", "c~g"}, func(t *testing.T, s *sites) {
 		s.add("c", "n")
-		gateway := s.add("g", "n3", func(options *dataplane.NodeOptions) { options.ServerKeepalive = 14 * time.Second })
+		gateway := s.add("g", "n3", func(options *simulator.NodeOptions) { options.ServerKeepalive = 14 * time.Second })
 		others := []string{s.add("b", "n", world.NoExternal).ID()}
 		s.Settle()
 		others = append(others, s.add("g", "n1").ID(), s.add("g", "n2").ID())

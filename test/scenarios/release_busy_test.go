@@ -5,13 +5,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // busyGateway makes a hub of three, whose gateway will need 5 s for each name of its link.
-func busyGateway(s *sites, count int) (old *dataplane.Node, names []string) {
+func busyGateway(s *sites, count int) (old *simulator.Node, names []string) {
 	old, spoke := s.add("hub", "n1"), s.add("a", "n", world.NoExternal)
 	for i := range count {
 		names = append(names, fmt.Sprint("name", i))
@@ -37,16 +37,16 @@ func (s *sites) reachable(from string, names []string) (count int) {
 
 func TestNamesMoveAsABusyGatewayWithdrawsThem(t *testing.T) {
 	suite.Long(t)
-	for name, fault := range map[string]func(*sites, *dataplane.Node){
-		"its link moves":      func(s *sites, old *dataplane.Node) { s.drain(old.ID()) },
+	for name, fault := range map[string]func(*sites, *simulator.Node){
+		"its link moves":      func(s *sites, old *simulator.Node) { s.drain(old.ID()) },
 		"it loses its stream": (*sites).cutOff,
-		"the leader changes": func(s *sites, old *dataplane.Node) {
+		"the leader changes": func(s *sites, old *simulator.Node) {
 			s.drain(old.ID())
 			pass(3 * time.Second)
 			s.Resign()
 			s.Lead()
 		},
-		"it reconnects": func(s *sites, old *dataplane.Node) {
+		"it reconnects": func(s *sites, old *simulator.Node) {
 			s.drain(old.ID())
 			pass(3 * time.Second)
 			old.CloseStream()

@@ -7,15 +7,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about the routes that peers keep for good (E15, E17).
 
-func withSlowKeepalive(options *dataplane.NodeOptions) { options.ServerKeepalive = time.Minute }
+func withSlowKeepalive(options *simulator.NodeOptions) { options.ServerKeepalive = time.Minute }
 
 // strandedGateway makes a hub of three whose gateway cannot delete its routes over a silent link,
 // so that a sibling has to dial the spoke. It returns the ids of all nodes.

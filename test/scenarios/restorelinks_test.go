@@ -4,18 +4,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // Last night's snapshot often has links that a reboot or a new pod has replaced since.
 func TestARestoreKeepsTheLinksThatWork(t *testing.T) {
-	for name, returns := range map[string]func(s *sites, a *dataplane.Node) string{
-		"the same node": func(s *sites, a *dataplane.Node) string { s.Start(a); return a.ID() },
-		"a new pod":     func(s *sites, _ *dataplane.Node) string { return s.add("a", "new", world.NoExternal).ID() },
+	for name, returns := range map[string]func(s *sites, a *simulator.Node) string{
+		"the same node": func(s *sites, a *simulator.Node) string { s.Start(a); return a.ID() },
+		"a new pod":     func(s *sites, _ *simulator.Node) string { return s.add("a", "new", world.NoExternal).ID() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 				saved, old := s.Save(), s.Link("a", "b").ID
 				s.ShutDown(a)
 				pass(time.Minute)
@@ -30,7 +30,7 @@ func TestARestoreKeepsTheLinksThatWork(t *testing.T) {
 }
 
 func TestARestoreKeepsALinkThatHasMovedToAnotherPod(t *testing.T) {
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 		second := s.add("a", "second", world.NoExternal)
 		s.Settle()
 		saved := s.Save()

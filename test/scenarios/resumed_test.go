@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A node that departs while its stream lives notices nothing, and announces nothing again.
 func TestTheNamesOfAResumedSessionAreRead(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, _ *simulator.Node) {
 		node := w.Join("a", "other")
 		node.Announce(world.Name("z"))
 		pass(10 * time.Second)

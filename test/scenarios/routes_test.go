@@ -11,15 +11,15 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // arrivals is how often a message from a node to a name arrives at another node.
@@ -34,7 +34,7 @@ func arrivals(t *testing.T, w *world.World, from string, name *dataplanepb.Name,
 
 // Node b set routes over its incoming link, and then lost and found its stream:
 // it can no longer delete them.
-func undeletable(t *testing.T, w *world.World) (a, b *dataplane.Node) {
+func undeletable(t *testing.T, w *world.World) (a, b *simulator.Node) {
 	a, b = w.Join("a", "n", world.NoExternal), w.Join("b", "n")
 	a.Announce(world.Name("x"))
 	w.Join("c", "n")
@@ -201,7 +201,7 @@ func TestALateWithdrawalMakesNoUndeletableRoute(t *testing.T) {
 func linkSecure(t *testing.T, w *world.World, links ...string) {
 	t.Helper()
 	w.SetTopology(world.Segment("default", links...))
-	w.Join("secure", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = true })
+	w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true })
 	w.Settle()
 	w.SetTopology(world.Segment("default", append(links, "b~secure")...))
 	w.Converge()
@@ -514,7 +514,7 @@ func TestCommandsAreBounded(t *testing.T) {
 	suite.Long(t)
 	suite.Heavy(t)
 	longName := func(i int) *dataplanepb.Name {
-		return dataplane.InstanceName(strings.Repeat("o", 1024), strings.Repeat("n", 1024), fmt.Sprintf("%01024d", i))
+		return simulator.InstanceName(strings.Repeat("o", 1024), strings.Repeat("n", 1024), fmt.Sprintf("%01024d", i))
 	}
 	shortName := func(i int) *dataplanepb.Name { return world.Name(fmt.Sprint(i)) }
 	for _, test := range []struct {

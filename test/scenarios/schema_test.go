@@ -9,7 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // Only the log's proposer knows which schema the cluster uses: a leader that

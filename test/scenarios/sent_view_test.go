@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // missing makes a node answer that it has none of the connections over which it is
@@ -36,7 +36,7 @@ func missing(w *world.World, nodeID string, before func()) {
 }
 
 // oneLink joins two groups and returns the source of their link and the other end.
-func oneLink(w *world.World) (source, other *dataplane.Node) {
+func oneLink(w *world.World) (source, other *simulator.Node) {
 	a, b := w.Join("a", "n"), w.Join("b", "n")
 	w.Settle()
 	if w.Link("a", "b").SourceNode == b.ID() {
@@ -103,7 +103,7 @@ func TestRefusalsOfAnEarlierConnectionDoNotAddUp(t *testing.T) {
 // refusals makes a node refuse the routes of a series of commands: each letter is one
 // answer, r a refusal, s a refusal during which the source registers again, and . an
 // answer of the node itself. It returns when each of them came.
-func refusals(w *world.World, nodeID string, source *dataplane.Node, series string) (at func() []time.Duration) {
+func refusals(w *world.World, nodeID string, source *simulator.Node, series string) (at func() []time.Duration) {
 	var mu sync.Mutex
 	start := time.Now()
 	var times []time.Duration

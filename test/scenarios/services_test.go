@@ -7,23 +7,23 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // serviceMesh is a mesh in which groups of one letter run instances of one service.
 type serviceMesh struct {
 	*world.World
-	nodes map[string]*dataplane.Node
+	nodes map[string]*simulator.Node
 }
 
 func newServiceMesh(w *world.World, groups string) serviceMesh {
 	w.SetTopology(world.Segment("all", "*~*"))
-	m := serviceMesh{World: w, nodes: map[string]*dataplane.Node{}}
+	m := serviceMesh{World: w, nodes: map[string]*simulator.Node{}}
 	for _, group := range strings.Split(groups, "") {
 		m.nodes[group] = w.Join(group, "n")
 	}
@@ -32,7 +32,7 @@ func newServiceMesh(w *world.World, groups string) serviceMesh {
 }
 
 func instanceIn(group string) *dataplanepb.Name {
-	return dataplane.NewName("org", "ns", "svc", 1, uint64(group[0]))
+	return simulator.NewName("org", "ns", "svc", 1, uint64(group[0]))
 }
 
 // soon waits, for less than any timer of the reconciler, until the nodes hold these routes and have
@@ -44,7 +44,7 @@ func (m serviceMesh) soon(routes string) {
 		for group, node := range m.nodes {
 			for host := range m.nodes {
 				for route := range world.Routes(node) {
-					if strings.Contains(route, dataplane.FormatName(instanceIn(host))) {
+					if strings.Contains(route, simulator.FormatName(instanceIn(host))) {
 						held = append(held, group+host)
 					}
 				}

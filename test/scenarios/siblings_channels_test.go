@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // Two members at one node leave dead routes at its peer (protocol E20). These cost a later channel of that name

@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // A new leader reads only the connections of a node without links, and the state has no record of the peer.
 func TestRouteToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 	elect := func(w *world.World) { w.Resign(); w.Lead() }
-	startSuccessor := func(w *world.World) { w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2)) }
+	startSuccessor := func(w *world.World) { w.Network.Node("a/1").Announce(simulator.NewName("org", "ns", "a2", 1, 2)) }
 	for order, steps := range map[string][]func(*world.World){
 		"the agent starts afterwards":  {elect, func(*world.World) { pass(time.Minute) }, startSuccessor},
 		"the agent starts just before": {startSuccessor, func(*world.World) { pass(time.Second) }, elect},
@@ -45,7 +45,7 @@ func TestRouteToADepartedPeerIsReportedAfterAnElection(t *testing.T) {
 func TestRouteToAPeerThatCameAndWentBetweenTwoListsIsReported(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(_ *testing.T, w *world.World) {
 		staticGroup(w, "1")
-		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
+		w.Network.Node("a/1").Announce(simulator.NewName("org", "ns", "a2", 1, 2))
 		pass(time.Minute)
 		peer := w.Join("a", "2", withStaticPeers)
 		peer.Announce(world.Name("a2"))
@@ -73,7 +73,7 @@ func TestNodeWithoutPeersIsNotReadForAChangeOfNames(t *testing.T) {
 func TestRouteToAnInstanceThatEndsJustBeforeAnElectionIsReported(t *testing.T) {
 	world.Run(t, world.Options{Reconciler: reconciler.Options{ReconcilePeriod: time.Hour}}, func(t *testing.T, w *world.World) {
 		staticGroup(w, "1", "2")
-		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 3, 4))
+		w.Network.Node("a/1").Announce(simulator.NewName("org", "ns", "a2", 3, 4))
 		restartInTurn(w, "2")
 		keepSiblingFindings(t, w, 5*time.Minute, "")
 		w.Network.Node("a/2").Withdraw(world.Name("a2"))

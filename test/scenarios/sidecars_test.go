@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The accepting node loses its stream while it has the route of a name, and so cannot delete it.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/reconciler"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 func TestStalledNodeHoldsUpNobody(t *testing.T) {
@@ -163,7 +163,7 @@ func TestAnOperatorsListRequest(t *testing.T) {
 		if _, err := w.Reconciler().ListConnections(t.Context(), a.ID()); !errors.Is(err, reconciler.ErrNotLeading) {
 			t.Errorf("without a leader: %v", err)
 		}
-		if a.Phase() != dataplane.Registered {
+		if a.Phase() != simulator.Registered {
 			t.Errorf("node a is %s", a.Phase())
 		}
 		w.Lead()

@@ -6,17 +6,17 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/scrape"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // large plays in a settled fleet whose lists count as long. Node b has routes to the names x
 // and y of node a. No sweep comes in the time of a test.
-func large(t *testing.T, play func(t *testing.T, w *world.World, a, b *dataplane.Node)) {
+func large(t *testing.T, play func(t *testing.T, w *world.World, a, b *simulator.Node)) {
 	t.Helper()
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}}, func(t *testing.T, w *world.World) {
 		pass(time.Second) // the leadership begins before any session
@@ -54,7 +54,7 @@ func countLists(t *testing.T, w *world.World) func(matched, differed, decoded fl
 }
 
 func TestChangesGoOnBeforeANewLeaderHasReadAnyRoutes(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Resign()
 		wantLists := countLists(t, w)
 		a.Announce(world.Name("new"))
@@ -72,7 +72,7 @@ func TestChangesGoOnBeforeANewLeaderHasReadAnyRoutes(t *testing.T) {
 
 // In a busy fleet each gateway would stand in line for its list, again and again, and set no route meanwhile.
 func TestAgentsThatStartDuringATakeoverEndWithoutAList(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, _ *simulator.Node) {
 		w.Resign()
 		w.Lead()
 		wantLists := countLists(t, w)
@@ -90,7 +90,7 @@ func TestAgentsThatStartDuringATakeoverEndWithoutAList(t *testing.T) {
 }
 
 func TestANameThatWasRoutedDuringATakeoverMovesOnlyWithAList(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		w.Resign()
 		w.Lead()
 		a.Announce(world.Name("new"))
@@ -112,7 +112,7 @@ func TestANameThatWasRoutedDuringATakeoverMovesOnlyWithAList(t *testing.T) {
 }
 
 func TestANewLeaderFindsRoutesThatWereLost(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 		w.Resign()
 		if b.Forget(); len(world.Routes(b)) > 0 {
 			t.Fatal("the node has lost nothing")
@@ -122,7 +122,7 @@ func TestANewLeaderFindsRoutesThatWereLost(t *testing.T) {
 }
 
 func TestANewLeaderFindsALinkThatWasLost(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, _ *simulator.Node) {
 		w.Resign()
 		w.Replica().Refuse(func(command *slimcppb.Command) error {
 			if command.GetAnnounce() != nil {
@@ -141,7 +141,7 @@ func TestANewLeaderFindsALinkThatWasLost(t *testing.T) {
 // What a predecessor has sent without recording it may have arrived or not.
 func TestUnconfirmedNamesTravelBesideTheDigest(t *testing.T) {
 	for _, arrived := range []bool{true, false} {
-		large(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+		large(t, func(t *testing.T, w *world.World, a, _ *simulator.Node) {
 			w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 				if !arrived {
 					call.Command = nil
@@ -168,7 +168,7 @@ func TestADigestThatDiffersHasTheListReadInFull(t *testing.T) {
 		"no sums":     func(digest *slimcppb.Digest) { digest.Sums = nil },
 	} {
 		t.Run(what, func(t *testing.T) {
-			large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
+			large(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 				w.Resign()
 				w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 					if call.NodeID != b.ID() || call.Digest == nil {
@@ -186,7 +186,7 @@ func TestADigestThatDiffersHasTheListReadInFull(t *testing.T) {
 }
 
 func TestAnOlderReplicaAnswersWithTheRoutes(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, _ *simulator.Node) {
 		w.Resign()
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) { call.Digest = nil; return nil })
 		wantLists := countLists(t, w)
@@ -197,7 +197,7 @@ func TestAnOlderReplicaAnswersWithTheRoutes(t *testing.T) {
 }
 
 func TestANodeWithoutLinksIsListedOnlyIfAWithdrawalIsUnverified(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, _ *simulator.Node) {
 		node, wantLists := w.AddNode("a", "other"), countLists(t, w)
 		node.Announce(world.Name("z"))
 		w.Start(node)
@@ -220,7 +220,7 @@ func TestSuspendedDetectionOfSilenceIsShown(t *testing.T) {
 		held := func(cause string) bool {
 			return scrape.Collect(t, w.Reconciler().Collectors()...).Series[fmt.Sprintf("slimcp_reconciler_silence_held{cause=%q}", cause)] == 1
 		}
-		var nodes []*dataplane.Node
+		var nodes []*simulator.Node
 		for i := range 8 {
 			nodes = append(nodes, w.Join("a", fmt.Sprint("n", i)))
 		}
@@ -238,7 +238,7 @@ func TestSuspendedDetectionOfSilenceIsShown(t *testing.T) {
 }
 
 func TestANewLeaderSetsARefusedRouteAtOnce(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 		refuse(w, b.ID(), world.Name("new"), "datapath says no")
 		a.Announce(world.Name("new"))
 		pass(10 * time.Second)
@@ -252,13 +252,13 @@ func TestANewLeaderSetsARefusedRouteAtOnce(t *testing.T) {
 }
 
 func TestANewLeaderSendsAtOnceWhatNeverArrived(t *testing.T) {
-	for what, change := range map[string]func(*world.World, *dataplane.Node) (routes int){
-		"a name":               func(_ *world.World, a *dataplane.Node) int { a.Announce(world.Name("new")); return 3 },
-		"a withdrawal":         func(_ *world.World, a *dataplane.Node) int { a.Withdraw(world.Name("x")); return 1 },
-		"the routes of a link": func(w *world.World, _ *dataplane.Node) int { w.Network.Break(w.Link("a", "b").ID); return 2 },
+	for what, change := range map[string]func(*world.World, *simulator.Node) (routes int){
+		"a name":               func(_ *world.World, a *simulator.Node) int { a.Announce(world.Name("new")); return 3 },
+		"a withdrawal":         func(_ *world.World, a *simulator.Node) int { a.Withdraw(world.Name("x")); return 1 },
+		"the routes of a link": func(w *world.World, _ *simulator.Node) int { w.Network.Break(w.Link("a", "b").ID); return 2 },
 	} {
 		t.Run(what, func(t *testing.T) {
-			large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+			large(t, func(t *testing.T, w *world.World, a, b *simulator.Node) {
 				w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 					if len(call.Command.GetRoutesToSet())+len(call.Command.GetRoutesToDelete()) == 0 {
 						return nil
@@ -283,9 +283,9 @@ func TestANewLeaderSendsAtOnceWhatNeverArrived(t *testing.T) {
 
 // A full state repeats routes, so the leader has to know which the node holds.
 func TestANewLeaderReadsTheRoutesBeforeAFullState(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, _, b *simulator.Node) {
 		w.SetTopology(world.Segment("default", "a~b"))
-		w.Join("secure", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = true })
+		w.Join("secure", "n", func(o *simulator.NodeOptions) { o.TLSRequired = true })
 		pass(time.Minute)
 		w.Resign()
 		w.Taps.Record()
@@ -307,7 +307,7 @@ func TestANewLeaderReadsTheRoutesBeforeAFullState(t *testing.T) {
 }
 
 func TestUnconfirmedNamesWaitWhileTheListsOfOthersAreRead(t *testing.T) {
-	large(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+	large(t, func(t *testing.T, w *world.World, a, _ *simulator.Node) {
 		w.SetTopology(world.Segment("star", "a~*"))
 		for i := range 20 { // more than are listed at once
 			w.Join(fmt.Sprint("g", i), "n")

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file count the lists and bytes that a site sends to the cluster (protocol H7).
@@ -19,7 +19,7 @@ import (
 // route list has some 250 KB.
 type meteredSite struct {
 	*world.World
-	node *dataplane.Node
+	node *simulator.Node
 	sent atomic.Int64
 }
 
@@ -39,7 +39,7 @@ func newMeteredSite(w *world.World) *meteredSite {
 		hub.Announce(world.Name(fmt.Sprint(i)))
 	}
 	w.Start(hub)
-	s.node = w.Join("site", "n", world.WithSidecar, world.NoExternal, func(options *dataplane.NodeOptions) {
+	s.node = w.Join("site", "n", world.WithSidecar, world.NoExternal, func(options *simulator.NodeOptions) {
 		options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
 			conn, err := w.Dial(ctx, address)
 			return meteredConn{conn, &s.sent}, err
@@ -52,7 +52,7 @@ func newMeteredSite(w *world.World) *meteredSite {
 	return s
 }
 
-func routeListsOf(w *world.World, node *dataplane.Node) (lists int) {
+func routeListsOf(w *world.World, node *simulator.Node) (lists int) {
 	for _, push := range w.Taps.Pushes(node.ID()) {
 		if push.Command == nil && !push.Connections {
 			lists++

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // pendingOverHealthyLinks lists the routes that are not applied, although their link is and both its
@@ -26,7 +26,7 @@ func pendingOverHealthyLinks(view *fsm.View) (pending []string) {
 
 func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
 	topologies := map[string][]string{"ring": ring, "chain": {"a~b", "b~c", "c~d"}, "leaf": {"a~c", "b~c", "c~d"}}
-	directions := map[string]func(*dataplane.NodeOptions){"dialling": world.NoExternal, "accepting": func(*dataplane.NodeOptions) {}}
+	directions := map[string]func(*simulator.NodeOptions){"dialling": world.NoExternal, "accepting": func(*simulator.NodeOptions) {}}
 	for name, pairs := range topologies {
 		for direction, option := range directions {
 			t.Run(name+" "+direction, func(t *testing.T) {
@@ -53,10 +53,10 @@ func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
 
 // A silent source reports nothing, just as one without a stream.
 func TestExplainFailsForALostLinkOfASilentSource(t *testing.T) {
-	for name, lose := range map[string]func(s *sites, acceptor *dataplane.Node, link string){
-		"before the silence shows": func(s *sites, _ *dataplane.Node, link string) { s.Network.Break(link) },
-		"afterwards":               func(s *sites, _ *dataplane.Node, link string) { pass(3 * time.Minute); s.Network.Break(link) },
-		"between two silent ends":  func(s *sites, acceptor *dataplane.Node, link string) { acceptor.Stall(true); s.Network.Break(link) },
+	for name, lose := range map[string]func(s *sites, acceptor *simulator.Node, link string){
+		"before the silence shows": func(s *sites, _ *simulator.Node, link string) { s.Network.Break(link) },
+		"afterwards":               func(s *sites, _ *simulator.Node, link string) { pass(3 * time.Minute); s.Network.Break(link) },
+		"between two silent ends":  func(s *sites, acceptor *simulator.Node, link string) { acceptor.Stall(true); s.Network.Break(link) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
@@ -80,7 +80,7 @@ func TestExplainDoesNotVouchForSessionsThatComeToASilentNode(t *testing.T) {
 		withSites(t, world.Options{}, []string{"b~*"}, func(t *testing.T, s *sites) {
 			s.addGroups("a", "b", "c", "d")
 			for i, host := range hosts {
-				s.Network.Node(host).Announce(dataplane.NewName("org", "ns", "service", 0, uint64(i+1)))
+				s.Network.Node(host).Announce(simulator.NewName("org", "ns", "service", 0, uint64(i+1)))
 			}
 			s.Settle()
 			s.Network.Node("b/n").Stall(true)

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // slowLists makes the route lists of nodes come late.
@@ -24,12 +24,12 @@ func slowLists(w *world.World, delay time.Duration) {
 	})
 }
 
-func announced(w *world.World, node *dataplane.Node, name *dataplanepb.Name) bool {
+func announced(w *world.World, node *simulator.Node, name *dataplanepb.Name) bool {
 	return slices.Contains(slices.Collect(w.View().NamesOf(node.ID())), world.Key(name))
 }
 
 // servedByBoth joins two nodes, whose groups are linked, that both serve one name.
-func servedByBoth(w *world.World) (a, b *dataplane.Node, name *dataplanepb.Name) {
+func servedByBoth(w *world.World) (a, b *simulator.Node, name *dataplanepb.Name) {
 	a, b = w.Join("a", "n"), w.Join("b", "n")
 	name = world.Name("x")
 	a.Announce(name)

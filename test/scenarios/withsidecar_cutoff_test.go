@@ -8,18 +8,18 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/southbound/note"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about what operators do while a held node is cut off.
 
 func TestPingTakesNoLinkFromACutOffGateway(t *testing.T) {
-	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, b *simulator.Node) {
 		s.add("b", "sibling")
 		s.Settle()
 		s.steady(func() {
@@ -33,7 +33,7 @@ func TestPingTakesNoLinkFromACutOffGateway(t *testing.T) {
 }
 
 func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 		s.KillSidecar(b)
 		s.StartSidecar(b)
 		pass(time.Minute)
@@ -60,16 +60,16 @@ func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
 
 func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 	suite.Long(t)
-	for name, change := range map[string]func(*sites, *dataplane.Node){
-		"a newer name":   func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("newer")) },
-		"another's name": func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("b/n")) },
-		"a newer link": func(s *sites, _ *dataplane.Node) {
+	for name, change := range map[string]func(*sites, *simulator.Node){
+		"a newer name":   func(_ *sites, a *simulator.Node) { a.Announce(world.Name("newer")) },
+		"another's name": func(_ *sites, a *simulator.Node) { a.Announce(world.Name("b/n")) },
+		"a newer link": func(s *sites, _ *simulator.Node) {
 			s.SetTopology(world.Segment("all", "a~b", "a~c"))
 			s.add("c", "n")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *simulator.Node) {
 				saved := s.Save()
 				restore := func(force bool) error {
 					_, err := fsm.RewriteSnapshot(io.Discard, bytes.NewReader(saved), s.View(), fsm.RestoreOptions{Now: time.Now(), Force: force})
@@ -92,7 +92,7 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 // No new link can be made while the other group is cut off, and its return changes no link.
 func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
 	suite.Long(t)
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 		refusePins(s.World)
 		s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))
 		c, d := s.add("c", "n"), s.add("d", "n")
@@ -118,7 +118,7 @@ func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
 
 func TestACutOffGatewaysLinkMovesWhenTheOtherGroupReturns(t *testing.T) {
 	suite.Long(t)
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *simulator.Node) {
 		s.SetTopology(world.Segment("all", "a~b", "a~c"))
 		c := s.add("c", "n")
 		s.add("b", "sibling")

@@ -4,12 +4,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The accepting end would report the loss of the link. But nobody would report the end of the instance.
@@ -34,7 +34,7 @@ func TestExplainTrustsTheLinkOfACutOffSourceButNotItsRuledInstance(t *testing.T)
 
 // A node that hung in a dial can connect under a link's id long after the link has gone to its sibling.
 func TestALinkIsDownIfItsOnlyConnectionIsNotThatOfItsCutOffSource(t *testing.T) {
-	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *simulator.Node) {
 		late := s.add("a", "late", world.NoExternal)
 		s.Settle()
 		link := s.Link("a", "b")
@@ -67,7 +67,7 @@ func TestExplainWarnsOfSessionsThatPassACutOffGroup(t *testing.T) {
 		s.Isolate(s.Network.Node("hub/n"), true)
 		s.Network.Node("c/n").Withdraw(instanceIn("c"))
 		pass(time.Minute)
-		share := s.Network.Share("d/n", dataplane.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0)))
+		share := s.Network.Share("d/n", simulator.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0)))
 		if answer := explainRoute(t, s.World, "org/ns/svc", "d"); share == 1 || answer.GetWorks() {
 			t.Errorf("a share of %v arrives, and explain says %v", share, answer)
 		}

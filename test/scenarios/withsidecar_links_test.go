@@ -4,16 +4,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about what a held node keeps while it is cut off (protocol H3, X3).
 
 // withGatewayOfThree plays a test in which a/n1 dials b and c, and has two siblings. All nodes are held.
-func withGatewayOfThree(t *testing.T, options world.Options, play func(t *testing.T, s *sites, gateway *dataplane.Node)) {
+func withGatewayOfThree(t *testing.T, options world.Options, play func(t *testing.T, s *sites, gateway *simulator.Node)) {
 	t.Helper()
 	withSites(t, options, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
@@ -28,7 +28,7 @@ func withGatewayOfThree(t *testing.T, options world.Options, play func(t *testin
 
 func TestCutOffGatewayKeepsTheLinksThatItDialled(t *testing.T) {
 	suite.Long(t)
-	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
+	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *simulator.Node) {
 		s.each(room.Join, "a/n2", "b/n")
 		s.steady(func() {
 			s.Isolate(gateway, true)
@@ -52,7 +52,7 @@ func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withGatewayOfThree(t, world.Options{}, func(t *testing.T, s *sites, gateway *dataplane.Node) {
+			withGatewayOfThree(t, world.Options{}, func(t *testing.T, s *sites, gateway *simulator.Node) {
 				s.Network.Node("b/n").Announce(world.Name("private"))
 				s.Converge()
 				s.Isolate(gateway, true)
@@ -72,12 +72,12 @@ func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
 // The old connection ends while the sibling offers its names, so the third node would keep its routes to the gateway.
 func TestFormerGatewayLeavesNoStaleRouteWhenItsSidecarLetsGo(t *testing.T) {
 	suite.Long(t)
-	for name, end := range map[string]func(*sites, *dataplane.Node){
-		"the sidecar restarts": func(s *sites, node *dataplane.Node) { s.StopSidecar(node); s.StartSidecar(node) },
-		"the hold ends":        func(*sites, *dataplane.Node) { pass(5 * time.Minute) },
+	for name, end := range map[string]func(*sites, *simulator.Node){
+		"the sidecar restarts": func(s *sites, node *simulator.Node) { s.StopSidecar(node); s.StartSidecar(node) },
+		"the hold ends":        func(*sites, *simulator.Node) { pass(5 * time.Minute) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withGatewayOfThree(t, holdFor(5*time.Minute), func(t *testing.T, s *sites, gateway *dataplane.Node) {
+			withGatewayOfThree(t, holdFor(5*time.Minute), func(t *testing.T, s *sites, gateway *simulator.Node) {
 				s.Isolate(gateway, true)
 				pass(time.Second)
 				s.Network.Node("b/n").Announce(world.Name("new"))
@@ -94,17 +94,17 @@ func TestFormerGatewayLeavesNoStaleRouteWhenItsSidecarLetsGo(t *testing.T) {
 // A static peer with a lower id also lists a sibling that is dead.
 func TestCutOffGatewayWithoutItsLinkStaysIfItLives(t *testing.T) {
 	suite.Long(t)
-	blip := func(after time.Duration) func(*sites, *dataplane.Node) {
-		return func(s *sites, gateway *dataplane.Node) {
+	blip := func(after time.Duration) func(*sites, *simulator.Node) {
+		return func(s *sites, gateway *simulator.Node) {
 			s.Isolate(gateway, true)
 			pass(after)
 			s.Network.Break(s.Link("a", "b").ID)
 		}
 	}
-	kill := func(s *sites, gateway *dataplane.Node) { s.KillSidecar(gateway); gateway.Kill() }
+	kill := func(s *sites, gateway *simulator.Node) { s.KillSidecar(gateway); gateway.Kill() }
 	for name, c := range map[string]struct {
 		sibling string
-		fault   func(*sites, *dataplane.Node)
+		fault   func(*sites, *simulator.Node)
 		stays   bool
 	}{
 		"a later blip, lower sibling":    {"m", blip(5 * time.Second), true},
@@ -141,7 +141,7 @@ func TestRestoreKeepsTheRoutesOfASiteThatReturnsLate(t *testing.T) {
 		a, late, c := s.Join("a", "n", s.changes...), s.Join("b", "n", s.changes...), s.Join("c", "n", s.changes...)
 		s.Settle()
 		saved := s.Save()
-		for _, node := range []*dataplane.Node{a, late, c} {
+		for _, node := range []*simulator.Node{a, late, c} {
 			node.Announce(world.Name(node.ID()))
 			node.Announce(world.Name("ends at " + node.ID()))
 		}

@@ -4,17 +4,17 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/suite"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The tests of this file are about which routes cost a cut-off gateway its link (protocol H3).
 
 // withAcceptingGateway plays a test in which b and c dial a/n1, which has one sibling. All nodes are held.
-func withAcceptingGateway(t *testing.T, play func(t *testing.T, s *sites, gateway *dataplane.Node), ofGateway ...func(*dataplane.NodeOptions)) {
+func withAcceptingGateway(t *testing.T, play func(t *testing.T, s *sites, gateway *simulator.Node), ofGateway ...func(*simulator.NodeOptions)) {
 	t.Helper()
 	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
 		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
@@ -29,11 +29,11 @@ func withAcceptingGateway(t *testing.T, play func(t *testing.T, s *sites, gatewa
 }
 
 func serviceInstance(id uint64) *dataplanepb.Name {
-	return dataplane.NewName("org", "ns", "service", id, id)
+	return simulator.NewName("org", "ns", "service", id, id)
 }
 
 // endNamesDuringCutOff ends an instance and a channel in b, which must cost no link.
-func (s *sites) endNamesDuringCutOff(gateway *dataplane.Node) {
+func (s *sites) endNamesDuringCutOff(gateway *simulator.Node) {
 	s.t.Helper()
 	s.Network.Node("b/n").Announce(serviceInstance(1))
 	s.each(room.Join, "a/n2", "b/n")
@@ -51,7 +51,7 @@ func TestCutOffGatewayLosesTheRouteToAnEndedInstanceThatMisleads(t *testing.T) {
 	suite.Long(t)
 	for _, restartsAt := range []string{"c/n", "a/n2"} {
 		t.Run(restartsAt, func(t *testing.T) {
-			withAcceptingGateway(t, func(t *testing.T, s *sites, gateway *dataplane.Node) {
+			withAcceptingGateway(t, func(t *testing.T, s *sites, gateway *simulator.Node) {
 				s.endNamesDuringCutOff(gateway)
 				stale := world.Key(serviceInstance(1)).String() + " over " + s.Link("a", "b").ID
 				s.Network.Node(restartsAt).Announce(serviceInstance(2))
@@ -69,7 +69,7 @@ func TestCutOffGatewayLosesTheRouteToAnEndedInstanceThatMisleads(t *testing.T) {
 // The gateway would keep the old connection, and the route with it.
 func TestCutOffGatewayKeepsADialledLinkToAnEndedInstance(t *testing.T) {
 	suite.Long(t)
-	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
+	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *simulator.Node) {
 		s.endNamesDuringCutOff(gateway)
 		s.steady(func() {
 			s.Network.Node("a/n2").Announce(serviceInstance(2))
@@ -81,12 +81,12 @@ func TestCutOffGatewayKeepsADialledLinkToAnEndedInstance(t *testing.T) {
 
 func TestCutOffGatewayKeepsItsLinksIfTreesChangeBeforeASiblingAnswers(t *testing.T) {
 	suite.Long(t)
-	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *dataplane.Node) {
-		s.each(func(node *dataplane.Node) { s.Isolate(node, true) }, "a/n3", "a/n2", "a/n1")
+	withGatewayOfThree(t, world.Options{}, func(_ *testing.T, s *sites, gateway *simulator.Node) {
+		s.each(func(node *simulator.Node) { s.Isolate(node, true) }, "a/n3", "a/n2", "a/n1")
 		s.SetTopology(world.Segment("all", triangle...))
 		pass(time.Minute)
 		s.steady(func() {
-			s.each(func(node *dataplane.Node) { s.Isolate(node, false) }, "a/n3", "a/n2")
+			s.each(func(node *simulator.Node) { s.Isolate(node, false) }, "a/n3", "a/n2")
 			pass(time.Minute)
 			s.Isolate(gateway, false)
 		}, "a/n1", "a/n2", "a/n3", "b/n", "c/n")
@@ -94,7 +94,7 @@ func TestCutOffGatewayKeepsItsLinksIfTreesChangeBeforeASiblingAnswers(t *testing
 }
 
 func TestCutOffGatewayLosesAnOlderSurplusRouteThatARuleForbids(t *testing.T) {
-	withAcceptingGateway(t, func(t *testing.T, s *sites, gateway *dataplane.Node) {
+	withAcceptingGateway(t, func(t *testing.T, s *sites, gateway *simulator.Node) {
 		s.each(room.Join, "c/n")
 		s.each(room.Join, "a/n1", "b/n")
 		s.each(room.Leave, "a/n1")
@@ -116,7 +116,7 @@ func TestCutOffGatewayLosesAnOlderSurplusRouteThatARuleForbids(t *testing.T) {
 
 // No route of the gateway is outdated, since b announces nothing.
 func TestCutOffGatewayLosesABrokenLinkWithoutRoutes(t *testing.T) {
-	withGatewayOfThree(t, world.Options{}, func(t *testing.T, s *sites, gateway *dataplane.Node) {
+	withGatewayOfThree(t, world.Options{}, func(t *testing.T, s *sites, gateway *simulator.Node) {
 		peer := s.Network.Node("b/n")
 		for _, name := range peer.Names() {
 			peer.Withdraw(name)

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // The models judge a fleet at rest. Here only the control plane fails, so no message may be lost at any time.

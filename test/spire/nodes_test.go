@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Real nodes of both releases and both trust domains register with three replicas whose

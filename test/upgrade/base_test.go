@@ -5,7 +5,7 @@ package upgrade_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 	builds "github.com/slim-cp/slim-cp/test/upgrade"
 )
 

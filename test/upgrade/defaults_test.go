@@ -12,10 +12,10 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // A fleet of 0.9.0 has tenants without a guard, and a site whose secret was replaced. Neither would be

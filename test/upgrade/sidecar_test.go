@@ -10,11 +10,11 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Sites are upgraded by other people than the cluster, so either may be first. A site of each
@@ -91,7 +91,7 @@ func (u *upgrade) wantHeld(t *testing.T, from, to *joined.Site) {
 
 // watchKept fails the test if a node loses its stream, or the link of the two is down for a moment.
 // The cluster's list would not show that, since a link that is dialled again keeps its id.
-func watchKept(t *testing.T, network *dataplane.Network, a, b *joined.Site) (stop func()) {
+func watchKept(t *testing.T, network *simulator.Network, a, b *joined.Site) (stop func()) {
 	links, dials := network.Links(), a.Dials.Load()+b.Dials.Load()
 	return repeat(t, func() error {
 		if now := network.Links(); len(now) == 0 || !slices.Equal(now, links) {

@@ -15,11 +15,11 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/test/authority"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // exitTooOld is how a replica ends whose binary is older than the schema in use.
@@ -108,8 +108,8 @@ func wantTooOld(t *testing.T, r *process.Replica, old release) {
 type upgrade struct {
 	client   release // of operators' commands
 	replicas []*replica
-	network  *dataplane.Network
-	nodes    []*dataplane.Node
+	network  *simulator.Network
+	nodes    []*simulator.Node
 	links    map[string]string // ends by id, as they were at first
 	step     int
 	segments int    // made by operators
@@ -160,19 +160,19 @@ func (u *upgrade) begin(t *testing.T) {
 // two groups prefer each.
 func (u *upgrade) startFleet(t *testing.T) {
 	t.Helper()
-	u.network = dataplane.NewNetwork(dataplane.NetworkOptions{})
+	u.network = simulator.NewNetwork(simulator.NetworkOptions{})
 	dial := func(ctx context.Context, address string) (net.Conn, error) {
 		return u.replicas[slices.IndexFunc(u.replicas, func(r *replica) bool { return r.Southbound == address })].dial(ctx, t)
 	}
 	var groups []string
 	for i, prefix := range []string{"a-", "b-", "c-"} {
-		var server dataplane.Server
+		var server simulator.Server
 		for j := range u.replicas {
 			server = append(server, u.replicas[(i+j)%len(u.replicas)].Southbound)
 		}
-		fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		fleet, err := simulator.NewFleet(simulator.FleetOptions{
 			Network: u.network, Groups: 2, NodesPerGroup: 2, Names: 4, GroupPrefix: prefix,
-			Node: dataplane.NodeOptions{Servers: []dataplane.Server{server}, Dialer: dial, ReconnectForever: true},
+			Node: simulator.NodeOptions{Servers: []simulator.Server{server}, Dialer: dial, ReconnectForever: true},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -291,7 +291,7 @@ func (u *upgrade) announce() {
 	u.step++
 	for _, node := range u.nodes {
 		if strings.HasSuffix(node.ID(), "/node-1") {
-			node.Announce(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step)))
+			node.Announce(simulator.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step)))
 		}
 	}
 }
@@ -355,7 +355,7 @@ func (u *upgrade) sameState(t *testing.T, when string) {
 func (u *upgrade) delivered(t *testing.T, when string) {
 	t.Helper()
 	observer.Eventually(t, when+": all names to be reached", func(context.Context) error {
-		if defects := u.network.MatrixFrom(dataplane.OneNode).Complete(dataplane.Everything); len(defects) > 0 {
+		if defects := u.network.MatrixFrom(simulator.OneNode).Complete(simulator.Everything); len(defects) > 0 {
 			return fmt.Errorf("%d defects, the first: %v", len(defects), defects[0])
 		}
 		return nil

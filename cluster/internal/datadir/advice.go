@@ -7,7 +7,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // The remedies with which errors about the data directory end. Troubleshooting lists them by these words.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 func TestAnErrorOfTheDiskGetsOneRemedy(t *testing.T) {

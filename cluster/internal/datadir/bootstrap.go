@@ -5,7 +5,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // Bootstrap makes a new replica the only voter of a new cluster. It does

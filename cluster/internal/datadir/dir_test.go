@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // open opens a directory until the test ends. judged counts the verdicts.

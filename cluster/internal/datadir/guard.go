@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // ErrDropsCommitted means that a leader lacks entries that are committed here.

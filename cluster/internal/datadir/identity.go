@@ -9,7 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 const identityFile = "identity.json"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 func loadKeys(t *testing.T, dir *Dir) *Keys {

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 // The Raft library keeps each snapshot in a folder of snapshotsDir, named TERM-INDEX-MILLISECONDS.

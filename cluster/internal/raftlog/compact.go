@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.etcd.io/bbolt"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 	"go.etcd.io/bbolt"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 // Errors of this package.

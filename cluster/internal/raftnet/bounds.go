@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 )
 
 // The Raft library's decoder trusts the sizes that a message declares, and an empty log entry has one

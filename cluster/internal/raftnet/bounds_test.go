@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // all measures what was read as one who does not care where a request ends.

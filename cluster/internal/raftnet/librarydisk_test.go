@@ -13,7 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 // These tests show what the library does by itself with damaged files, and with logs that differ. Each

@@ -16,7 +16,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

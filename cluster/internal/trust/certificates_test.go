@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 // A generated replica is named after its host, so a new address gives its old data directory new files.

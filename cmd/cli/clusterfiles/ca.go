@@ -13,7 +13,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // directory collects the changes of one run of Generate. Nothing is written before commit, so a run

@@ -15,7 +15,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // The size of a key and the maximum number of keys that the setting encryption.keys accepts.

@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
 const (

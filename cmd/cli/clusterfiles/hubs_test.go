@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 func withHubs(hubs ...string) Request { return Request{Hosts: three.Hosts, Hubs: hubs} }

@@ -7,8 +7,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // listener is a section of a replica's settings that has an endpoint. Its values stay unparsed YAML,

@@ -5,7 +5,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // patchKey marks a key for deletion, as in the patches of Talos and Kubernetes: {$patch: delete}.

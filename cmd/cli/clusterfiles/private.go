@@ -10,8 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/internal/gitignore"
+	"github.com/slim-cp/slim-cp/cmd/cli/gitignore"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 // gitignorePatterns match the keys, and the other secrets that the guides write into the directory.

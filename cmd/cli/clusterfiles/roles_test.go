@@ -12,8 +12,8 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/peer"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // wantRoles checks the names under each role, as a replica reads them from its file.

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sameorigin"
+	"github.com/slim-cp/slim-cp/internal/network/admin"
 )
 
 const (
@@ -76,7 +76,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	secret, path, hasSlash := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	switch {
-	case !sameorigin.IsLoopbackHost(r.Host):
+	case !admin.IsLoopbackHost(r.Host):
 		http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
 	case subtle.ConstantTimeCompare([]byte(secret), []byte(p.secret)) != 1 || !hasSlash:
 		http.Error(w, `open the whole address that "slim-cp console" has printed: each run has a new one`, http.StatusForbidden)
@@ -87,7 +87,7 @@ func (p *Proxy) handle(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "only the console is served", http.StatusNotFound)
 	// Only API requests must be same-origin. The static files contain no data, and the browser reaches
 	// the page from Launch's local file, which is another origin.
-	case strings.HasPrefix(path, "api/") && sameorigin.FromOtherSite(r.Header):
+	case strings.HasPrefix(path, "api/") && admin.FromOtherSite(r.Header):
 		http.Error(w, "requests of other sites are refused", http.StatusForbidden)
 	default:
 		p.forward(w, r, path)

@@ -20,8 +20,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const login = "Bearer good"

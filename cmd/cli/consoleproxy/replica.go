@@ -11,8 +11,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 const (

@@ -15,14 +15,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/config/fleetconfig"
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
-	"github.com/slim-cp/slim-cp/internal/dev/simfleet"
-	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/internal/selfsigned"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/simfleet"
+	"github.com/slim-cp/slim-cp/internal/auth/selfsigned"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/internal/simulator/fleetcontrol"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -162,7 +161,7 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 		// Check only a regular file in advance. A pipe can be read only once, so "topology apply"
 		// reports its errors.
 		if info, failed := os.Stat(file); failed == nil && info.Mode().IsRegular() {
-			fleet, _, failed := fleetconfig.LoadContext(ctx, file)
+			fleet, _, failed := config.LoadFleetContext(ctx, file)
 			if failed != nil {
 				return failed // The error already names the file.
 			}
@@ -220,11 +219,11 @@ func (c *Cluster) runOperatorCommand(ctx context.Context, output io.Writer, args
 // startFleet starts the simulated fleet. It returns when the nodes are registered and, unless something
 // prevents it, have their links and routes.
 func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
-	fleet, err := simfleet.New(dataplane.FleetOptions{Groups: c.runState.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup}, c.sidecarTarget)
+	fleet, err := simfleet.New(simulator.FleetOptions{Groups: c.runState.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup}, c.sidecarTarget)
 	if err != nil {
 		return nil, err
 	}
-	stopControl, err := fleetcontrol.Serve(c.Describe().FleetSocket, fleet.Fleet, dataplane.Everything, false)
+	stopControl, err := fleetcontrol.Serve(c.Describe().FleetSocket, fleet.Fleet, simulator.Everything, false)
 	if err != nil {
 		fleet.Close()
 		return nil, err
@@ -243,7 +242,7 @@ func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
 	// missing, can still be inspected.
 	ctx, cancel = context.WithTimeout(ctx, waitTimeout/3)
 	defer cancel()
-	for ctx.Err() == nil && c.IsFullyConnected() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
+	for ctx.Err() == nil && c.IsFullyConnected() && len(fleet.Network.Sample(simulator.OneNode, DefaultGroups*namesPerGroup).Complete(simulator.Everything)) > 0 {
 		sleep.For(ctx, 4*pollInterval)
 	}
 	_ = c.runOperatorCommand(ctx, nil, "status", "--wait")

@@ -11,15 +11,15 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/devsocket"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 )
 
 // serveControl serves the control socket, by which other commands find the cluster and kill or start
 // its parts, until life ends.
 func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	var acting sync.Mutex // allows one action at a time
-	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*dataplane.Node)) http.HandlerFunc {
+	act := func(do func(context.Context, string) (devsocket.ActionResult, error), toNode func(*simulator.Node)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			acting.Lock()
 			defer acting.Unlock()
@@ -50,8 +50,8 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.Describe()) })
-	mux.HandleFunc("POST /kill", act(c.kill, (*dataplane.Node).Kill))
-	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *dataplane.Node) { _ = node.Start() })) // Start fails for a node that already runs, which is ignored.
+	mux.HandleFunc("POST /kill", act(c.kill, (*simulator.Node).Kill))
+	mux.HandleFunc("POST /start", act(c.startReplicas, func(node *simulator.Node) { _ = node.Start() })) // Start fails for a node that already runs, which is ignored.
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: waitTimeout}
 	c.goroutines.Go(func() { _ = server.Serve(listener) })
 	c.goroutines.Go(func() {
@@ -73,9 +73,9 @@ func (c *Cluster) awaitSidecars(ctx context.Context) {
 }
 
 // nodesOf returns the simulated node with that id, or the simulated nodes of the group with that name.
-func (c *Cluster) nodesOf(name string) []*dataplane.Node {
+func (c *Cluster) nodesOf(name string) []*simulator.Node {
 	if fleet := c.fleet.Load(); fleet != nil {
-		return slices.DeleteFunc(slices.Clone(fleet.Nodes()), func(node *dataplane.Node) bool { return node.ID() != name && node.Group() != name })
+		return slices.DeleteFunc(slices.Clone(fleet.Nodes()), func(node *simulator.Node) bool { return node.ID() != name && node.Group() != name })
 	}
 	return nil
 }

@@ -8,8 +8,8 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/dev/simfleet"
+	"github.com/slim-cp/slim-cp/cmd/cli/dev/simfleet"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -23,7 +23,7 @@ const departuresInterval = 2 * time.Second
 // stay cut off for the hold time (sessions.hold).
 func (c *Cluster) watchDepartures(life context.Context, earlierRun bool) {
 	finished := map[string]bool{}
-	stopped := func(node *dataplane.Node) bool { return node.Phase() == dataplane.Stopped }
+	stopped := func(node *simulator.Node) bool { return node.Phase() == simulator.Stopped }
 	for sleep.For(life, departuresInterval) {
 		if fleet := c.fleet.Load(); earlierRun || fleet != nil && slices.ContainsFunc(fleet.Nodes(), stopped) {
 			c.reportDeadNodes(life, finished)
@@ -70,7 +70,7 @@ func absentSimulatedNodes(ctx context.Context, connection *grpc.ClientConn) map[
 	for entry, err := list.Recv(); err == nil; entry, err = list.Recv() {
 		group, id, _ := strings.Cut(entry.GetId(), "/")
 		simulated := slices.ContainsFunc(entry.GetConnections(), func(listener *controllerpb.ConnectionDetails) bool {
-			return listener.GetExternalEndpoint() == dataplane.FleetEndpoint(group, id)
+			return listener.GetExternalEndpoint() == simulator.FleetEndpoint(group, id)
 		})
 		if simulated && entry.GetStatus() != controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			absent[entry.GetId()] = &controllerpb.RegisterNodeRequest{NodeId: id, DomainName: &group, ConnectionDetails: entry.GetConnections()}

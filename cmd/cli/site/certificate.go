@@ -10,7 +10,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // minRSABits is the smallest RSA key size that the nodes' TLS library accepts.

@@ -12,8 +12,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // flagsFile has the flags of the join that wrote a site's files, so that a repeated join can keep them.

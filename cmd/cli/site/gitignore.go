@@ -8,8 +8,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/slim-cp/slim-cp/internal/gitignore"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/cmd/cli/gitignore"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // DraftPrefix begins the name of the file that saves the secret made for an invitation. The

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"strconv"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 )
 
 const (

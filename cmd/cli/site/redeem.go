@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

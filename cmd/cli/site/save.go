@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // sumsFile has the checksums of the files as they were written. It distinguishes a user's edit from a

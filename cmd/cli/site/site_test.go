@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -101,8 +101,8 @@ func TestPatchIsTheShippedOne(t *testing.T) {
 	s := example()
 	s.Kubernetes = true
 	files, _ := s.Files()
-	if shipped, err := os.ReadFile("../../deploy/node/kubernetes/patch.yaml"); err != nil || !bytes.Equal(files["patch.yaml"], shipped) {
-		t.Errorf("copy deploy/node/kubernetes/patch.yaml to internal/site/templates (%v)", err)
+	if shipped, err := os.ReadFile("../../../deploy/node/kubernetes/patch.yaml"); err != nil || !bytes.Equal(files["patch.yaml"], shipped) {
+		t.Errorf("copy deploy/node/kubernetes/patch.yaml to cmd/cli/site/templates (%v)", err)
 	}
 }
 

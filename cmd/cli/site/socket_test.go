@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 func TestOnlyLowLatencyGivesATunnelAndASocket(t *testing.T) {
@@ -39,7 +39,7 @@ func TestOnlyLowLatencyGivesATunnelAndASocket(t *testing.T) {
 }
 
 func TestSocketUnderTheUnitsIsInTheNodesRuntimeDirectory(t *testing.T) {
-	unit, err := os.ReadFile("../../deploy/systemd/slim-cp-node.service")
+	unit, err := os.ReadFile("../../../deploy/systemd/slim-cp-node.service")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/cmd/cli/site"
 )
 
 // nodeVersion matches the node's image, its crate, its tag in values for upstream's chart, and prose like "SLIM 3.4.6".
@@ -37,7 +37,7 @@ func TestJoinAsksForTheNodesRelease(t *testing.T) {
 
 // No test can ask the registry, and a tag that it lacks leaves every pod in ImagePullBackOff.
 func TestStaticFilesAskForTheNodesRelease(t *testing.T) {
-	project, named := os.DirFS("../.."), map[string]bool{}
+	project, named := os.DirFS("../../.."), map[string]bool{}
 	visit := func(path string, entry fs.DirEntry, err error) error {
 		switch {
 		case err != nil:

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
 func TestRolesAreOrdered(t *testing.T) {

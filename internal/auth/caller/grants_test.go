@@ -3,7 +3,7 @@ package caller_test
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
 )
 
 func TestTheHighestGrantCounts(t *testing.T) {

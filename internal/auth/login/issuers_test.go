@@ -19,8 +19,8 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 // loginOf returns the login of an auth section, and what it logs.

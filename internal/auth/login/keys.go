@@ -12,9 +12,9 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/filecall"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // configuredKeys provides the verification keys that are in the configuration, or in a file that it names.

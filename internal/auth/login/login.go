@@ -13,10 +13,10 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/spire"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 var (

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/spire"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/internal/config"
 )
 
 // svidVerifier verifies JWT-SVIDs.

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/crypto/bcrypt"
 	"golang.org/x/sync/singleflight"
 
-	"github.com/slim-cp/slim-cp/caller"
-	"github.com/slim-cp/slim-cp/config"
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/auth/caller"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/files/durable"
 )
 
 // AuthorityFile is the file name of the CA's certificate. It is written last, so a directory that has

@@ -8,8 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/spire"
-	"github.com/slim-cp/slim-cp/test/workloadapi"
+	"github.com/slim-cp/slim-cp/internal/auth/spire"
+	"github.com/slim-cp/slim-cp/test/rig/workloadapi"
 )
 
 const replica = "/slim-cp/cp-1"

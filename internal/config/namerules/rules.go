@@ -8,7 +8,7 @@ import (
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 
-	"github.com/slim-cp/slim-cp/internal/unicode15"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
 )
 
 const (

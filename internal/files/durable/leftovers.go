@@ -1,4 +1,4 @@
-package leftovers
+package durable
 
 import (
 	"errors"
@@ -6,9 +6,9 @@ import (
 	"path/filepath"
 )
 
-// Remove deletes the files and folders in a directory whose names match a pattern. Unlike with
+// RemoveLeftovers deletes the files and folders in a directory whose names match a pattern. Unlike with
 // filepath.Glob, the directory's own path may contain pattern characters.
-func Remove(dir, pattern string) error {
+func RemoveLeftovers(dir, pattern string) error {
 	entries, err := os.ReadDir(dir)
 	for _, entry := range entries {
 		if matches, _ := filepath.Match(pattern, entry.Name()); matches { // The callers' patterns are valid constants, so Match cannot fail.

@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/internal/nearest"
-	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/text/nearest"
+	"github.com/slim-cp/slim-cp/internal/text/shorten"
 )
 
 // maxProblems limits the number of errors reported for a settings file, and separately the number of warnings.

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 )
 
 // Stdin is the path that stands for standard input.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/test/hung"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
 )
 
 func TestReadGivesUpOnAFileThatHangs(t *testing.T) {

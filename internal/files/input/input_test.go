@@ -15,8 +15,8 @@ import (
 	"testing"
 	"unicode/utf16"
 
-	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/internal/files/input"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func inUTF16(order binary.AppendByteOrder, text string) (wide []byte) {

@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"net/netip"
 	"path"
-
-	"github.com/slim-cp/slim-cp/internal/sameorigin"
 )
 
 // Resource is a part of the admin API that a caller needs a role to read. Probes and the console's
@@ -60,9 +58,9 @@ func rejectUnsafeRequests(next http.Handler, loopback bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = connOf(r).tlsState()
 		switch {
-		case loopback && r.TLS == nil && !sameorigin.IsLoopbackHost(r.Host):
+		case loopback && r.TLS == nil && !IsLoopbackHost(r.Host):
 			http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
-		case sameorigin.FromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
+		case FromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
 			http.Error(w, "requests of other sites are refused", http.StatusForbidden)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")

@@ -1,4 +1,4 @@
-package sameorigin
+package admin
 
 import (
 	"net"

@@ -7,7 +7,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 )
 
 // tlsHandshake is the first byte of a TLS connection. No HTTP request starts with it.

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/tap"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 )
 
 // pipes is a listener of connections in memory.

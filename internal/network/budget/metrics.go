@@ -3,7 +3,7 @@ package budget
 import (
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 )
 
 // Collectors returns the Prometheus metrics of this Memory, labelled with its purpose, such as "calls".

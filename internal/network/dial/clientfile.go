@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // ClientFile is slimctl's configuration file, in the format of upstream's client settings. Only the

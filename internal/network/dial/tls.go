@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
 // TLSSettings is the tls block of the client file. Certificates can be named in

@@ -3,7 +3,7 @@ package dial
 import (
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/rig/authority"
 )
 
 func TestSystemCAsCanBeLeftOut(t *testing.T) {

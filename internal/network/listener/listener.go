@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/southbound/listener"
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // serve accepts from a listener as gRPC does: any error of Accept ends it.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 )
 
 // unixSocket is a pausable Unix socket. It opens a new socket after each pause, since one that was shut

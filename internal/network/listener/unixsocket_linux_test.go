@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/southbound/listener"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
 )
 
 // A process that listens and is too busy to accept keeps its socket.

@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/southbound/listener"
-	"github.com/slim-cp/slim-cp/test/hung"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/internal/network/listener"
+	"github.com/slim-cp/slim-cp/test/rig/hung"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 func TestSocketPausesWhileItsDirectoryHangs(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/network/budget"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

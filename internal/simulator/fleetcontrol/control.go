@@ -13,7 +13,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -24,7 +24,7 @@ const ShownDefects = 20
 // controlServer lets slim-node ctl drive a fleet: HTTP and JSON over a unix
 // socket.
 type controlServer struct {
-	fleet               *dataplane.Fleet
+	fleet               *simulator.Fleet
 	mustReach           func(from, to string) bool
 	linksOtherProcesses bool
 }
@@ -63,7 +63,7 @@ type MatrixReport struct {
 
 // Serve serves the control socket of a fleet until stop is called. allowed reports whether one group
 // must reach another. bridged is true if the fleet has links to other processes.
-func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bool, bridged bool) (stop func(), err error) {
+func Serve(path string, fleet *simulator.Fleet, allowed func(from, to string) bool, bridged bool) (stop func(), err error) {
 	control := &controlServer{fleet: fleet, mustReach: allowed, linksOtherProcesses: bridged}
 	listener, err := Listen(path)
 	if err != nil {
@@ -86,23 +86,23 @@ func (s *controlServer) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) { reply(w, s.nodes()) })
 	mux.HandleFunc("GET /matrix", s.serveMatrix)
-	mux.HandleFunc("POST /kill", s.nodeHandler(func(node *dataplane.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
-	mux.HandleFunc("POST /start", s.nodeHandler(func(node *dataplane.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
-	mux.HandleFunc("POST /announce", s.nodeHandler(func(node *dataplane.Node, name *dataplanepb.Name) error { node.Announce(name); return nil }, true))
+	mux.HandleFunc("POST /kill", s.nodeHandler(func(node *simulator.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
+	mux.HandleFunc("POST /start", s.nodeHandler(func(node *simulator.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
+	mux.HandleFunc("POST /announce", s.nodeHandler(func(node *simulator.Node, name *dataplanepb.Name) error { node.Announce(name); return nil }, true))
 	mux.HandleFunc("POST /withdraw", s.nodeHandler(withdraw, true))
 	return mux
 }
 
-func withdraw(node *dataplane.Node, name *dataplanepb.Name) error {
+func withdraw(node *simulator.Node, name *dataplanepb.Name) error {
 	if !node.Withdraw(name) {
-		return fmt.Errorf("node %s has no application %s", node.ID(), dataplane.FormatName(name))
+		return fmt.Errorf("node %s has no application %s", node.ID(), simulator.FormatName(name))
 	}
 	return nil
 }
 
 // nodeHandler returns an HTTP handler that calls do for the request's node, and with the request's SLIM
 // name if named is true.
-func (s *controlServer) nodeHandler(do func(*dataplane.Node, *dataplanepb.Name) error, named bool) http.HandlerFunc {
+func (s *controlServer) nodeHandler(do func(*simulator.Node, *dataplanepb.Name) error, named bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		id := r.FormValue("node")
 		node := s.fleet.Node(id)
@@ -129,13 +129,13 @@ func (s *controlServer) nodeHandler(do func(*dataplane.Node, *dataplanepb.Name) 
 // parseName parses a SLIM name. A name without an instance id gets an id that is derived from the name
 // alone, as the fleet's own names do.
 func parseName(text string) (*dataplanepb.Name, error) {
-	name, err := dataplane.ParseName(text)
+	name, err := simulator.ParseName(text)
 	if err != nil {
 		return nil, err
 	}
 	if strings.Count(text, "/") == 2 {
 		s := name.GetStrName()
-		name = dataplane.InstanceName(s.GetStrComponent_0(), s.GetStrComponent_1(), s.GetStrComponent_2())
+		name = simulator.InstanceName(s.GetStrComponent_0(), s.GetStrComponent_1(), s.GetStrComponent_2())
 	}
 	return name, nil
 }
@@ -146,7 +146,7 @@ func reply(w http.ResponseWriter, body any) {
 }
 
 func (s *controlServer) nodes() []NodeReport {
-	isLink := func(c dataplane.Connection) bool { return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE }
+	isLink := func(c simulator.Connection) bool { return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE }
 	reports := []NodeReport{}
 	for _, node := range s.fleet.Nodes() {
 		report := NodeReport{Node: node.ID(), Phase: string(node.Phase()), Names: len(node.Names())}
@@ -171,9 +171,9 @@ func (s *controlServer) nodes() []NodeReport {
 // serveMatrix serves the delivery matrix. It covers the names that the request lists, or a sample of
 // the requested size, or by default all names.
 func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
-	senders, network := dataplane.EveryNode, s.fleet.Network
+	senders, network := simulator.EveryNode, s.fleet.Network
 	if r.FormValue("senders") == "one" {
-		senders = dataplane.OneNode
+		senders = simulator.OneNode
 	}
 	switch sample, _ := strconv.Atoi(r.FormValue("sample")); {
 	case s.linksOtherProcesses:
@@ -187,7 +187,7 @@ func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
+func (s *controlServer) report(matrix simulator.Matrix) MatrixReport {
 	defects := matrix.Complete(s.mustReach)
 	report := MatrixReport{
 		Groups:    matrix.Groups,
@@ -211,7 +211,7 @@ func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
 
 // countPairs counts, for each pair of groups, the announced names that must be reached and the names
 // that are reached exactly once.
-func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []PairReport {
+func countPairs(matrix simulator.Matrix, allowed func(from, to string) bool) []PairReport {
 	pairs, pairIndex := []PairReport{}, map[[2]string]int{}
 	for _, from := range matrix.Groups {
 		for _, to := range matrix.Groups {

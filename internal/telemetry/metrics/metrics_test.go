@@ -9,8 +9,8 @@ import (
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 // What costs is found once for all that ask at a time, and not again at once.

@@ -6,8 +6,8 @@ import (
 	gometrics "github.com/hashicorp/go-metrics/compat"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/metrics"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 func TestTheTransportsTimesReplaceOnlyThoseOfReplication(t *testing.T) {

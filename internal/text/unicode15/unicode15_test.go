@@ -6,8 +6,8 @@ import (
 	"testing"
 	"unicode"
 
-	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/internal/text/unicode15"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 func TestAnswersAreThoseOfGoWithTheSameTables(t *testing.T) {

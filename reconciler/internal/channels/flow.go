@@ -5,7 +5,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
 )
 
 // harmKind describes the worst effect that an unwanted, undeletable route has on a channel's messages.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/channelids"
+	"github.com/slim-cp/slim-cp/fsm/channelids"
 )
 
 // A channel whose members are all at one node has one announcer, so the registry does not know it. But it leaves dead

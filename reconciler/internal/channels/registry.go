@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/channelids"
+	"github.com/slim-cp/slim-cp/fsm/channelids"
 )
 
 // Registry tracks which names are channels, for one leadership. It applies the rule of package

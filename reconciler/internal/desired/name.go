@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // Name is a name together with the state's record of who announces it, in some view. Record is nil if

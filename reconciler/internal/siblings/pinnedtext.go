@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -16,7 +15,7 @@ import (
 func namesWithPinnedText(entries []*controllerpb.RouteEntry) (names []fsm.Name) {
 	isOffered := func(over *controllerpb.ConnectionEntry) bool { return !isPeer(over) }
 	for _, entry := range entries {
-		if !pin.IsPinned(entry.GetName()) || !slices.ContainsFunc(entry.GetConnections(), isOffered) {
+		if !fsm.IsPinnedName(entry.GetName()) || !slices.ContainsFunc(entry.GetConnections(), isOffered) {
 			continue
 		}
 		if name, err := fsm.ParseName(entry.GetName()); err == nil {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -15,7 +14,7 @@ import (
 // listWithPinnedText returns a route list whose one name has the pin's suffix.
 func listWithPinnedText(over controllerpb.ConnectionType) []*controllerpb.RouteEntry {
 	name := push.Route(fsm.Name{C0: "org", C1: "ns", C2: "agent", ID: fsm.InstanceID{1}}, "link").GetName()
-	name.StrName.StrComponent_2 += pin.Suffix
+	name.StrName.StrComponent_2 += fsm.PinSuffix
 	return []*controllerpb.RouteEntry{{Name: name, Connections: []*controllerpb.ConnectionEntry{{ConnectionType: over}}}}
 }
 

@@ -14,10 +14,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/bucket"
-	"github.com/slim-cp/slim-cp/test/s3stub"
+	"github.com/slim-cp/slim-cp/internal/config"
+	"github.com/slim-cp/slim-cp/server/backup/bucket"
+	"github.com/slim-cp/slim-cp/test/rig/s3stub"
 )
 
 func accessTo(stub *s3stub.Storage) config.S3 {

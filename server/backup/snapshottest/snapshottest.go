@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/echoes"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/echoes"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 const (

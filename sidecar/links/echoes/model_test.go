@@ -8,8 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/echoes"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/echoes"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 // fleet models one channel on some sites, and knows which site has had which message. Each end of each

@@ -5,7 +5,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // maxSubscriptions bounds the subscriptions that the guard records for one connection. Subscriptions

@@ -6,7 +6,7 @@ import (
 	"net"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // errRefused ends a connection that the guard refuses. The refusal has already been counted.

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // schema has those fields of SLIM's Message by which a node decides.

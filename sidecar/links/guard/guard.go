@@ -7,8 +7,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // Guard applies the current GuardTerms to the connections of all neighbours. Create it with New.

@@ -8,7 +8,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // These are the kinds of a SLIM data-plane message.

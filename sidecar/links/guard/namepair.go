@@ -3,7 +3,7 @@ package guard
 import (
 	"bytes"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // namePair caches the encoded source and destination of the last allowed publication. Messages come in

@@ -7,7 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/config/namerules"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 

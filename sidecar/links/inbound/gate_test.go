@@ -14,7 +14,7 @@ import (
 	"github.com/pires/go-proxyproto"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/southbound/linkkey"
 )
 
 func must[T any](value T, err error) T {

@@ -4,7 +4,7 @@ import (
 	"io"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 // maxFrameBytes is the largest frame size that every HTTP/2 endpoint must accept.

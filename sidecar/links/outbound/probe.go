@@ -14,8 +14,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/internal/network/dial"
+	"github.com/slim-cp/slim-cp/southbound/dialfailure"
 )
 
 // Probe dials a link's endpoint, such as https://hub.example.org:443, over the same path as the node's

@@ -9,7 +9,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/quickack"
+	"github.com/slim-cp/slim-cp/sidecar/links/quickack"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // The far end is a hub or a proxy. Either may leave Nagle's algorithm on, as a node does.

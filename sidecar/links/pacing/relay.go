@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 

@@ -12,8 +12,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/pacing"
-	"github.com/slim-cp/slim-cp/test/suite"
+	"github.com/slim-cp/slim-cp/sidecar/links/pacing"
+	"github.com/slim-cp/slim-cp/test/rig/suite"
 )
 
 const (

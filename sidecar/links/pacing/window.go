@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 const (

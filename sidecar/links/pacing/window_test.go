@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 // A node ends a connection on which it gets more data than it has given credit for.

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 func TestALinkThatEndsReleasesOnlyItsOwnMessages(t *testing.T) {

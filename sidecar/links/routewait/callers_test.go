@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 // deletion tells the stage that a withdrawn name's route is to go.

@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/echoes"
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/echoes"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 const (

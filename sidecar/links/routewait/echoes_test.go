@@ -4,8 +4,8 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 func TestAnEchoIsDroppedAndCountedOnceHoweverItIsSplit(t *testing.T) {

@@ -15,9 +15,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/net/http2"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/guard"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/guard"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 func run(do func()) { do() }

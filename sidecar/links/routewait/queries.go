@@ -9,11 +9,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 const (
@@ -75,7 +74,7 @@ func (s *Delayer) ObserveRoutes(command *controllerpb.ConfigurationCommand) {
 	var lazy []uint64
 	for _, route := range routes {
 		name, err := fsm.ParseName(route.GetName())
-		if err != nil || pin.IsPinned(route.GetName()) || name.ID == pin.SpareID {
+		if err != nil || fsm.IsPinnedName(route.GetName()) || name.ID == fsm.SpareID {
 			continue
 		}
 		hash := s.hash(name)

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/messages"
+	"github.com/slim-cp/slim-cp/sidecar/links/messages"
 )
 
 // Four kinds of message are delayed, each until the routes are set for a name that its sender has just announced:

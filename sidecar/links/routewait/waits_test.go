@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/pin"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/linkwire"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
+	"github.com/slim-cp/slim-cp/test/rig/linkwire"
 )
 
 func TestOtherMessagesOvertakeANewClientsRequest(t *testing.T) {
@@ -46,7 +45,7 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 		fullState := routes("old")
 		fullState.Reconcile = true
 		r.ObserveRoutes(fullState)
-		r.ObserveRoutes(routes("old" + pin.Suffix))
+		r.ObserveRoutes(routes("old" + fsm.PinSuffix))
 		r.passes(r.in, request("old", 1))
 	})
 }
@@ -54,7 +53,7 @@ func TestFullStatesAndPinsMakeNoNameNew(t *testing.T) {
 func TestASpareRouteOpensNoQuery(t *testing.T) {
 	withStage(t, func(r *rig) {
 		command := routes("old", "new")
-		spare := fsm.Name{C0: "org", C1: "ns", C2: "old", ID: pin.SpareID}
+		spare := fsm.Name{C0: "org", C1: "ns", C2: "old", ID: fsm.SpareID}
 		command.RoutesToSet[0].Name = spare.Wire()
 		r.ObserveRoutes(command)
 		if about := r.confirm(); about != "new" {

@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/frames"
+	"github.com/slim-cp/slim-cp/internal/network/frames"
 )
 
 // direction is the direction of traffic, as seen by the sidecar's node.

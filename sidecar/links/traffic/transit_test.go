@@ -14,8 +14,8 @@ import (
 	"golang.org/x/net/http2"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
 )
 
 func publication(from, to uint64) []byte {

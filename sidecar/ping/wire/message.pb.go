@@ -2,7 +2,7 @@
 // versions:
 // 	protoc-gen-go v1.36.12
 // 	protoc        v3.21.12
-// source: internal/sidecar/ping/wire/message.proto
+// source: sidecar/ping/wire/message.proto
 
 // The fields of SLIM's data-plane messages that a ping needs.
 
@@ -35,7 +35,7 @@ type Message struct {
 
 func (x *Message) Reset() {
 	*x = Message{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[0]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[0]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -47,7 +47,7 @@ func (x *Message) String() string {
 func (*Message) ProtoMessage() {}
 
 func (x *Message) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[0]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[0]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -60,7 +60,7 @@ func (x *Message) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Message.ProtoReflect.Descriptor instead.
 func (*Message) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{0}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{0}
 }
 
 func (x *Message) GetSubscribe() *Subscribe {
@@ -93,7 +93,7 @@ type Link struct {
 
 func (x *Link) Reset() {
 	*x = Link{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[1]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -105,7 +105,7 @@ func (x *Link) String() string {
 func (*Link) ProtoMessage() {}
 
 func (x *Link) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[1]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -118,7 +118,7 @@ func (x *Link) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Link.ProtoReflect.Descriptor instead.
 func (*Link) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{1}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Link) GetNegotiation() *Negotiation {
@@ -140,7 +140,7 @@ type Negotiation struct {
 
 func (x *Negotiation) Reset() {
 	*x = Negotiation{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[2]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -152,7 +152,7 @@ func (x *Negotiation) String() string {
 func (*Negotiation) ProtoMessage() {}
 
 func (x *Negotiation) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[2]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -165,7 +165,7 @@ func (x *Negotiation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Negotiation.ProtoReflect.Descriptor instead.
 func (*Negotiation) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{2}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Negotiation) GetLinkId() string {
@@ -206,7 +206,7 @@ type Subscribe struct {
 
 func (x *Subscribe) Reset() {
 	*x = Subscribe{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[3]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -218,7 +218,7 @@ func (x *Subscribe) String() string {
 func (*Subscribe) ProtoMessage() {}
 
 func (x *Subscribe) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[3]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -231,7 +231,7 @@ func (x *Subscribe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscribe.ProtoReflect.Descriptor instead.
 func (*Subscribe) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{3}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Subscribe) GetHeader() *Header {
@@ -259,7 +259,7 @@ type Publish struct {
 
 func (x *Publish) Reset() {
 	*x = Publish{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[4]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -271,7 +271,7 @@ func (x *Publish) String() string {
 func (*Publish) ProtoMessage() {}
 
 func (x *Publish) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[4]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -284,7 +284,7 @@ func (x *Publish) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Publish.ProtoReflect.Descriptor instead.
 func (*Publish) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{4}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Publish) GetHeader() *Header {
@@ -322,7 +322,7 @@ type Header struct {
 
 func (x *Header) Reset() {
 	*x = Header{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[5]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -334,7 +334,7 @@ func (x *Header) String() string {
 func (*Header) ProtoMessage() {}
 
 func (x *Header) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[5]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -347,7 +347,7 @@ func (x *Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Header.ProtoReflect.Descriptor instead.
 func (*Header) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{5}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Header) GetSource() *v1.Name {
@@ -403,7 +403,7 @@ type Session struct {
 
 func (x *Session) Reset() {
 	*x = Session{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[6]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -415,7 +415,7 @@ func (x *Session) String() string {
 func (*Session) ProtoMessage() {}
 
 func (x *Session) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[6]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -428,7 +428,7 @@ func (x *Session) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Session.ProtoReflect.Descriptor instead.
 func (*Session) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{6}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Session) GetType() uint32 {
@@ -461,7 +461,7 @@ type Content struct {
 
 func (x *Content) Reset() {
 	*x = Content{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[7]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -473,7 +473,7 @@ func (x *Content) String() string {
 func (*Content) ProtoMessage() {}
 
 func (x *Content) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[7]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -486,7 +486,7 @@ func (x *Content) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Content.ProtoReflect.Descriptor instead.
 func (*Content) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{7}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Content) GetPayload() *Payload {
@@ -505,7 +505,7 @@ type Payload struct {
 
 func (x *Payload) Reset() {
 	*x = Payload{}
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[8]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -517,7 +517,7 @@ func (x *Payload) String() string {
 func (*Payload) ProtoMessage() {}
 
 func (x *Payload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_sidecar_ping_wire_message_proto_msgTypes[8]
+	mi := &file_sidecar_ping_wire_message_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -530,7 +530,7 @@ func (x *Payload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Payload.ProtoReflect.Descriptor instead.
 func (*Payload) Descriptor() ([]byte, []int) {
-	return file_internal_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{8}
+	return file_sidecar_ping_wire_message_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Payload) GetType() string {
@@ -540,11 +540,11 @@ func (x *Payload) GetType() string {
 	return ""
 }
 
-var File_internal_sidecar_ping_wire_message_proto protoreflect.FileDescriptor
+var File_sidecar_ping_wire_message_proto protoreflect.FileDescriptor
 
-const file_internal_sidecar_ping_wire_message_proto_rawDesc = "" +
+const file_sidecar_ping_wire_message_proto_rawDesc = "" +
 	"\n" +
-	"(internal/sidecar/ping/wire/message.proto\x12\x10slimcp.ping.wire\x1a\"proto/dataplane/v1/dataplane.proto\"\xa5\x01\n" +
+	"\x1fsidecar/ping/wire/message.proto\x12\x10slimcp.ping.wire\x1a\"proto/dataplane/v1/dataplane.proto\"\xa5\x01\n" +
 	"\aMessage\x129\n" +
 	"\tsubscribe\x18\x01 \x01(\v2\x1b.slimcp.ping.wire.SubscribeR\tsubscribe\x123\n" +
 	"\apublish\x18\x03 \x01(\v2\x19.slimcp.ping.wire.PublishR\apublish\x12*\n" +
@@ -581,22 +581,22 @@ const file_internal_sidecar_ping_wire_message_proto_rawDesc = "" +
 	"\aContent\x123\n" +
 	"\apayload\x18\x01 \x01(\v2\x19.slimcp.ping.wire.PayloadR\apayload\"\x1d\n" +
 	"\aPayload\x12\x12\n" +
-	"\x04type\x18\x01 \x01(\tR\x04typeB7Z5github.com/slim-cp/slim-cp/internal/sidecar/ping/wireb\x06proto3"
+	"\x04type\x18\x01 \x01(\tR\x04typeB.Z,github.com/slim-cp/slim-cp/sidecar/ping/wireb\x06proto3"
 
 var (
-	file_internal_sidecar_ping_wire_message_proto_rawDescOnce sync.Once
-	file_internal_sidecar_ping_wire_message_proto_rawDescData []byte
+	file_sidecar_ping_wire_message_proto_rawDescOnce sync.Once
+	file_sidecar_ping_wire_message_proto_rawDescData []byte
 )
 
-func file_internal_sidecar_ping_wire_message_proto_rawDescGZIP() []byte {
-	file_internal_sidecar_ping_wire_message_proto_rawDescOnce.Do(func() {
-		file_internal_sidecar_ping_wire_message_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_internal_sidecar_ping_wire_message_proto_rawDesc), len(file_internal_sidecar_ping_wire_message_proto_rawDesc)))
+func file_sidecar_ping_wire_message_proto_rawDescGZIP() []byte {
+	file_sidecar_ping_wire_message_proto_rawDescOnce.Do(func() {
+		file_sidecar_ping_wire_message_proto_rawDescData = protoimpl.X.CompressGZIP(unsafe.Slice(unsafe.StringData(file_sidecar_ping_wire_message_proto_rawDesc), len(file_sidecar_ping_wire_message_proto_rawDesc)))
 	})
-	return file_internal_sidecar_ping_wire_message_proto_rawDescData
+	return file_sidecar_ping_wire_message_proto_rawDescData
 }
 
-var file_internal_sidecar_ping_wire_message_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
-var file_internal_sidecar_ping_wire_message_proto_goTypes = []any{
+var file_sidecar_ping_wire_message_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_sidecar_ping_wire_message_proto_goTypes = []any{
 	(*Message)(nil),     // 0: slimcp.ping.wire.Message
 	(*Link)(nil),        // 1: slimcp.ping.wire.Link
 	(*Negotiation)(nil), // 2: slimcp.ping.wire.Negotiation
@@ -608,7 +608,7 @@ var file_internal_sidecar_ping_wire_message_proto_goTypes = []any{
 	(*Payload)(nil),     // 8: slimcp.ping.wire.Payload
 	(*v1.Name)(nil),     // 9: dataplane.proto.v1.Name
 }
-var file_internal_sidecar_ping_wire_message_proto_depIdxs = []int32{
+var file_sidecar_ping_wire_message_proto_depIdxs = []int32{
 	3,  // 0: slimcp.ping.wire.Message.subscribe:type_name -> slimcp.ping.wire.Subscribe
 	4,  // 1: slimcp.ping.wire.Message.publish:type_name -> slimcp.ping.wire.Publish
 	1,  // 2: slimcp.ping.wire.Message.link:type_name -> slimcp.ping.wire.Link
@@ -627,27 +627,27 @@ var file_internal_sidecar_ping_wire_message_proto_depIdxs = []int32{
 	0,  // [0:11] is the sub-list for field type_name
 }
 
-func init() { file_internal_sidecar_ping_wire_message_proto_init() }
-func file_internal_sidecar_ping_wire_message_proto_init() {
-	if File_internal_sidecar_ping_wire_message_proto != nil {
+func init() { file_sidecar_ping_wire_message_proto_init() }
+func file_sidecar_ping_wire_message_proto_init() {
+	if File_sidecar_ping_wire_message_proto != nil {
 		return
 	}
-	file_internal_sidecar_ping_wire_message_proto_msgTypes[5].OneofWrappers = []any{}
+	file_sidecar_ping_wire_message_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
-			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_sidecar_ping_wire_message_proto_rawDesc), len(file_internal_sidecar_ping_wire_message_proto_rawDesc)),
+			RawDescriptor: unsafe.Slice(unsafe.StringData(file_sidecar_ping_wire_message_proto_rawDesc), len(file_sidecar_ping_wire_message_proto_rawDesc)),
 			NumEnums:      0,
 			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
-		GoTypes:           file_internal_sidecar_ping_wire_message_proto_goTypes,
-		DependencyIndexes: file_internal_sidecar_ping_wire_message_proto_depIdxs,
-		MessageInfos:      file_internal_sidecar_ping_wire_message_proto_msgTypes,
+		GoTypes:           file_sidecar_ping_wire_message_proto_goTypes,
+		DependencyIndexes: file_sidecar_ping_wire_message_proto_depIdxs,
+		MessageInfos:      file_sidecar_ping_wire_message_proto_msgTypes,
 	}.Build()
-	File_internal_sidecar_ping_wire_message_proto = out.File
-	file_internal_sidecar_ping_wire_message_proto_goTypes = nil
-	file_internal_sidecar_ping_wire_message_proto_depIdxs = nil
+	File_sidecar_ping_wire_message_proto = out.File
+	file_sidecar_ping_wire_message_proto_goTypes = nil
+	file_sidecar_ping_wire_message_proto_depIdxs = nil
 }

@@ -8,9 +8,9 @@ import (
 
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
-	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
 )
 
 // LostName gets no messages, so a ping under it fails.
@@ -18,7 +18,7 @@ const LostName = "org/ping/lost"
 
 // servePings stands in for the listener for applications, which a simulated node lacks. It hands a
 // message straight to its receiver, so it tests commands, replicas and sidecars, and no routes.
-func (s *Sites) servePings(tb testing.TB, node *dataplane.Node, address string) {
+func (s *Sites) servePings(tb testing.TB, node *simulator.Node, address string) {
 	tb.Helper()
 	key, err := ecdh.X25519().GenerateKey(rand.Reader)
 	must(tb, err)
@@ -35,7 +35,7 @@ func (s *Sites) servePings(tb testing.TB, node *dataplane.Node, address string) 
 }
 
 // relay withdraws no name, so that no route is still changing when a ping has ended.
-func (s *Sites) relay(node *dataplane.Node, stream grpc.ServerStream) error {
+func (s *Sites) relay(node *simulator.Node, stream grpc.ServerStream) error {
 	for {
 		message := &wire.Message{}
 		if err := stream.RecvMsg(message); err != nil {

@@ -17,10 +17,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/observer"
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/internal/simulator"
+	"github.com/slim-cp/slim-cp/test/rig/observer"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
 const (
@@ -31,19 +31,19 @@ const (
 
 // Sites are those whose nodes can reach each other.
 type Sites struct {
-	Network *dataplane.Network
+	Network *simulator.Network
 	apps    sync.Map // It holds the streams of pings, by instance id.
 }
 
 // New returns an empty network of sites. Its dials take a moment, so that a test which polls sees
 // the gap when a link is dialled again.
 func New() *Sites {
-	return &Sites{Network: dataplane.NewNetwork(dataplane.NetworkOptions{DialTime: 200 * time.Millisecond})}
+	return &Sites{Network: simulator.NewNetwork(simulator.NetworkOptions{DialTime: 200 * time.Millisecond})}
 }
 
 // Site is a node that runs with its sidecar.
 type Site struct {
-	Node  *dataplane.Node
+	Node  *simulator.Node
 	Admin string // The sidecar serves probes and metrics here.
 	// External is where other sites dial it.
 	External string
@@ -112,7 +112,7 @@ type listener struct {
 
 // nodeOptions takes the last listener, since a simulated node has only one. If that has no external
 // endpoint, it adds one in the simulated network, so that any two sites can be linked.
-func nodeOptions(tb testing.TB, text []byte) dataplane.NodeOptions {
+func nodeOptions(tb testing.TB, text []byte) simulator.NodeOptions {
 	tb.Helper()
 	var file struct {
 		Services map[string]struct {
@@ -142,10 +142,10 @@ func nodeOptions(tb testing.TB, text []byte) dataplane.NodeOptions {
 	pair, err := tls.LoadX509KeyPair(client.TLS.Source.Cert, client.TLS.Source.Key)
 	must(tb, err)
 	last := service.Dataplane.Servers[len(service.Dataplane.Servers)-1]
-	return dataplane.NodeOptions{
+	return simulator.NodeOptions{
 		ID: nodeID, Group: service.Group, Endpoint: last.Endpoint,
 		ExternalEndpoint: cmp.Or(last.Metadata.External, ClosedEndpoint(service.Group)), TLSRequired: last.Metadata.External != "",
-		Servers: []dataplane.Server{{strings.TrimPrefix(client.Endpoint, "https://")}},
+		Servers: []simulator.Server{{strings.TrimPrefix(client.Endpoint, "https://")}},
 		TLS:     &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2"}},
 	}
 }

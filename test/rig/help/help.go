@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/cmd/manual"
-	"github.com/slim-cp/slim-cp/cmd/operator"
+	"github.com/slim-cp/slim-cp/cmd/cli"
+	"github.com/slim-cp/slim-cp/cmd/cli/manual"
 )
 
 // Program builds the commands of a program anew.
@@ -26,7 +26,7 @@ func (p Program) run(tb testing.TB, args ...string) (string, *cobra.Command) {
 	root.SetOut(&output)
 	root.SetErr(&output)
 	root.SetArgs(args)
-	if code := operator.Execute(tb.Context(), root); code != operator.ExitDone {
+	if code := cli.Execute(tb.Context(), root); code != cli.ExitDone {
 		tb.Fatalf("%v: exit code %d: %s", args, code, &output)
 	}
 	return output.String(), root

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/filecall"
+	"github.com/slim-cp/slim-cp/internal/files/filecall"
 )
 
 // Pipe replaces a file with a pipe that has no other end, so that opening it blocks.

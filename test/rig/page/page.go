@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 // Block is a fenced code block.

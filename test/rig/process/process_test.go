@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/rig/process"
 )
 
 const soon = 10 * time.Second

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/syncs"
+	"github.com/slim-cp/slim-cp/test/rig/process"
+	"github.com/slim-cp/slim-cp/test/rig/syncs"
 )
 
 // fileVariable makes this binary the program whose calls are intercepted, and names that program's file.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
@@ -18,28 +18,28 @@ type Channel [2]*dataplanepb.Name
 // NewChannel returns the channel org/channel/TEXT. As in SLIM, its ids follow from its moderator.
 func NewChannel(text, moderator string) (channel Channel) {
 	for i, use := range []string{"data", "control"} {
-		id := dataplane.InstanceName(moderator, text, use).GetName().GetNameId()
-		channel[i] = dataplane.NewName("org", channelSpace, text, id.GetId_0(), id.GetId_1())
+		id := simulator.InstanceName(moderator, text, use).GetName().GetNameId()
+		channel[i] = simulator.NewName("org", channelSpace, text, id.GetId_0(), id.GetId_1())
 	}
 	return channel
 }
 
 // Join gives the channel one more member on a node.
-func (c Channel) Join(node *dataplane.Node) {
+func (c Channel) Join(node *simulator.Node) {
 	for _, name := range c {
 		node.Announce(name)
 	}
 }
 
 // Leave lets one member on a node leave the channel.
-func (c Channel) Leave(node *dataplane.Node) {
+func (c Channel) Leave(node *simulator.Node) {
 	for _, name := range c {
 		node.Withdraw(name)
 	}
 }
 
 // Abandon ends the application of one member on a node, which does not leave first.
-func (c Channel) Abandon(node *dataplane.Node) {
+func (c Channel) Abandon(node *simulator.Node) {
 	for _, name := range c {
 		node.Abandon(name)
 	}
@@ -49,8 +49,8 @@ func isChannel(name string) bool { return strings.HasPrefix(name, "org/"+channel
 
 // cannotHappen reports whether a defect is that of a message which nobody sends. A channel's
 // messages take every route, and only its members send any. Echoes looks at theirs.
-func cannotHappen(defect dataplane.Defect) bool {
-	return isChannel(defect.Name) && (defect.Kind == dataplane.Lossy || defect.Kind == dataplane.Duplicate || defect.Kind == dataplane.Loop)
+func cannotHappen(defect simulator.Defect) bool {
+	return isChannel(defect.Name) && (defect.Kind == simulator.Lossy || defect.Kind == simulator.Duplicate || defect.Kind == simulator.Loop)
 }
 
 // Echoes returns the messages of the channels' members that circle, or that a member hears twice.
@@ -69,7 +69,7 @@ func (w *World) Echoes() (defects []string) {
 				twice = twice || count > 1
 			}
 			if twice {
-				defects = append(defects, fmt.Sprintf("echo: a message from %s to %s goes astray: %+v", node.ID(), dataplane.FormatName(name), delivery))
+				defects = append(defects, fmt.Sprintf("echo: a message from %s to %s goes astray: %+v", node.ID(), simulator.FormatName(name), delivery))
 			}
 		}
 	}

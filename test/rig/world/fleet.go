@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -14,14 +14,14 @@ import (
 
 // AddNode makes a node of a group, stopped. Its endpoints are ID.GROUP.internal:1
 // and ID.GROUP.example:1 unless the changes say otherwise.
-func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
+func (w *World) AddNode(group, id string, changes ...func(*simulator.NodeOptions)) *simulator.Node {
 	w.t.Helper()
-	options := dataplane.NodeOptions{
-		ID: id, Group: group, Servers: []dataplane.Server{{"control-plane"}}, Logger: w.logger.Named("dataplane"),
+	options := simulator.NodeOptions{
+		ID: id, Group: group, Servers: []simulator.Server{{"control-plane"}}, Logger: w.logger.Named("dataplane"),
 		Endpoint:         fmt.Sprintf("%s.%s.internal:1", id, group),
 		ExternalEndpoint: fmt.Sprintf("%s.%s.example:1", id, group),
 	}
-	var node *dataplane.Node
+	var node *simulator.Node
 	options.Dialer = func(ctx context.Context, address string) (net.Conn, error) { return w.dialAs(ctx, node, address) }
 	for _, change := range changes {
 		change(&options)
@@ -43,7 +43,7 @@ func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions
 }
 
 // dialAs is how a node connects to the control plane.
-func (w *World) dialAs(ctx context.Context, node *dataplane.Node, address string) (net.Conn, error) {
+func (w *World) dialAs(ctx context.Context, node *simulator.Node, address string) (net.Conn, error) {
 	if _, isolated := w.isolated.Load(node.ID()); isolated {
 		return nil, errRefused
 	}
@@ -51,7 +51,7 @@ func (w *World) dialAs(ctx context.Context, node *dataplane.Node, address string
 }
 
 // Isolate takes a registered node's way to the control plane away, and nothing else, or gives it back.
-func (w *World) Isolate(node *dataplane.Node, on bool) {
+func (w *World) Isolate(node *simulator.Node, on bool) {
 	if !on {
 		w.isolated.Delete(node.ID())
 		return
@@ -61,7 +61,7 @@ func (w *World) Isolate(node *dataplane.Node, on bool) {
 }
 
 // Join adds a node and starts it.
-func (w *World) Join(group, id string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
+func (w *World) Join(group, id string, changes ...func(*simulator.NodeOptions)) *simulator.Node {
 	w.t.Helper()
 	node := w.AddNode(group, id, changes...)
 	w.Start(node)
@@ -69,13 +69,13 @@ func (w *World) Join(group, id string, changes ...func(*dataplane.NodeOptions)) 
 }
 
 // NoExternal leaves a node without an endpoint that other groups can dial.
-func NoExternal(options *dataplane.NodeOptions) { options.ExternalEndpoint = "" }
+func NoExternal(options *simulator.NodeOptions) { options.ExternalEndpoint = "" }
 
 // AsCopy makes a node a restored image of the one that has its id.
-func AsCopy(options *dataplane.NodeOptions) { options.Copy = true }
+func AsCopy(options *simulator.NodeOptions) { options.Copy = true }
 
 // Start starts a node's process.
-func (w *World) Start(node *dataplane.Node) {
+func (w *World) Start(node *simulator.Node) {
 	w.t.Helper()
 	w.log.registered.Delete(node.ID())
 	w.StartSidecar(node)
@@ -86,13 +86,13 @@ func (w *World) Start(node *dataplane.Node) {
 
 // HasRegistered reports whether the log has got a registration of a node since Start. It does not ask
 // the state, so a judge that uses it notices a record that the control plane has lost.
-func (w *World) HasRegistered(node *dataplane.Node) bool {
+func (w *World) HasRegistered(node *simulator.Node) bool {
 	_, ok := w.log.registered.Load(node.ID())
 	return ok
 }
 
 // Name is the name of one application; the same text gives the same instance.
-func Name(text string) *dataplanepb.Name { return dataplane.InstanceName("org", "ns", text) }
+func Name(text string) *dataplanepb.Name { return simulator.InstanceName("org", "ns", text) }
 
 // Key is the name as the state has it.
 func Key(name *dataplanepb.Name) fsm.Name {

@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -149,7 +149,7 @@ func (w *World) DeliveryDefects() (defects []string) {
 		// The topology asks for a path that is too long, and a rule for one that is missing.
 		parts := strings.Split(defect.Name, "/")
 		_, ruled := w.View().RuleOf(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2]})
-		if defect.Kind != dataplane.TooFar && (defect.Kind != dataplane.Missing || !ruled) {
+		if defect.Kind != simulator.TooFar && (defect.Kind != simulator.Missing || !ruled) {
 			defects = append(defects, defect.String())
 		}
 	}
@@ -158,13 +158,13 @@ func (w *World) DeliveryDefects() (defects []string) {
 
 // strayCall reports whether a defect is about a service that the sender's group has no instance of
 // and no route to. A stale route to a sibling then drops messages that nobody would have got.
-func (w *World) strayCall(defect dataplane.Defect) bool {
+func (w *World) strayCall(defect simulator.Defect) bool {
 	parts := strings.Split(defect.Name, "/")
-	if defect.Kind != dataplane.Lossy || len(parts) != 3 {
+	if defect.Kind != simulator.Lossy || len(parts) != 3 {
 		return false
 	}
 	// Nor does a message take such a route if the sender's own process has an instance.
-	share, by := w.Network.Serve(defect.Sender, dataplane.NewName(parts[0], parts[1], parts[2], ^uint64(0), ^uint64(0)))
+	share, by := w.Network.Serve(defect.Sender, simulator.NewName(parts[0], parts[1], parts[2], ^uint64(0), ^uint64(0)))
 	if share == 1 && slices.Equal(by, []string{defect.Sender}) {
 		return true
 	}
@@ -203,7 +203,7 @@ func (w *World) nodeDefects(view *fsm.View) []string {
 			add("node %s gave up: %v", node.ID(), failure)
 		}
 		record, known := view.Node(node.ID())
-		running := node.Phase() != dataplane.Stopped
+		running := node.Phase() != simulator.Stopped
 		var announced []fsm.Name
 		if running {
 			for _, name := range node.Names() {
@@ -244,7 +244,7 @@ func (w *World) linkDefects(view *fsm.View, reach *reachability) []string {
 			add("link %s~%s is %s (%s), disputed by %q", pair[0], pair[1], link.Status, link.StatusMessage, link.DisputedBy)
 		}
 	}
-	held := map[string]dataplane.Link{}
+	held := map[string]simulator.Link{}
 	for _, connection := range w.Network.Links() {
 		if other, twice := held[connection.ID]; twice {
 			add("two connections %v and %v have one id", other, connection)
@@ -311,7 +311,7 @@ func (w *World) routeDefects(view *fsm.View) []string {
 // harmlessRoutes returns the routes that may stay although they are not wanted (protocol N6). The node
 // cannot delete them, and all that is announced of their service is behind the same link. The routes of
 // a channel are judged by where its messages arrive.
-func harmlessRoutes(view *fsm.View, node *dataplane.Node, wanted map[string]bool) map[string]bool {
+func harmlessRoutes(view *fsm.View, node *simulator.Node, wanted map[string]bool) map[string]bool {
 	harmless := map[string]bool{}
 	for _, entry := range node.Table() {
 		for _, connection := range entry.Connections {
@@ -327,9 +327,9 @@ func harmlessRoutes(view *fsm.View, node *dataplane.Node, wanted map[string]bool
 }
 
 // Routes returns the routes over links that a node holds, each as "NAME over LINK".
-func Routes(node *dataplane.Node) map[string]bool {
+func Routes(node *simulator.Node) map[string]bool {
 	held := map[string]bool{}
-	if node.Phase() == dataplane.Stopped {
+	if node.Phase() == simulator.Stopped {
 		return held
 	}
 	for _, entry := range node.Table() {

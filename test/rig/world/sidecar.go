@@ -12,17 +12,17 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar"
-	"github.com/slim-cp/slim-cp/internal/sidecar/routewait"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/sidecar"
+	"github.com/slim-cp/slim-cp/sidecar/links/routewait"
 )
 
 const sidecarAddress = "sidecar"
 
 // WithSidecar gives a node the real sidecar as its control plane.
-func WithSidecar(options *dataplane.NodeOptions) {
-	options.Servers = []dataplane.Server{{sidecarAddress}}
+func WithSidecar(options *simulator.NodeOptions) {
+	options.Servers = []simulator.Server{{sidecarAddress}}
 }
 
 type dialer = func(context.Context, string) (net.Conn, error)
@@ -89,7 +89,7 @@ func (m *sidecarMachine) accept(ctx context.Context, _ string) (net.Conn, error)
 }
 
 // StartSidecar starts a node's sidecar, unless it has none or that runs.
-func (w *World) StartSidecar(node *dataplane.Node) {
+func (w *World) StartSidecar(node *simulator.Node) {
 	m := w.sidecars[node.ID()]
 	if m == nil || m.process.Load() != nil {
 		return
@@ -134,7 +134,7 @@ func (s watchedStream) SendMsg(m any) error {
 }
 
 // RouteLists counts those that a node with a sidecar has been asked for, by a replica or by the sidecar itself.
-func (w *World) RouteLists(node *dataplane.Node) int {
+func (w *World) RouteLists(node *simulator.Node) int {
 	return int(w.sidecars[node.ID()].routeLists.Load())
 }
 
@@ -172,7 +172,7 @@ func (p *sidecarProcess) cut(silently bool) {
 	p.uplinks = nil
 }
 
-func (w *World) sidecarOf(node *dataplane.Node) *sidecarProcess {
+func (w *World) sidecarOf(node *simulator.Node) *sidecarProcess {
 	if m := w.sidecars[node.ID()]; m != nil {
 		return m.process.Load()
 	}
@@ -180,13 +180,13 @@ func (w *World) sidecarOf(node *dataplane.Node) *sidecarProcess {
 }
 
 // HasSidecar reports whether a node was added WithSidecar.
-func (w *World) HasSidecar(node *dataplane.Node) bool { return w.sidecars[node.ID()] != nil }
+func (w *World) HasSidecar(node *simulator.Node) bool { return w.sidecars[node.ID()] != nil }
 
 // SidecarStatus is that of a node's sidecar, which must run.
-func (w *World) SidecarStatus(node *dataplane.Node) sidecar.Status { return w.sidecarOf(node).Status() }
+func (w *World) SidecarStatus(node *simulator.Node) sidecar.Status { return w.sidecarOf(node).Status() }
 
 // SidecarStream kills a node, and opens a stream to its sidecar on which a test speaks in its place.
-func (w *World) SidecarStream(node *dataplane.Node) controllerpb.ControllerService_OpenControlChannelClient {
+func (w *World) SidecarStream(node *simulator.Node) controllerpb.ControllerService_OpenControlChannelClient {
 	w.t.Helper()
 	node.Kill()
 	connection, err := grpc.NewClient("passthrough:///"+sidecarAddress, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.sidecars[node.ID()].accept))
@@ -202,7 +202,7 @@ func (w *World) SidecarStream(node *dataplane.Node) controllerpb.ControllerServi
 }
 
 // KillSidecar ends a node's sidecar, if one runs, as SIGKILL does.
-func (w *World) KillSidecar(node *dataplane.Node) {
+func (w *World) KillSidecar(node *simulator.Node) {
 	p := w.sidecarOf(node)
 	if p == nil {
 		return
@@ -218,7 +218,7 @@ func (w *World) KillSidecar(node *dataplane.Node) {
 }
 
 // StopSidecar ends a node's sidecar, which must run, as SIGTERM does.
-func (w *World) StopSidecar(node *dataplane.Node) {
+func (w *World) StopSidecar(node *simulator.Node) {
 	p := w.sidecarOf(node)
 	p.stop()
 	<-p.stopped
@@ -226,12 +226,12 @@ func (w *World) StopSidecar(node *dataplane.Node) {
 }
 
 // StepAside does what the unit of a node does before it stops the node. The sidecar must run.
-func (w *World) StepAside(node *dataplane.Node) (outcome string, err error) {
+func (w *World) StepAside(node *simulator.Node) (outcome string, err error) {
 	return w.sidecarOf(node).StepAside(w.t.Context())
 }
 
 // ShutDown stops a node and its sidecar as systemd does, and then takes the machine's power.
-func (w *World) ShutDown(node *dataplane.Node) {
+func (w *World) ShutDown(node *simulator.Node) {
 	if w.sidecarOf(node) == nil {
 		node.Kill()
 	} else {
@@ -243,14 +243,14 @@ func (w *World) ShutDown(node *dataplane.Node) {
 }
 
 // ExpectEnd calls the hook of a node's pod, if its sidecar runs.
-func (w *World) ExpectEnd(node *dataplane.Node) {
+func (w *World) ExpectEnd(node *simulator.Node) {
 	if p := w.sidecarOf(node); p != nil {
 		p.ExpectNodeEnd()
 	}
 }
 
 // EndPod stops a node and its sidecar as Kubernetes does with a pod of the chart for sites.
-func (w *World) EndPod(node *dataplane.Node) {
+func (w *World) EndPod(node *simulator.Node) {
 	w.ExpectEnd(node)
 	node.Kill()
 	synctest.Wait() // The kubelet stops the sidecar when the node's process has ended.
@@ -258,7 +258,7 @@ func (w *World) EndPod(node *dataplane.Node) {
 }
 
 // CloseStream cuts the stream on which the control plane serves a node: its sidecar's, if it has one.
-func (w *World) CloseStream(node *dataplane.Node) {
+func (w *World) CloseStream(node *simulator.Node) {
 	if p := w.sidecarOf(node); p != nil {
 		p.cut(false)
 	} else {
@@ -267,7 +267,7 @@ func (w *World) CloseStream(node *dataplane.Node) {
 }
 
 // LoseEndOfStream ends the connection of a node's sidecar, and the replica is not told: its session stays half open.
-func (w *World) LoseEndOfStream(node *dataplane.Node) {
+func (w *World) LoseEndOfStream(node *simulator.Node) {
 	p := w.sidecarOf(node)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -280,13 +280,13 @@ func (w *World) LoseEndOfStream(node *dataplane.Node) {
 }
 
 // IsolateSilently is Isolate for a node with a sidecar, where neither end is told.
-func (w *World) IsolateSilently(node *dataplane.Node) {
+func (w *World) IsolateSilently(node *simulator.Node) {
 	w.isolated.Store(node.ID(), true)
 	w.sidecarOf(node).cut(true)
 }
 
 // PowerOff takes the power from a node's machine, and so from its sidecar.
-func (w *World) PowerOff(node *dataplane.Node) {
+func (w *World) PowerOff(node *simulator.Node) {
 	if p := w.sidecarOf(node); p != nil {
 		p.cut(true)
 	}
@@ -296,11 +296,11 @@ func (w *World) PowerOff(node *dataplane.Node) {
 
 // Hang freezes a hub's node beside its running sidecar, or lets it go on. The node takes no command and no
 // link, and its sidecar says so. Unlike a real one, it still passes messages on.
-func (w *World) Hang(node *dataplane.Node, on bool) {
+func (w *World) Hang(node *simulator.Node, on bool) {
 	node.Stall(on)
 	node.RefuseConnections(on)
 	w.sidecars[node.ID()].hung.Store(on)
 }
 
 // RouteWait returns the stage of a node's sidecar. It needs Options.RouteWaits.
-func (w *World) RouteWait(node *dataplane.Node) *routewait.Delayer { return w.sidecarOf(node).waits }
+func (w *World) RouteWait(node *simulator.Node) *routewait.Delayer { return w.sidecarOf(node).waits }

@@ -6,9 +6,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // Push is one request of the leader to a node. First commands, which the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -110,7 +110,7 @@ func (w *World) reachIn(segments []*slimcppb.Segment) *reachability {
 func (w *World) runningGroups() ([]string, map[string]bool) {
 	external := map[string]bool{}
 	for _, node := range w.nodes {
-		if node.Phase() != dataplane.Stopped && node.Group() != "" {
+		if node.Phase() != simulator.Stopped && node.Group() != "" {
 			external[node.Group()] = external[node.Group()] || node.ExternalEndpoint() != ""
 		}
 	}

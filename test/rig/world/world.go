@@ -16,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
-	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -68,13 +68,13 @@ type World struct {
 	log     *raftLog
 	journal *journal
 	// Network is the fleet's data plane.
-	Network *dataplane.Network
+	Network *simulator.Network
 	// Taps see and change what the leader sends to nodes.
 	Taps *Taps
 
 	segments []*slimcppb.Segment
 	rules    *slimcppb.NameRules
-	nodes    []*dataplane.Node
+	nodes    []*simulator.Node
 	boots    int
 	boot     *boot
 	isolated sync.Map // by node id
@@ -124,7 +124,7 @@ func newWorld(t *testing.T, options Options) *World {
 	}
 	w := &World{
 		t: t, options: options, logger: hclog.NewNullLogger(),
-		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
+		Network: simulator.NewNetwork(simulator.NetworkOptions{
 			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true, Seed: options.Seed,
 		}),
 		Taps: &Taps{}, sidecars: map[string]*sidecarMachine{},

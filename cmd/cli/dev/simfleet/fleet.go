@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -19,22 +19,22 @@ const (
 // Fleet is a simulated fleet with sidecars. A sidecar outlives its node, and so reports to the cluster
 // when the node is killed.
 type Fleet struct {
-	*dataplane.Fleet
+	*simulator.Fleet
 	sidecars map[string]*memorySidecar
 }
 
 // New makes stopped nodes, and starts their sidecars. The caller must close the fleet.
-func New(options dataplane.FleetOptions, cluster Cluster) (*Fleet, error) {
+func New(options simulator.FleetOptions, cluster Cluster) (*Fleet, error) {
 	f := &Fleet{sidecars: map[string]*memorySidecar{}}
-	options.Network = dataplane.NewNetwork(dataplane.NetworkOptions{})
+	options.Network = simulator.NewNetwork(simulator.NetworkOptions{})
 	messages := &pingRouter{network: options.Network}
-	options.Adjust = func(node *dataplane.NodeOptions) {
+	options.Adjust = func(node *simulator.NodeOptions) {
 		id := node.Group + "/" + node.ID
 		f.sidecars[id] = startMemorySidecar(cluster, messages.opener(id))
-		node.Servers, node.Dialer = []dataplane.Server{{"sidecar"}}, f.sidecars[id].dial
+		node.Servers, node.Dialer = []simulator.Server{{"sidecar"}}, f.sidecars[id].dial
 	}
 	var err error
-	if f.Fleet, err = dataplane.NewFleet(options); err != nil {
+	if f.Fleet, err = simulator.NewFleet(options); err != nil {
 		f.stopSidecars()
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (f *Fleet) WaitAttached(ctx context.Context) {
 	for fewest, since := len(f.sidecars), time.Now(); time.Since(since) < attachTimeout; {
 		waiting := 0
 		for _, node := range f.Nodes() {
-			if node.Phase() != dataplane.Stopped && !f.sidecars[node.ID()].Status().Attached {
+			if node.Phase() != simulator.Stopped && !f.sidecars[node.ID()].Status().Attached {
 				waiting++
 			}
 		}

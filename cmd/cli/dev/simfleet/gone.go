@@ -6,11 +6,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
 )
 
 // ReportGone reports to the cluster that a simulated node is not running. A sidecar sends that report
@@ -32,7 +32,7 @@ func (f *Fleet) Has(id string) bool { return f != nil && f.sidecars[id] != nil }
 
 // IsRunning reports whether a node belongs to the fleet and has not been killed.
 func (f *Fleet) IsRunning(id string) bool {
-	return f.Has(id) && f.Node(id).Phase() != dataplane.Stopped
+	return f.Has(id) && f.Node(id).Phase() != simulator.Stopped
 }
 
 func (c *memorySidecar) registerAsNode(ctx context.Context, node *controllerpb.RegisterNodeRequest) error {

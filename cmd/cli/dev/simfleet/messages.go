@@ -5,15 +5,15 @@ import (
 	"math/rand/v2"
 	"sync"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/southbound/note"
 )
 
 // pingRouter delivers the messages of pings in memory, following the routing tables of the simulated nodes.
 type pingRouter struct {
-	network *dataplane.Network
+	network *simulator.Network
 	ports   sync.Map // maps an address to its *port
 }
 
@@ -23,7 +23,7 @@ type appAddress struct{ node, name string }
 // pingPort implements ping.Port at a simulated node.
 type pingPort struct {
 	*pingRouter
-	node  *dataplane.Node
+	node  *simulator.Node
 	ended <-chan struct{}
 	inbox chan ping.Message
 }
@@ -37,7 +37,7 @@ func (c *pingRouter) opener(id string) ping.Opener {
 
 // Serve implements ping.Port.
 func (p *pingPort) Serve(name *dataplanepb.Name, handle func(ping.Message)) {
-	at := appAddress{p.node.ID(), dataplane.FormatName(name)}
+	at := appAddress{p.node.ID(), simulator.FormatName(name)}
 	p.ports.Store(at, p)
 	defer p.ports.Delete(at)
 	p.node.Announce(name)
@@ -59,7 +59,7 @@ func (p *pingPort) Send(m ping.Message) {
 	if rand.Float64() >= share {
 		return
 	}
-	if to, ok := p.ports.Load(appAddress{nodes[0], dataplane.FormatName(m.To)}); ok {
+	if to, ok := p.ports.Load(appAddress{nodes[0], simulator.FormatName(m.To)}); ok {
 		select {
 		case to.(*pingPort).inbox <- m:
 		default: // Drop the message: waiting could deadlock two applications that answer each other.

@@ -4,10 +4,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
+	"github.com/slim-cp/slim-cp/internal/simulator"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/test/world"
+	"github.com/slim-cp/slim-cp/sidecar/ping"
+	"github.com/slim-cp/slim-cp/test/rig/world"
 )
 
 // The cluster believes in the routes throughout, so only the nodes' tables can make a ping fail.
@@ -18,7 +18,7 @@ func TestPingFollowsTheTablesOfTheNodes(t *testing.T) {
 				w.SetTopology(world.Segment("all", "a~b"))
 				carrier := &pingRouter{network: w.Network}
 				a, b := w.Join("a", "1"), w.Join("b", "1")
-				apps := map[*dataplane.Node]*ping.Apps{a: {Open: carrier.opener(a.ID())}, b: {Open: carrier.opener(b.ID())}}
+				apps := map[*simulator.Node]*ping.Apps{a: {Open: carrier.opener(a.ID())}, b: {Open: carrier.opener(b.ID())}}
 				for node, at := range apps {
 					at.RunStep(t.Context(), nil, &slimcppb.PingStep{Name: world.Name(node.Group())})
 				}

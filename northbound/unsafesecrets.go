@@ -74,7 +74,7 @@ func (s *Service) groupsBySecret(view *fsm.View, fleet *slimcppb.FleetConfig) ma
 	holders := map[string][]string{}
 	for _, group := range slices.Sorted(maps.Keys(stored)) {
 		if value, err := s.keyring.Decrypt(stored[group]); err == nil { // a missing encryption key has a warning of its own
-			bare := input.TrimBOMAndNewline(string(input.ToUTF8(value)))
+			bare := input.BareSecret(value)
 			holders[bare] = append(holders[bare], group)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -24,46 +26,32 @@ const (
 	maxFlappingNodes = 10_000
 )
 
-// flapLimiter is a leaky bucket that slows a node which withdraws and announces names again and again.
-// Proposed bytes add to a debt, which drains over time. While the node waits, only the latest operation
-// on each name is kept, so nothing is lost and its stream is still read.
+// flapLimiter slows a node which withdraws and announces names again and again. Proposed bytes add to a
+// debt, which drains over time. While the node waits, only the latest operation on each name is kept, so
+// nothing is lost and its stream is still read.
 type flapLimiter struct {
-	mu               sync.Mutex
-	debtBytes        float64 // proposed bytes that have not drained yet
-	debtUpdatedAt    time.Time
+	bucket           *rate.Limiter // its tokens are bytes
 	loggedThrottling atomic.Bool
 }
 
-// charge adds the bytes that are about to be proposed to the debt.
+func newFlapLimiter() *flapLimiter {
+	return &flapLimiter{bucket: rate.NewLimiter(flapBytesPerSecond, flapBurstBytes)}
+}
+
+// charge adds the bytes that are about to be proposed to the debt. The bucket takes at most its burst at once.
 func (f *flapLimiter) charge(bytes int) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.decayDebt()
-	f.debtBytes += float64(bytes)
+	for ; bytes > 0; bytes -= flapBurstBytes {
+		f.bucket.ReserveN(time.Now(), min(bytes, flapBurstBytes))
+	}
 }
 
 // delay returns how long the node must wait before its next proposal.
 func (f *flapLimiter) delay() time.Duration {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.decayDebt()
-	return time.Duration(max(f.debtBytes-flapBurstBytes, 0) / flapBytesPerSecond * float64(time.Second))
+	return time.Duration(max(-f.bucket.Tokens(), 0) / flapBytesPerSecond * float64(time.Second))
 }
 
 // currentDebt returns the debt in bytes.
-func (f *flapLimiter) currentDebt() float64 {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.decayDebt()
-	return f.debtBytes
-}
-
-// decayDebt reduces the debt by the time that has passed. f.mu is held.
-func (f *flapLimiter) decayDebt() {
-	now := time.Now()
-	f.debtBytes = max(f.debtBytes-now.Sub(f.debtUpdatedAt).Seconds()*flapBytesPerSecond, 0)
-	f.debtUpdatedAt = now
-}
+func (f *flapLimiter) currentDebt() float64 { return flapBurstBytes - f.bucket.Tokens() }
 
 // flapLimiters keeps each node's rate limit across its streams, so that reconnecting does not reset it.
 type flapLimiters struct {
@@ -73,7 +61,7 @@ type flapLimiters struct {
 }
 
 type sharedFlapLimiter struct {
-	flapLimiter
+	*flapLimiter
 	streamCount int // streams that use the entry; guarded by flapLimiters.mu
 }
 
@@ -83,7 +71,7 @@ func (f *flapLimiters) acquire(nodeID string) *sharedFlapLimiter {
 	defer f.mu.Unlock()
 	node, ok := f.nodes[nodeID]
 	if !ok {
-		node = &sharedFlapLimiter{}
+		node = &sharedFlapLimiter{flapLimiter: newFlapLimiter()}
 		if f.nodes == nil {
 			f.nodes = map[string]*sharedFlapLimiter{}
 		}

@@ -11,7 +11,7 @@ import (
 // good.
 func TestTimePaysForFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var f flapLimiter
+		f := newFlapLimiter()
 		wait := func(when string, want time.Duration) {
 			t.Helper()
 			if got := f.delay(); got != want {
@@ -27,6 +27,8 @@ func TestTimePaysForFlapping(t *testing.T) {
 		pass(time.Hour)
 		f.charge(flapBurstBytes)
 		wait("an hour later", 0)
+		f.charge(2*flapBurstBytes + flapBytesPerSecond)
+		wait("after more than a burst at once", 65*time.Second)
 	})
 }
 

@@ -109,7 +109,7 @@ func (v Verifier) Verify(group, node, token string, at time.Time) (Proof, error)
 // may add to a secret, such as a final newline. Its 32 bits do not help an attacker to guess a random
 // secret.
 func Fingerprint(secret []byte) string {
-	sum := sha256.Sum256([]byte("slim-cp fingerprint " + input.TrimBOMAndNewline(string(input.ToUTF8(secret)))))
+	sum := sha256.Sum256([]byte("slim-cp fingerprint " + input.BareSecret(secret)))
 	return hex.EncodeToString(sum[:4])
 }
 

@@ -47,8 +47,10 @@ func TestSavedFilesReadAsTheCleanOne(t *testing.T) {
 	for name, text := range map[string]string{
 		"a closing ---":           clean + "---\n",
 		"an empty first document": "---\n# Source: chart\n---\n" + clean,
-		"a directive":             "# Ours.\n%YAML 1.2\n---\n" + clean,
-		"UTF-16 without a mark":   inUTF16(clean),
+		"a directive":             "# Ours.\n%YAML 1.1\n---\n" + clean,
+		"UTF-16":                  inUTF16("\ufeff" + clean),
+		"CRLF":                    strings.ReplaceAll(clean, "\n", "\r\n"),
+		"CR":                      strings.ReplaceAll(clean, "\n", "\r"),
 		"two marks":               "\ufeff\ufeff" + clean,
 		"a unit":                  strings.Replace(clean, "32", "32MiB", 1),
 		"Kubernetes' unit":        strings.Replace(clean, "32", "32Mi", 1),
@@ -73,9 +75,13 @@ func TestMessagesNameTheCause(t *testing.T) {
 		text, want string
 		warning    bool
 	}{
-		{"sessions:\n\tfailover_grace: 2s", ":2: not YAML: found character that cannot start any token; the line has a tab", refusal},
-		{"sessions:\n  failover_grace: 2s\n\treplica_grace: 2s", ":3: not YAML", refusal},
-		{link("group: *, neighbors: [b]"), `write "*"`, refusal},
+		{"sessions:\n\tfailover_grace: 2s", ":2: not YAML: found character that cannot start any token; usual causes, here or in the next line: a tab", refusal},
+		{"sessions:\n  failover_grace: 2s\n\treplica_grace: 2s", ":2: not YAML: found a tab character", refusal},
+		{link("group: *, neighbors: [b]"), "* or ${…} without quotes", refusal},
+		{"%YAML 1.2\n---\nlimits: {}", "%YAML 1.2", refusal},
+		{inUTF16("limits: {}"), ":1: not YAML: the control character U+0000: remove it, or save the file as text in UTF-8", refusal},
+		{withUsers("{a: '${file:" + savedFile(t, inUTF16("pass")) + "}'}"), "UTF-16 without a byte order mark", refusal},
+		{"x:" + strings.Repeat("\r- 1", 1<<19), "more than 500000 lines and entries", refusal},
 		{"\n# M\xfcnchen", ":2: not YAML: a byte that is not UTF-8", refusal},
 		{"limits: {max_message_size: 64MB}", "accepted: a whole number of MiB", refusal},
 		{withUsers(`{a: "$apr1$abcdefgh$0123456789abcdefghijkl"}`), "htpasswd -B", refusal},
@@ -85,7 +91,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{"x: [" + strings.Repeat("1,", 1<<20) + "]", "more than 500000 lines and entries", refusal},
 		{"x: [" + strings.Repeat("'${file:"+large+"}',", 20) + "]", "more than 64 MiB", refusal},
 		{"x: &a " + strings.Repeat("x", 1<<20) + "\ny: [" + strings.Repeat("*a,", 100) + "]", "more than 64 MiB", refusal},
-		{"```yaml\nlimits: {}\n```", ":1: not YAML: found character that cannot start any token; the line has a fence", refusal},
+		{"```yaml\nlimits: {}\n```", "not YAML: found character that cannot start any token", refusal},
 		{"northbound: [" + strings.Repeat("{},", 1001) + "]", "at most 1000 listeners", refusal},
 		{"x: '${file:~/password}'", "only a shell expands ~", refusal},
 		{link("group: a, neighbours: [b]"), "did you mean neighbors?", refusal},

@@ -1,6 +1,10 @@
 package dialfailure
 
-import "time"
+import (
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
+)
 
 // maxIsolatedWait caps the redial wait of a node without a working link. It leaves a second for the
 // leader's round trips, and a second for the last SYN of the previous dial.
@@ -9,7 +13,7 @@ const maxIsolatedWait = 3 * time.Second
 // BackOff returns the wait after the given number of consecutive failures: 1 s, doubled each time, and
 // at most 60 s.
 func BackOff(failures uint32) time.Duration {
-	return min(time.Second<<min(max(failures, 1)-1, 6), time.Minute)
+	return sleep.Doubled(time.Second, time.Minute, int(failures))
 }
 
 // RedialWait returns how long the leader waits before it redials a link, after the given number of

@@ -28,7 +28,7 @@ type Key struct {
 // the result. It does not depend on the cluster's id, which a rebuild changes. Nor does it depend on how
 // the secret was saved: the cluster may have it with a file's last newline, and the sidecar without.
 func Derive(group string, secret []byte) (*Key, error) {
-	secret = []byte(input.TrimBOMAndNewline(string(input.ToUTF8(secret))))
+	secret = []byte(input.BareSecret(secret))
 	for candidate := range maxCandidates {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("slim-cp link key 1/%d/%s", candidate, group), scalarBytes)
 		if err != nil {

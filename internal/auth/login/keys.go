@@ -98,9 +98,9 @@ func (f *configuredKeys) parseAndStore(content []byte) error {
 		f.mu.Lock()
 		defer f.mu.Unlock()
 		logSkipped(f.logger, f.current, found)
-		text := string(input.ToUTF8(content))
+		text := input.BareSecret(content)
 		secret := strings.HasPrefix(f.settings.Algorithm, "HS") && !strings.HasPrefix(f.settings.Format, "jwk")
-		if warning := input.WhitespaceWarning(input.TrimBOMAndNewline(text)); warning != "" && secret && utf8.ValidString(text) {
+		if warning := input.WhitespaceWarning(text); warning != "" && secret && utf8.ValidString(text) {
 			f.logger.Warn("tokens may be refused: the secret that verifies them "+warning, "file", f.settings.File)
 		}
 		f.current = found

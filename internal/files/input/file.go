@@ -150,10 +150,16 @@ func ReadFound(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	return content, err
 }
 
-// ReadText is Read followed by ToUTF8.
+// ReadText is Read for a credential. It returns text as UTF-8, and a binary key as it is.
 func ReadText(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	content, err := Read(ctx, path, kind)
-	return ToUTF8(content), err
+	if err != nil {
+		return nil, err
+	}
+	if content, err = decodeCredential(content); err != nil {
+		return nil, &fs.PathError{Op: "read", Path: path, Err: err}
+	}
+	return content, nil
 }
 
 // withoutPath unwraps a *fs.PathError, so that a message names the path only once.

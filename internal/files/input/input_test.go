@@ -28,21 +28,25 @@ func inUTF16(order binary.AppendByteOrder, text string) (wide []byte) {
 
 func TestTextConvertsOnlyText(t *testing.T) {
 	const text = "name: münchen 🚀\r\n"
-	var utf32 []byte
-	for _, r := range input.BOM + text {
-		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
+	read := func(content []byte) ([]byte, error) {
+		return input.ReadText(input.WithStdin(t.Context(), bytes.NewReader(content)), input.Stdin, input.Secret)
 	}
 	for _, saved := range [][]byte{
-		[]byte(text), []byte(input.BOM + text), utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text),
-		inUTF16(binary.LittleEndian, input.BOM+text), inUTF16(binary.BigEndian, input.BOM+text),
+		[]byte(text), []byte(input.BOM + text), inUTF16(binary.LittleEndian, input.BOM+text), inUTF16(binary.BigEndian, input.BOM+text),
 	} {
-		if got := input.ToUTF8(saved); string(got) != text {
-			t.Errorf("%q: %q", saved, got)
+		if got, err := read(saved); string(got) != text || err != nil || string(input.ToUTF8(saved)) != text {
+			t.Errorf("%q: %q, %v", saved, got, err)
 		}
 	}
-	for _, other := range []string{"M\xfcnchen!", "\xff\xfe\x01\x00", "\xff\xfe\x00\xd8a\x00", "\xff\xfea", "\x00\x00\x00\x00", "\x9c\x41\x00\x77"} {
-		if got := input.ToUTF8([]byte(other)); string(got) != other {
-			t.Errorf("%q became %q", other, got)
+	for _, other := range []string{"M\xfcnchen!", "\xff\xfe\x01\x00", "\xff\xfe\x00\xd8ab", "\xff\xfea", "\x9c\x41\x00\x77"} {
+		if got, err := read([]byte(other)); string(got) != other || err != nil {
+			t.Errorf("%q became %q, %v", other, got, err)
+		}
+	}
+	utf32, _ := binary.Append(nil, binary.LittleEndian, []rune(input.BOM+text))
+	for _, wide := range [][]byte{utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text)} {
+		if got, err := read(wide); !strings.Contains(fmt.Sprint(err), "save it as UTF-8") {
+			t.Errorf("%q became %q, %v", wide, got, err)
 		}
 	}
 }
@@ -113,12 +117,11 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 	}
 	one := string(content)
 	for name, two := range map[string]string{
-		"marks":        input.BOM + one + input.BOM + one,
-		"UTF-16":       string(inUTF16(binary.LittleEndian, input.BOM+one+one)),
-		"no line end":  strings.TrimSpace(one) + one,
-		"indented":     strings.ReplaceAll("\n"+one+one, "\n", "\r\n \u00a0"),
-		"returns only": strings.ReplaceAll(one+one, "\n", "\r"),
-		"comments":     "# M\xfcnchen\n" + one + "subject=x\n" + one,
+		"marks":       input.BOM + one + input.BOM + one,
+		"UTF-16":      string(inUTF16(binary.LittleEndian, input.BOM+one+one)),
+		"no line end": strings.TrimSpace(one) + one,
+		"CRLF":        strings.ReplaceAll(one+one, "\n", "\r\n"),
+		"comments":    "# M\xfcnchen\n" + one + "subject=x\n" + one,
 	} {
 		if got, err := input.ParseCertificates([]byte(two)); len(got) != 2 || err != nil {
 			t.Errorf("%s: %d, %v", name, len(got), err)
@@ -130,6 +133,7 @@ func TestNoCertificateIsSkipped(t *testing.T) {
 		"a lost line":  lines[0] + strings.Join(lines[2:], ""),
 		"not base64":   strings.Replace(one, "MI", "M!", 1),
 		"no beginning": lines[len(lines)-1],
+		"indented":     one[:len(lines[0])] + " " + strings.Join(lines[1:], " "),
 		"trusted":      strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
 	} {
 		for _, behind := range []string{"", one} {

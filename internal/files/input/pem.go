@@ -1,6 +1,7 @@
 package input
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -8,8 +9,8 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
-	"unicode"
 )
 
 const (
@@ -32,56 +33,23 @@ func (e skippedError) Unwrap() error { return e.error }
 // with such an error is usable, and the error is a warning.
 func IsSkippedBlock(err error) bool { return errors.As(err, new(skippedError)) }
 
-// ParsePEM returns all blocks of a PEM file. Blocks may be indented, or concatenated from files with a
-// byte order mark or without a final newline. The error names the first damaged block, which pem.Decode
+// ParsePEM returns all blocks of a PEM file. The error names the first damaged block, which pem.Decode
 // would skip silently. The intact blocks are returned even then.
-func ParsePEM(content []byte) ([]Block, error) {
-	text := strings.Map(func(r rune) rune {
-		switch {
-		case !isInvisible(r):
-			return r
-		case unicode.IsSpace(r):
-			return ' '
-		}
-		return -1
-	}, withLineFeeds(ToUTF8(content)))
-	var blocks []Block
-	var open strings.Builder
-	number, began := 0, 0
-	var err error
-	damaged := func(line int) {
-		err = cmp.Or[error](err, &LineError{line, "a PEM block is damaged or incomplete: copy it again, or remove it"})
-	}
-	for whole := range strings.Lines(text) {
-		number++
-		for line := range strings.Lines(strings.ReplaceAll(whole, "-----"+pemBegin, "-----\n"+pemBegin)) {
-			line = strings.TrimSpace(line)
-			begins, ends := strings.HasPrefix(line, pemBegin), strings.HasPrefix(line, pemEnd)
-			switch {
-			case begins:
-				if began != 0 {
-					damaged(began)
-				}
-				began = number
-				open.Reset()
-			case began == 0 && ends:
-				damaged(number)
-				continue
-			case began == 0 || line == "":
-				continue // Text between blocks is a comment.
+func ParsePEM(content []byte) (blocks []Block, err error) {
+	line := 1
+	for i, part := range bytes.Split(ToUTF8(content), []byte(pemBegin)) {
+		damaged, rest := false, part
+		if i > 0 {
+			var block *pem.Block
+			if block, rest = pem.Decode(slices.Concat([]byte(pemBegin), part)); block != nil {
+				blocks = append(blocks, Block{block, line})
 			}
-			if open.WriteString(line + "\n"); ends {
-				if block, _ := pem.Decode([]byte(open.String())); block != nil {
-					blocks = append(blocks, Block{block, began})
-				} else {
-					damaged(began)
-				}
-				began = 0
-			}
+			damaged = block == nil
 		}
-	}
-	if began != 0 {
-		damaged(began)
+		line += bytes.Count(part, []byte("\n"))
+		if damaged || bytes.Contains(rest, []byte(pemEnd)) { // The latter is a block that has lost its beginning.
+			err = cmp.Or[error](err, &LineError{line - bytes.Count(rest, []byte("\n")), "a PEM block is damaged, incomplete or indented: copy it again, or remove it"})
+		}
 	}
 	return blocks, err
 }

@@ -264,13 +264,18 @@ func (r *resolution) referenceContent(node *yaml.Node, path, reference string, w
 	if !ok || !r.countExpansion(node, len(content)) {
 		return "", false
 	}
+	text, err := decodeCredential([]byte(content))
+	if err != nil {
+		r.Fail(node.Line, path, fmt.Sprintf("reference %q: %v", "${"+reference+"}", err))
+		return "", false
+	}
 	if whole && r.Verbatim != nil && r.Verbatim(path) {
 		if strings.HasPrefix(content, BOM) {
 			return content, true
 		}
-		return string(ToUTF8([]byte(content))), true
+		return string(text), true
 	}
-	content = TrimBOMAndNewline(string(ToUTF8([]byte(content))))
+	content = TrimBOMAndNewline(string(text))
 	if warning := WhitespaceWarning(content); warning != "" && strings.HasPrefix(reference, "file:") {
 		r.Warn(node.Line, path, fmt.Sprintf("reference %q: the file %s", "${"+reference+"}", warning))
 	}

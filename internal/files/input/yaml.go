@@ -34,18 +34,15 @@ func (e *LineError) Error() string {
 	return fmt.Sprintf("line %d: %s", e.Line, e.Text)
 }
 
-// version12 matches the directive %YAML 1.2, which the YAML library rejects although it can parse such files.
-var version12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML[ \t]+1\.)2\b`)
-
 // ParseYAML returns the root of the single document in a file, or nil if there is none. The error is a
 // *LineError.
 func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
-	text := version12.ReplaceAllString(withLineFeeds(ToUTF8(content)), "${1}1")
+	text := string(ToUTF8(content))
 	if err := checkCharacters(text); err != nil {
 		return nil, err
 	}
-	entries := 0
-	for _, separator := range []string{"\n", "\u0085", "\u2028", "\u2029", ",", "[", "{"} {
+	entries := -strings.Count(text, "\r\n") // Such a pair ends one line, and is counted twice below.
+	for _, separator := range []string{"\n", "\r", "\u0085", "\u2028", "\u2029", ",", "[", "{"} {
 		entries += strings.Count(text, separator)
 	}
 	// Estimate the entries before parsing. The count above has one for each line, so add those that can
@@ -55,7 +52,7 @@ func ParseYAML(content []byte, kind Kind) (*yaml.Node, error) {
 	}
 	root, err := SingleDocument(strings.NewReader(text))
 	if _, ours := errors.AsType[*LineError](err); err != nil && !ours {
-		return nil, withSyntaxHint(err, text)
+		return nil, syntaxError(err)
 	}
 	return root, err
 }
@@ -107,52 +104,23 @@ func checkCharacters(text string) error {
 			line++
 		case r == utf8.RuneError && !strings.HasPrefix(text[at:], string(utf8.RuneError)):
 			return &LineError{line, "not YAML: a byte that is not UTF-8, as from Windows-1252: save the file as UTF-8"}
-		case unicode.IsControl(r) && r != '\t' && r != '\u0085':
-			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, and check that this is a text file", r)}
+		case unicode.IsControl(r) && r != '\t' && r != '\r' && r != '\u0085':
+			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, or save the file as text in UTF-8", r)}
 		}
 	}
 	return nil
 }
 
-var (
-	// libraryError parses the YAML library's error text, which is the only source of the line number.
-	libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
+// libraryError parses the YAML library's error text, which is the only source of the line number.
+var libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
 
-	// syntaxHints are the usual reasons why a line is not valid YAML.
-	syntaxHints = []struct {
-		pattern *regexp.Regexp
-		hint    string
-	}{
-		{regexp.MustCompile(`^[ -]*\t\s*[^\s#]`), "a tab in the indentation: indent with spaces"},
-		{regexp.MustCompile(`(?:^\s*-\s|:\s|[\[,])\s*\*(?:$|[^\w"'*])`), `a * without quotes: write "*"`},
-		{regexp.MustCompile(`[` + curlyQuotes + `]`), `curly quotes: write " or '`},
-		{regexp.MustCompile(`[\x{a0}\x{2000}-\x{200f}\x{202f}\x{2060}\x{3000}\x{feff}]`), "a no-break space or another invisible character: type the line again"},
-		{regexp.MustCompile("^```"), "a fence of Markdown: remove it"},
-		{regexp.MustCompile(`^\s*[–—]\s`), "a long dash: write -"},
-		{regexp.MustCompile(`"[A-Za-z]:\\[^\\]`), "backslashes in double quotes: use single quotes"},
-		{regexp.MustCompile(`[\[{,]\s*(?:[\w-]+:\s+)?\$\{`), "a reference within [ ] or { }: put it into quotes"},
-	}
-)
-
-// withSyntaxHint adds the likely cause to an error of the YAML library. It also searches nearby lines,
-// since the library may name a line before or after the fault, and names none for the first line.
-func withSyntaxHint(err error, text string) error {
+// syntaxError returns an error of the YAML library as a LineError. The library's texts describe its
+// parser, and its line may be the one before the fault, so the usual mistakes follow.
+func syntaxError(err error) error {
+	const usualMistakes = "usual causes, here or in the next line: a tab, the indentation, * or ${…} without quotes, %YAML 1.2"
 	parts := libraryError.FindStringSubmatch(err.Error())
-	named, _ := strconv.Atoi(parts[1]) // 0 if the error names no line
-	lines := strings.Split(text, "\n")
-	for _, line := range []int{named, named + 1, named - 1, named + 2} {
-		for _, cause := range syntaxHints {
-			if line >= 1 && line <= len(lines) && cause.pattern.MatchString(withoutComment(lines[line-1])) {
-				return &LineError{line, fmt.Sprintf("not YAML: %s; the line has %s", parts[2], cause.hint)}
-			}
-		}
-	}
-	return &LineError{named, "not YAML: " + parts[2]}
-}
-
-func withoutComment(line string) string {
-	line, _, _ = strings.Cut(" "+line, " #")
-	return strings.TrimPrefix(line, " ")
+	line, _ := strconv.Atoi(parts[1]) // 0 if the error names no line
+	return &LineError{line, "not YAML: " + parts[2] + "; " + usualMistakes}
 }
 
 // CharWarning returns a warning if a key or a value has characters that are probably unintended, such

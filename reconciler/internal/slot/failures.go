@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 )
@@ -66,7 +67,7 @@ func RetryDelay(base time.Duration, attempt int) time.Duration {
 	if attempt > mostDoublings {
 		return longest
 	}
-	return min(base<<(attempt-1), longest)
+	return sleep.Doubled(base, longest, attempt)
 }
 
 // onTimeout keeps the slot taken after a request has timed out, because the node may still carry it

@@ -2,12 +2,24 @@ package sleep_test
 
 import (
 	"context"
+	"math"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
+
+func TestDoubledNeitherOverflowsNorSpins(t *testing.T) {
+	for failures, want := range map[int]time.Duration{-1: 3, 0: 3, 1: 3, 2: 6, 3: 12, 4: 20, 64: 20, math.MaxInt: 20} {
+		if got := sleep.Doubled(3, 20, failures); got != want {
+			t.Errorf("after %d failures: %d, want %d", failures, got, want)
+		}
+	}
+	if got := sleep.Doubled(0, 20, math.MaxInt); got != 0 {
+		t.Errorf("no wait became %d", got)
+	}
+}
 
 func TestBackoffGrowsUpToItsBound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

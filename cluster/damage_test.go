@@ -237,7 +237,7 @@ func TestReplicaOfAnotherGenerationIsNotHealthy(t *testing.T) {
 		if err := errors.Join(os.Rename(snapshots, aside), os.WriteFile(snapshots, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), &saved, false); err != nil {
+		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), &saved, false, keepNothing); err != nil {
 			t.Fatal(err)
 		}
 		id := e.replicas["b"].ReplicaID()

@@ -45,7 +45,7 @@ func restoreOwnState(t *testing.T, leader *cluster.Replica) {
 	var saved bytes.Buffer
 	_, err := leader.SaveSnapshot(t.Context(), &saved)
 	must(t, err)
-	_, err = leader.RestoreSnapshot(t.Context(), &saved, false)
+	_, err = leader.RestoreSnapshot(t.Context(), &saved, false, keepNothing)
 	must(t, err)
 }
 

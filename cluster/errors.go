@@ -5,7 +5,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftlog"
-	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // Errors of Propose and Read. All but ErrUnknownOutcome mean that the command was certainly not
@@ -57,25 +56,7 @@ var (
 
 // UnknownOutcomeError reports why the outcome of a command is not known. It matches ErrUnknownOutcome
 // and wraps the cause.
-type UnknownOutcomeError struct {
-	Cause error
-}
-
-func (e *UnknownOutcomeError) Error() string { return (*errs.UnknownOutcomeError)(e).Error() }
-
-// Is makes errors.Is(err, ErrUnknownOutcome) true.
-func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknownOutcome }
-
-// Unwrap returns the cause, for instance a context's error.
-func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
-
-// withPublicError converts a proposal's internal UnknownOutcomeError to the exported type of this package.
-func withPublicError(result fsm.Result, err error) (fsm.Result, error) {
-	if unknown, ok := errors.AsType[*errs.UnknownOutcomeError](err); ok {
-		err = (*UnknownOutcomeError)(unknown)
-	}
-	return result, err
-}
+type UnknownOutcomeError = errs.UnknownOutcomeError
 
 // Errors of changes of the membership.
 var (

@@ -11,7 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limits that tests fill up.
@@ -111,13 +111,11 @@ func (o Options) Without(change func(*Failpoints)) Options {
 	return o
 }
 
-// The failpoints.
-func WithoutMainLoopHeartbeats(r *Failpoints) { r.mainLoopHeartbeats = true }
-func WithoutSingleFlight(r *Failpoints)       { r.oneAppendInFlight = true }
-func WithoutReadConfirmation(r *Failpoints)   { r.termCheckForReads = true }
-func WithoutAnswersWhileBusy(r *Failpoints)   { r.answersWhileBusy = true }
-func WithoutLongerElections(r *Failpoints)    { r.longerElections = true }
-func WithoutEarlyElections(r *Failpoints)     { r.earlyElections = true }
+func WithoutSingleFlight(r *Failpoints)     { r.oneAppendInFlight = true }
+func WithoutReadConfirmation(r *Failpoints) { r.termCheckForReads = true }
+func WithoutAnswersWhileBusy(r *Failpoints) { r.answersWhileBusy = true }
+func WithoutLongerElections(r *Failpoints)  { r.longerElections = true }
+func WithoutEarlyElections(r *Failpoints)   { r.earlyElections = true }
 
 // RestoreMark returns what a restore that begins now notes on the disk.
 func (r *Replica) RestoreMark() []byte {

@@ -195,7 +195,7 @@ func interruptRestore(t *testing.T, withSnapshot, withEntry string) *ensemble {
 	e.waitApplied(propose(t, a, register(1)).Index)
 	pass(recordingTime)
 	index := a.LastLogIndex()
-	go func() { _, _ = a.RestoreSnapshot(t.Context(), &saved, false) }()
+	go func() { _, _ = a.RestoreSnapshot(t.Context(), &saved, false, keepNothing) }()
 	pass(500 * time.Millisecond)
 	if restoredAt.Load() <= index {
 		t.Fatal("no restore has begun")

@@ -96,7 +96,7 @@ func (l *leader) propose(ctx context.Context, term uint64, command *slimcppb.Com
 	command.Term = term
 	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	return withPublicError(l.proposer.Propose(ctx, command, true))
+	return l.proposer.Propose(ctx, command, true)
 }
 
 // proposeInCurrentTerm proposes a command under the current leadership. A rejection by Apply is

@@ -372,11 +372,11 @@ func TestRestoreBringsTheSavedStateBack(t *testing.T) {
 			propose(t, e.replicas["b"], register(i))
 		}
 		leader := e.replicas[e.leader()]
-		if _, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); !errors.Is(err, fsm.ErrSnapshot) {
+		if _, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false, keepNothing); !errors.Is(err, fsm.ErrSnapshot) {
 			t.Errorf("a cut file: %v", err)
 		}
 		before := leader.View().Index()
-		restored, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false)
+		restored, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false, keepNothing)
 		if err != nil {
 			t.Fatal(err)
 		}

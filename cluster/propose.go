@@ -6,7 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // MaxCommandBytes is the maximum size of an encoded command. A caller with a longer list of changes
@@ -27,7 +27,7 @@ func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait b
 	defer func() { r.leader.commandMetrics.observe(command, begun, result, err) }()
 	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	return withPublicError(r.proposals.Propose(ctx, command, wait))
+	return r.proposals.Propose(ctx, command, wait)
 }
 
 // Propose appends a command to the log and returns the result of Apply, which includes any error of the

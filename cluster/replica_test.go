@@ -145,7 +145,7 @@ func TestInMemoryRestore(t *testing.T) {
 	propose(t, replica, register(2))
 	before := replica.View().Generation()
 	for range 2 {
-		if _, err := replica.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false); err != nil {
+		if _, err := replica.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false, keepNothing); err != nil {
 			t.Fatal(err)
 		}
 		waitReady(t, replica)

@@ -75,15 +75,11 @@ func (r *Replica) readWithShortTimeout(ctx context.Context) (*fsm.View, error) {
 // the leader. The whole file is read and verified first, so a bad file changes nothing. Proposals in
 // flight have an unknown outcome. Each replica then registers its connected nodes again. With force,
 // the snapshot may come from another cluster. Only one restore is received at a time.
-func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, error) {
-	return r.ReplaceState(ctx, file, force, func(*fsm.Snapshot) error { return nil })
-}
-
-// ReplaceState is like RestoreSnapshot, and first hands a backup of the state that it replaces to keep.
-// That backup has every acknowledged change. keep is not called for a snapshot that is refused, and its
-// error refuses the restore. It must
-// return soon, since the cluster takes no change meanwhile.
-func (r *Replica) ReplaceState(ctx context.Context, file io.Reader, force bool, keep func(*fsm.Snapshot) error) (fsm.SnapshotInfo, error) {
+//
+// keep first gets a backup of the state that is replaced, with every acknowledged change. It is not called
+// for a snapshot that is refused, and its error refuses the restore. It must return soon, since the
+// cluster takes no change meanwhile.
+func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool, keep func(*fsm.Snapshot) error) (fsm.SnapshotInfo, error) {
 	term, err := r.leader.activeTerm()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err

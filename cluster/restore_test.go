@@ -19,7 +19,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // blockedReader sends the beginning of a file and then nothing.
@@ -52,11 +53,11 @@ func TestRestoreThatIsNeverSentHoldsUpNothing(t *testing.T) {
 		stuck := &blockedReader{began: make(chan struct{}), ctx: ctx}
 		ended := make(chan error, 1)
 		go func() {
-			_, err := a.RestoreSnapshot(ctx, stuck, false)
+			_, err := a.RestoreSnapshot(ctx, stuck, false, keepNothing)
 			ended <- err
 		}()
 		<-stuck.began
-		if _, err := a.RestoreSnapshot(t.Context(), strings.NewReader(""), false); !errors.Is(err, cluster.ErrMembership) {
+		if _, err := a.RestoreSnapshot(t.Context(), strings.NewReader(""), false, keepNothing); !errors.Is(err, cluster.ErrMembership) {
 			t.Errorf("another restore meanwhile: %v", err)
 		}
 		if err := a.Demote(t.Context(), "b"); err != nil {
@@ -123,7 +124,7 @@ func TestRestoreThatReachedNobodyIsDropped(t *testing.T) {
 		generation := a.View().Generation()
 		outcome := make(chan error, 1)
 		go func() {
-			_, err := a.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false)
+			_, err := a.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false, keepNothing)
 			outcome <- err
 		}()
 		eventually(t, "a has the restored state", func() bool { return a.View().Generation() != generation })
@@ -168,7 +169,7 @@ func TestRestoreThatReachedTheOthersStays(t *testing.T) {
 				}
 				propose(t, a, register(2))
 				mark := a.RestoreMark()
-				restored, err := a.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false)
+				restored, err := a.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false, keepNothing)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -280,7 +281,7 @@ func TestNothingSlipsInBehindTheBarrierOfARestore(t *testing.T) {
 	case <-time.After(timeout):
 		t.Fatal("the clock was not asked by the function that heldClock looks for")
 	}
-	if _, err := replica.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false); err != nil {
+	if _, err := replica.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false, keepNothing); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-outcome; err != nil {
@@ -332,8 +333,11 @@ func TestNoLeadershipBeginsDuringARestore(t *testing.T) {
 		if _, err := replica.SaveSnapshot(t.Context(), &saved); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := replica.RestoreSnapshot(t.Context(), &saved, false); err != nil {
+		if _, err := replica.RestoreSnapshot(t.Context(), &saved, false, keepNothing); err != nil {
 			t.Fatal(err)
 		}
 	})
 }
+
+// keepNothing lets a restore go on without saving the state that it replaces.
+func keepNothing(*fsm.Snapshot) error { return nil }

@@ -565,7 +565,7 @@ func TestARestoreReachesSlowFollowers(t *testing.T) {
 			defer disk.takes.Store(0)
 		}
 		term := a.Raft().CurrentTerm()
-		if _, err := a.RestoreSnapshot(t.Context(), &saved, false); err != nil || a.Raft().CurrentTerm() != term {
+		if _, err := a.RestoreSnapshot(t.Context(), &saved, false, keepNothing); err != nil || a.Raft().CurrentTerm() != term {
 			t.Errorf("the restore ends with %v, after %d elections", err, a.Raft().CurrentTerm()-term)
 		}
 	})

@@ -224,11 +224,11 @@ func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
 		if info, err := e.replicas["c"].SaveStaleSnapshot(&file); err != nil || !strings.Contains(info.Distrusted, "its state differs") {
 			t.Fatalf("%+v, %v", info, err)
 		}
-		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), false); !errors.Is(err, fsm.ErrSnapshot) || !strings.Contains(err.Error(), "--force") {
+		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), false, keepNothing); !errors.Is(err, fsm.ErrSnapshot) || !strings.Contains(err.Error(), "--force") {
 			t.Errorf("without force: %v", err)
 		}
 		pass(time.Second) // The leader begins its work again.
-		if info, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), true); err != nil || info.Distrusted != "" {
+		if info, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), true, keepNothing); err != nil || info.Distrusted != "" {
 			t.Errorf("with force: %+v, %v", info, err)
 		}
 	})

@@ -77,19 +77,6 @@ func TestGeneratedReasons(t *testing.T) {
 	wantGenerated(t, "troubleshooting.md", "\n| Reason | Meaning | Worst impact in `status` |\n|---|---|---|\n"+strings.Join(rows, ""))
 }
 
-// The programs print the page from a copy. This test follows TestGeneratedReasons, which may change the page.
-func TestGeneratedCopyOfTroubleshooting(t *testing.T) {
-	const embedded = "../northbound/troubleshooting/troubleshooting.md"
-	page := contentOf(t, "troubleshooting.md")
-	if *update {
-		if err := os.WriteFile(embedded, []byte(page), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	} else if contentOf(t, embedded) != page {
-		t.Errorf("%s differs from troubleshooting.md: change only the latter, then run \"make docs\"", embedded)
-	}
-}
-
 // sentences joins the lines of a comment.
 func sentences(comment string) string {
 	return strings.Join(strings.Fields(strings.ReplaceAll(comment, "//", "")), " ")

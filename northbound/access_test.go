@@ -17,7 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // methods are all calls of the operator API.
@@ -55,7 +55,7 @@ func TestEachRoleMayMakeItsCallsOnly(t *testing.T) {
 		access := Access{Login: func(context.Context) (caller.Caller, error) {
 			return caller.Caller{Name: "alice", Names: []string{"alice"}, Proof: caller.Basic}, nil
 		}, Grants: caller.Grants{{Role: role, Names: []string{"alice"}}}}
-		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), access))
+		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), NewLiveAccess(access)))
 		for method, streams := range methods() {
 			err := call(t, connection, method, streams)
 			if denied := status.Code(err) == codes.PermissionDenied; denied != (role < neededRoles[method]) {
@@ -102,7 +102,7 @@ func TestWhoIsAdminWithoutAuthentication(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			server := NewServer(NewService(f.options()), NewHealth(), c.access)
+			server := NewServer(NewService(f.options()), NewHealth(), NewLiveAccess(c.access))
 			done := make(chan error, 1)
 			go func() { done <- server.Serve(port) }()
 			target := port.Addr().String()

@@ -17,7 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/internal/config"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func secretOf(group, secret string) *slimcppb.GroupSecret {
@@ -266,7 +266,7 @@ func TestGetFleetConfig(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: config.FleetOf(settings)})
+	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: settings.Fleet()})
 	if err != nil || preview.GetChanged() || !slices.Equal(preview.GetWarnings(), []string{`no node has group "a"`, `no node has group "b"`}) {
 		t.Errorf("%v, %v", preview, err)
 	}

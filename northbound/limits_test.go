@@ -27,12 +27,12 @@ func TestLimitsOfCalls(t *testing.T) {
 			options := newFleet(t).options()
 			options.Limits = limits
 			service := NewService(options)
-			server := NewServer(service, NewHealth(), Access{Login: func(ctx context.Context) (caller.Caller, error) {
+			server := NewServer(service, NewHealth(), NewLiveAccess(Access{Login: func(ctx context.Context) (caller.Caller, error) {
 				if lastHeaderValue(ctx, "authorization") == "wrong" {
 					return caller.Caller{}, status.Error(codes.Unauthenticated, "wrong")
 				}
 				return caller.Caller{Name: "alice", Proof: caller.Basic}, nil
-			}})
+			}}))
 			port, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)

@@ -68,7 +68,7 @@ func listen(t *testing.T, service *northbound.Service, path string) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	server := northbound.NewServer(service, northbound.NewHealth(), northbound.Access{AnonymousAdmin: true})
+	server := northbound.NewServer(service, northbound.NewHealth(), northbound.NewLiveAccess(northbound.Access{AnonymousAdmin: true}))
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
 	return "unix://" + path

@@ -165,7 +165,7 @@ func TestTheAnswerToAForcedRestoreNamesItsLoss(t *testing.T) {
 func TestOnlySlimCPsOwnCommandsNeedAGuardForNewTenants(t *testing.T) {
 	f := fleetWithSecret(t)
 	as := func(program string, c change) func() error {
-		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), Access{AnonymousAdmin: true}), grpc.WithUserAgent(program))
+		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), NewLiveAccess(Access{AnonymousAdmin: true})), grpc.WithUserAgent(program))
 		return func() error {
 			return c(t.Context(), &client{ControlPlaneServiceClient: controlplanepb.NewControlPlaneServiceClient(connection)})
 		}

@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -34,7 +34,8 @@ type Snapshots interface {
 	// SaveStaleSnapshot writes this replica's own copy of the state, which needs no leader.
 	SaveStaleSnapshot(w io.Writer) (fsm.SnapshotInfo, error)
 	// RestoreSnapshot makes a snapshot the state of the cluster (protocol X3). It must be called on the leader.
-	RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (fsm.SnapshotInfo, error)
+	// It also returns where the replaced state is saved.
+	RestoreSnapshot(ctx context.Context, r io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error)
 }
 
 // SaveSnapshot sends the state of the cluster. It waits for a slow reader, within stallTimeout and saveTimeout.
@@ -119,9 +120,6 @@ func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	return shown
 }
 
-// restoreFunc is the type of Options.Restore.
-type restoreFunc = func(context.Context, io.Reader, bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error)
-
 // restoreStream is the server's side of a RestoreSnapshot call.
 type restoreStream = grpc.ClientStreamingServer[slimcppb.RestoreSnapshotRequest, slimcppb.RestoreSnapshotResponse]
 
@@ -160,21 +158,13 @@ func (s *Service) restoreLocally(stream restoreStream) (*slimcppb.RestoreSnapsho
 	if first.GetOptions() == nil {
 		return nil, s.grpcStatusOf(argumentError("the first message of a restore must carry its options"))
 	}
-	info, replaced, err := s.restore(stream.Context(), &snapshotReader{stream: stream}, first.GetOptions().GetForce())
+	info, replaced, err := s.cluster.RestoreSnapshot(stream.Context(), &snapshotReader{stream: stream}, first.GetOptions().GetForce())
 	if err != nil {
 		return nil, s.membershipErrorStatus(err)
 	}
 	shown := snapshotInfo(info)
 	shown.Replaced = replaced
 	return &slimcppb.RestoreSnapshotResponse{Info: shown}, nil
-}
-
-func (s *Service) restore(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
-	if s.restoreAndSave != nil {
-		return s.restoreAndSave(ctx, file, force)
-	}
-	info, err := s.cluster.RestoreSnapshot(ctx, file, force)
-	return info, nil, err
 }
 
 // receiveRestorePart waits up to stallTimeout for the next part of a restore. Only the end of the call

@@ -3,7 +3,6 @@ package northbound
 import (
 	"cmp"
 	"context"
-	"io"
 	"sync/atomic"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/telemetry/metrics"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Reader reads the replicated state. cluster.Replica implements it.
@@ -45,9 +44,6 @@ type Options struct {
 	Nodes    NodeLister
 	// Cluster is the cluster that the replica is part of, or nil if there is none.
 	Cluster Cluster
-	// Restore, if it is set, is called in place of Cluster.RestoreSnapshot. It also returns where the
-	// replaced state is saved.
-	Restore func(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error)
 	// WhileQuorum returns a context that also ends, with the reason as its cause, when no leader can be
 	// elected. If it is nil, a lost quorum is never detected.
 	WhileQuorum func(context.Context) (context.Context, context.CancelFunc)
@@ -104,7 +100,6 @@ type Service struct {
 	proposer             Proposer
 	nodes                NodeLister
 	cluster              Cluster
-	restoreAndSave       restoreFunc
 	whileQuorum          func(context.Context) (context.Context, context.CancelFunc)
 	replicaWarnings      func() []string
 	listUncommittedNodes func() []string
@@ -139,7 +134,6 @@ func NewService(options Options) *Service {
 		proposer:             options.Proposer,
 		nodes:                options.Nodes,
 		cluster:              options.Cluster,
-		restoreAndSave:       options.Restore,
 		whileQuorum:          options.WhileQuorum,
 		replicaWarnings:      options.Notes,
 		listUncommittedNodes: options.Provisional,

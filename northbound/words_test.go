@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // TestNamesAreNotReworded: a group, node or segment may be called as our word for groups.
@@ -48,7 +48,7 @@ func TestAnswersAreInTheWordsOfTheTool(t *testing.T) {
 		if agent != "" {
 			options = append(options, grpc.WithUserAgent(agent))
 		}
-		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), Access{}), options...)
+		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), NewLiveAccess(Access{})), options...)
 		plane, cluster := controlplanepb.NewControlPlaneServiceClient(connection), slimcppb.NewClusterServiceClient(connection)
 		_, err := plane.AddTopologyLink(t.Context(), &controlplanepb.AddTopologyLinkRequest{DomainA: "a", DomainB: "*"})
 		wantStatus(t, err, codes.InvalidArgument, `malformed id: `+word+` "*" is reserved`)

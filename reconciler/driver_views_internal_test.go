@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
@@ -68,7 +69,7 @@ func lag(t *testing.T, play func(l *lagging)) {
 		l := &lagging{lone: &lone{t: t, store: failingPair(t, "n1")}, nodes: &questioned{}}
 		l.leadership = newLeadership(Options{
 			Proposer: l, Nodes: l.nodes, Store: l.store, Logger: hclog.NewNullLogger(),
-			MaxRequeues: DefaultMaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold, LongList: defaultLongList,
+			MaxRequeues: config.Default().Reconciler.MaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold, LongList: defaultLongList,
 		}, rerouteTerm)
 		l.restoreProgress = &restoreProgress{}
 		l.feed = l.store.Subscribe()

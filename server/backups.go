@@ -66,10 +66,11 @@ func (b backups) staleSettingsNotes(file *config.Config) []string {
 	return []string{"cluster.snapshots.s3 has changed in the configuration file: send SIGHUP"}
 }
 
-// restoreSnapshot restores a snapshot, and returns where the state before it is saved.
-func (s *Server) restoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
+// RestoreSnapshot restores a snapshot, and returns where the state before it is saved.
+func (m operatedReplica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, *slimcppb.ReplacedState, error) {
+	s := m.server
 	var replaced *slimcppb.ReplacedState
-	info, err := s.replica.ReplaceState(ctx, file, force, func(state *fsm.Snapshot) error {
+	info, err := m.Replica.RestoreSnapshot(ctx, file, force, func(state *fsm.Snapshot) error {
 		replaced = s.backups.replaced.Save(state)
 		replaced.Replica = fsm.ReplicaName(s.replica.ReplicaID())
 		if replaced.GetFile() == "" && s.backups.replaced.IsOn() && !force {

@@ -12,9 +12,9 @@ import (
 // removalTimeout is how long a leaving replica waits for the leader to remove it.
 const removalTimeout = 10 * time.Second
 
-// drainingReplica wraps the replica for the operators' API, so that Leave first moves this replica's
-// nodes to other replicas.
-type drainingReplica struct {
+// operatedReplica wraps the replica for the operators' API, so that Leave first moves this replica's
+// nodes to other replicas, and RestoreSnapshot first saves the state that it replaces.
+type operatedReplica struct {
 	*cluster.Replica
 	server *Server
 }
@@ -23,7 +23,7 @@ type drainingReplica struct {
 // as a shutdown does: the removal ends their sessions, so the leader would treat them as gone although
 // they are connected. Before that it checks whether the removal would be refused. Once the nodes are
 // being moved, it ignores the caller's cancellation.
-func (m drainingReplica) Leave(ctx context.Context) error {
+func (m operatedReplica) Leave(ctx context.Context) error {
 	s := m.server
 	if s.settings.Cluster == nil || m.Err() != nil || !s.isMember() {
 		return m.Replica.Leave(ctx)

@@ -55,8 +55,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Reader:            s.replica,
 		Proposer:          s.replica,
 		Nodes:             s.reconciler,
-		Cluster:           drainingReplica{Replica: s.replica, server: s},
-		Restore:           s.restoreSnapshot,
+		Cluster:           operatedReplica{Replica: s.replica, server: s},
 		WhileQuorum:       s.replica.WhileQuorum,
 		Notes:             s.statusNotes,
 		Provisional:       s.nodeService.Provisional,
@@ -91,7 +90,7 @@ func (s *Server) listen() (*grpcServers, error) {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
 		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.setCertificateValid(each, valid) })
-		each.grpc = northbound.NewLiveServer(service, s.health, each.roles.access, s.listenerOptions(settings, security, clients)...)
+		each.grpc = northbound.NewServer(service, s.health, each.roles.access, s.listenerOptions(settings, security, clients)...)
 		each.listener = s.operatorConns.ListenBehind(s.proxies(settings), port)
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", describeAdmins(settings))
 		all.north = append(all.north, each)

@@ -36,7 +36,7 @@ func startReloadable(t *testing.T, yaml string) *reloadable {
 	t.Helper()
 	r := &reloadable{t: t, file: filepath.Join(t.TempDir(), "slim-cp.yaml"), hangups: make(chan os.Signal), log: &printed{}}
 	r.write(yaml)
-	read := func() (*config.Config, error) { return config.Load(r.file) }
+	read := func() (*config.Config, error) { return config.Load(t.Context(), r.file) }
 	settings, err := read()
 	if err != nil {
 		t.Fatal(err)

@@ -27,7 +27,7 @@ func lone(t *testing.T, yaml string) Options {
 	if err := os.WriteFile(file, []byte("admin: {enabled: false}\n"+yaml+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	settings, err := config.Load(file)
+	settings, err := config.Load(t.Context(), file)
 	if err != nil {
 		t.Fatal(err)
 	}

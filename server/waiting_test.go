@@ -82,7 +82,7 @@ func startServing(t *testing.T, stdout *printed, folder, yaml string) (client sl
 	if err := os.WriteFile(file, []byte(yaml), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	read := func() (*config.Config, error) { return config.Load(file) }
+	read := func() (*config.Config, error) { return config.Load(t.Context(), file) }
 	settings, err := read()
 	if err != nil {
 		t.Fatal(err)

@@ -79,11 +79,12 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 func (t *commandTree) applyTopology(command *cobra.Command, flags topologyApplyFlags) error {
 	ctx, cancel := t.fileReadContext(command)
 	defer cancel()
-	wanted, warnings, err := config.FleetOfLoaded(config.LoadNotBlank(ctx, flags.file))
+	settings, err := config.LoadForApply(ctx, flags.file)
 	if err != nil {
 		return err
 	}
-	warn(command, warnings...)
+	warn(command, settings.Warnings...)
+	wanted := settings.Fleet()
 	if command.Flags().Changed("if-index") { // Check --if-index in the client too, since a dry run ignores it.
 		active, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 		if err != nil {

@@ -12,7 +12,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cmd/cli"
-	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/server/migrate"
 )
 
@@ -56,7 +55,7 @@ func previewImport(command *cobra.Command, file string) error {
 	if err != nil {
 		return fmt.Errorf("set TMPDIR to a directory for a copy of the database: %w", err)
 	}
-	plan, err := migrate.Read(command.Context(), path, dir, config.FleetOf(settings))
+	plan, err := migrate.Read(command.Context(), path, dir, settings.Fleet())
 	if err := cmp.Or(err, os.RemoveAll(dir)); err != nil {
 		return fmt.Errorf("cannot import %s: %w", path, err)
 	}

@@ -83,7 +83,7 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 // loadConfig reads a configuration file, or defaultFile if file is "". It refuses a file with settings
 // that this version does not support.
 func loadConfig(ctx context.Context, file string) (*config.Config, error) {
-	settings, err := config.LoadContext(ctx, cmp.Or(file, defaultFile))
+	settings, err := config.Load(ctx, cmp.Or(file, defaultFile))
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
 		return config.Default(), nil
 	}

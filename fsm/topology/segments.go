@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/spt"
 )
 
@@ -15,31 +15,6 @@ const (
 	// GroupPlaceholder makes a segment a template: one instance for each group.
 	GroupPlaceholder = "$group"
 )
-
-// FromFile expands the segments of a file over groups, which must be sorted. Templates must already
-// have been replaced by their instances, see Expand.
-func FromFile(segments []*slimcppb.Segment, groups []string) []Segment {
-	exists := spt.NewVertices(groups) // shared by all segments, since there may be one segment for each group
-	built := make([]Segment, 0, len(segments))
-	for _, segment := range segments {
-		built = append(built, Segment{Name: segment.GetName(), Graph: fileGraph(segment, groups, exists)})
-	}
-	return built
-}
-
-// FromEdges builds a segment of the API-managed topology over groups, which must be sorted. The names
-// in edges are literal: neither "*" nor "$group" is special.
-func FromEdges(name string, edges [][2]string, groups []string) Segment {
-	builder := spt.NewBuilder()
-	for _, edge := range edges {
-		_, first := slices.BinarySearch(groups, edge[0])
-		_, second := slices.BinarySearch(groups, edge[1])
-		if first && second {
-			builder.AddEdge(edge[0], edge[1])
-		}
-	}
-	return Segment{Name: name, Graph: builder.Build()}
-}
 
 // Expand replaces each template by its instances: one for every group
 // that the template does not name itself.

@@ -14,14 +14,6 @@ import (
 	"github.com/slim-cp/slim-cp/internal/files/input"
 )
 
-// ServerTLS returns the TLS configuration of a listener, or nil for plaintext. If client CAs are
-// configured, it requires a certificate from each client. key is the path of the settings in the
-// configuration file, and errors name it. agents may be nil if no source has the type spire. Unreadable
-// PEM blocks are skipped.
-func ServerTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
-	return new(skippedPEM).serverTLS(key, settings, agents)
-}
-
 // skippedPEM records the first unreadable PEM block that was skipped in otherwise usable files.
 type skippedPEM struct{ firstErr error }
 
@@ -34,6 +26,10 @@ func (d *skippedPEM) tolerate(err error) error {
 	return nil
 }
 
+// serverTLS returns the TLS configuration of a listener, or nil for plaintext. If client CAs are
+// configured, it requires a certificate from each client. key is the path of the settings in the
+// configuration file, and errors name it. agents may be nil if no source has the type spire. Unreadable
+// PEM blocks are skipped.
 func (d *skippedPEM) serverTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
 	if settings.Insecure {
 		return nil, nil
@@ -56,17 +52,13 @@ func (d *skippedPEM) serverTLS(key string, settings config.ServerTLS, agents *sp
 	return server, d.tolerate(err)
 }
 
-// PeerTLS returns the server and client configurations for mutual TLS between replicas, or nil for
+// peerTLS returns the server and client configurations for mutual TLS between replicas, or nil for
 // plaintext. Each replica has one certificate, and the same CAs verify it whichever side dialled.
 //
 // With CAs from files, the certificate must be valid for the host at which other replicas reach it,
 // which the caller sets for each connection. SPIRE issues certificates to every process of a trust
 // domain, and they need not contain that host. So with SPIRE the SPIFFE id must instead match one of
 // names, where {name} matches any replica name.
-func PeerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
-	return new(skippedPEM).peerTLS(key, settings, names, agents)
-}
-
 func (d *skippedPEM) peerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
 	if server, err = d.serverTLS(key, settings, agents); err != nil || server == nil {
 		return nil, nil, err

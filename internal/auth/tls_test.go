@@ -108,7 +108,7 @@ func TestPeersTrustEachOther(t *testing.T) {
 	ca, stranger := issue(t, nil), issue(t, nil)
 	peers := func(authority, own *pair) (server, client *tls.Config) {
 		t.Helper()
-		server, client, err := PeerTLS("cluster.tls", config.ServerTLS{Source: own.source(), ClientCA: authority.authority(), Version: config.TLS13}, nil, nil)
+		server, client, err := new(skippedPEM).peerTLS("cluster.tls", config.ServerTLS{Source: own.source(), ClientCA: authority.authority(), Version: config.TLS13}, nil, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -140,11 +140,11 @@ func TestPeersTrustEachOther(t *testing.T) {
 }
 
 func TestListenerTLS(t *testing.T) {
-	if plain, err := ServerTLS("southbound.tls", config.ServerTLS{Insecure: true}, nil); plain != nil || err != nil {
+	if plain, err := new(skippedPEM).serverTLS("southbound.tls", config.ServerTLS{Insecure: true}, nil); plain != nil || err != nil {
 		t.Errorf("plaintext: %v, %v", plain, err)
 	}
 	ca := issue(t, nil)
-	server, err := ServerTLS("southbound.tls", config.ServerTLS{Source: issue(t, ca).source(), Version: config.TLS13}, nil)
+	server, err := new(skippedPEM).serverTLS("southbound.tls", config.ServerTLS{Source: issue(t, ca).source(), Version: config.TLS13}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -179,7 +179,7 @@ func TestTLSErrors(t *testing.T) {
 		{config.ServerTLS{Source: good.source(), ClientCA: config.CASource{Type: "vault"}}, []string{`x.tls.client_ca.type "vault"`, "file, pem, spire"}},
 		{config.ServerTLS{Source: good.source()}, []string{"x.tls.client_ca: missing"}},
 	} {
-		_, _, err := PeerTLS("x.tls", c.settings, nil, nil)
+		_, _, err := new(skippedPEM).peerTLS("x.tls", c.settings, nil, nil)
 		if err == nil {
 			t.Errorf("no error, want %q", c.want)
 			continue

@@ -25,7 +25,7 @@ func TestAnEmptyFileIsRefused(t *testing.T) {
 		if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := config.Load(path); (err != nil) != empty || empty && !strings.Contains(err.Error(), "the file is empty") {
+		if _, err := config.Load(t.Context(), path); (err != nil) != empty || empty && !strings.Contains(err.Error(), "the file is empty") {
 			t.Errorf("%q: %v", content, err)
 		}
 	}

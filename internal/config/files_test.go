@@ -33,7 +33,7 @@ func TestFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			said := expectations(file, string(data))
-			c, err := config.Load(file)
+			c, err := config.Load(t.Context(), file)
 			if (err == nil) != (c != nil) {
 				t.Fatalf("Load = %v, %v", c, err)
 			}

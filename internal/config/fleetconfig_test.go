@@ -15,12 +15,12 @@ func TestFromSettingsIsTheSameEachTime(t *testing.T) {
 	for _, group := range strings.Fields("m a z b y c x d") {
 		settings.RegistrationAuth.Secrets[group] = Secret("secret of " + group)
 	}
-	want := FleetOf(settings)
+	want := settings.Fleet()
 	if want.GetRegistrationAuth() != "shared_secret" || len(want.GetSecrets()) != 8 || string(want.GetSecrets()[0].GetSecret()) != "secret of a" {
 		t.Errorf("converted to %v", want)
 	}
 	for range 10 {
-		if got := FleetOf(settings); !proto.Equal(got, want) {
+		if got := settings.Fleet(); !proto.Equal(got, want) {
 			t.Fatalf("converted to\n%v\nand\n%v", want, got)
 		}
 	}
@@ -30,7 +30,7 @@ func TestWhatIsTurnedOffForLinksReachesTheFleet(t *testing.T) {
 	for _, off := range []EnforceNodeConnection{{NoKeepalive: true}, {NoTestDials: true}} {
 		settings := Default()
 		settings.EnforceNodeConnection = off
-		got := FleetOf(settings).GetEnforcedConnection()
+		got := settings.Fleet().GetEnforcedConnection()
 		if got.GetNoKeepalive() != off.NoKeepalive || got.GetNoTestDials() != off.NoTestDials {
 			t.Errorf("%+v is converted to %v", off, got)
 		}

@@ -121,7 +121,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 			"byte order mark", warning,
 		},
 	} {
-		problems := config.Check(savedFile(t, test.text))
+		_, problems := config.Inspect(t.Context(), savedFile(t, test.text))
 		found, refused := false, false
 		for _, problem := range problems {
 			found = found || strings.Contains(problem.String(), test.want)
@@ -132,7 +132,7 @@ func TestMessagesNameTheCause(t *testing.T) {
 		}
 	}
 	for _, text := range []string{joins("['127.0.0.2:1', '127.0.0.3:1']"), joins("['replicas.test:1']"), withUsers("{a: '$1$cheap'}")} {
-		if problems := config.Check(savedFile(t, text)); len(problems) > 0 {
+		if _, problems := config.Inspect(t.Context(), savedFile(t, text)); len(problems) > 0 {
 			t.Errorf("%s: %v", text, problems)
 		}
 	}
@@ -148,7 +148,7 @@ func TestNameBesideGroupIsALabel(t *testing.T) {
 func TestMessagesAboutAFileAreBounded(t *testing.T) {
 	for _, neighbor := range []string{"{},", "a*,"} {
 		text := "topology: {links: [{group: a, neighbors: [" + strings.Repeat(neighbor, 5000) + "]}]}"
-		if problems := config.Check(savedFile(t, text)); len(problems) > 1100 {
+		if _, problems := config.Inspect(t.Context(), savedFile(t, text)); len(problems) > 1100 {
 			t.Errorf("%d problems", len(problems))
 		}
 	}

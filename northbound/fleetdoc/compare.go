@@ -30,7 +30,7 @@ const (
 )
 
 // Defaults returns the fleet configuration of an empty file.
-func Defaults() *slimcppb.FleetConfig { return config.FleetOf(config.Default()) }
+func Defaults() *slimcppb.FleetConfig { return config.Default().Fleet() }
 
 // orDefaults returns the default fleet configuration if fleet is empty, as in a cluster that has none yet.
 func orDefaults(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {

@@ -142,7 +142,7 @@ func parse(t *testing.T, text string) *slimcppb.FleetConfig {
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, text)
 	}
-	return config.FleetOf(settings)
+	return settings.Fleet()
 }
 
 func TestFileGivesTheSameFleetConfiguration(t *testing.T) {

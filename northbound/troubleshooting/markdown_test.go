@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/docs"
 )
 
 func TestMarkdownBecomesElements(t *testing.T) {
@@ -56,7 +58,7 @@ func TestSectionsHaveEveryWordOfThePageAndLinkToEachOther(t *testing.T) {
 	}
 	notContent := regexp.MustCompile("(?m)^#+ .*|^<.*>$|^```.*|\\]\\([^)]*\\)")
 	letters := func(text string) []string { return regexp.MustCompile(`\pL`).FindAllString(text, -1) }
-	got, want := letters(shown.String()), letters(notContent.ReplaceAllString(source, ""))
+	got, want := letters(shown.String()), letters(notContent.ReplaceAllString(docs.Troubleshooting, ""))
 	if !slices.Equal(got, want) {
 		same := 0
 		for same < min(len(got), len(want)) && got[same] == want[same] {

@@ -1,17 +1,15 @@
 package troubleshooting
 
 import (
-	_ "embed" // for the page
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/slim-cp/slim-cp/docs"
 )
 
 // pagePath is the path of the original page in the repository. A finding's help link is this path and an anchor.
 const pagePath = "docs/troubleshooting.md"
-
-//go:embed troubleshooting.md
-var source string
 
 // Section is a heading of the page, with the content up to the next heading.
 type Section struct {
@@ -40,7 +38,7 @@ type Element struct {
 	File    string `json:"file,omitempty"`
 }
 
-var sections = sync.OnceValue(func() []Section { return parse([]byte(source)) })
+var sections = sync.OnceValue(func() []Section { return parse([]byte(docs.Troubleshooting)) })
 
 // Sections returns all sections in the order of the page. The caller must not change them.
 func Sections() []Section { return sections() }

@@ -23,11 +23,11 @@ func TestUnchangedFileKeepsItsFingerprint(t *testing.T) {
 		if err := os.WriteFile(path, []byte(file), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		fleet, _, err := config.LoadFleet(path)
+		settings, err := config.Load(t.Context(), path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := hex.EncodeToString(configFingerprint(fleet)[:8]); got != want {
+		if got := hex.EncodeToString(configFingerprint(settings.Fleet())[:8]); got != want {
 			t.Errorf("the fingerprint of %q is %s, not %s", file, got, want)
 		}
 	}

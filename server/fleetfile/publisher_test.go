@@ -15,7 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/keyring"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/config"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -91,7 +91,7 @@ func fleetOf(t *testing.T, yaml string) *slimcppb.FleetConfig {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return config.FleetOf(settings)
+	return settings.Fleet()
 }
 
 // replica is one of the replicas, with a file of its own.

@@ -143,7 +143,7 @@ func (c *checker) checkSPIRESocket(key, address string) {
 
 // checkFleetConfig validates the fleet configuration, and checks that it fits into one command of the Raft log.
 func (c *checker) checkFleetConfig(settings *config.Config) {
-	fleet := fleetdoc.WithDummySecrets(config.FleetOf(settings))
+	fleet := fleetdoc.WithDummySecrets(settings.Fleet())
 	for _, problem := range fsm.FleetProblems(fleet) {
 		c.addProblem("topology", fmt.Errorf("%s", problem))
 	}

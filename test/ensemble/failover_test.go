@@ -305,7 +305,7 @@ func TestRestoreKeepsStreams(t *testing.T) {
 	e.nodes[0].Announce(simulator.InstanceName("org", "g0", "announced-later"))
 	e.converged()
 	stopWatching := e.watchDelivery("")
-	if _, err := leader.RestoreSnapshot(t.Context(), &saved, false); err != nil {
+	if _, err := leader.RestoreSnapshot(t.Context(), &saved, false, func(*fsm.Snapshot) error { return nil }); err != nil {
 		t.Fatal("restore:", err)
 	}
 	e.eventually("every stream has another session", func() error {

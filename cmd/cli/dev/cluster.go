@@ -161,11 +161,11 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 		// Check only a regular file in advance. A pipe can be read only once, so "topology apply"
 		// reports its errors.
 		if info, failed := os.Stat(file); failed == nil && info.Mode().IsRegular() {
-			fleet, _, failed := config.LoadFleetContext(ctx, file)
+			settings, failed := config.LoadForApply(ctx, file)
 			if failed != nil {
 				return failed // The error already names the file.
 			}
-			err = c.checkAuth(fleet.GetRegistrationAuth())
+			err = c.checkAuth(string(settings.RegistrationAuth.Type))
 		}
 	}
 	if err == nil {

@@ -17,8 +17,9 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/config"
 	"github.com/slim-cp/slim-cp/internal/simulator"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 )
@@ -120,7 +121,7 @@ func newWorld(t *testing.T, options Options) *World {
 		options.Reconciler.ReconcilePeriod = time.Minute
 	}
 	if options.Reconciler.MaxRequeues == 0 {
-		options.Reconciler.MaxRequeues = reconciler.DefaultMaxRequeues
+		options.Reconciler.MaxRequeues = config.Default().Reconciler.MaxRequeues
 	}
 	w := &World{
 		t: t, options: options, logger: hclog.NewNullLogger(),

@@ -13,7 +13,7 @@ func (a *applier) announce(command *slimcppb.Announce) Result {
 		return Result{Err: err}
 	}
 	defer a.resyncIfBelowLimit(node, a.atNameLimit(node))
-	if now, _ := node.CommandSession(); session.Held && now.Continued && now.Epoch > session.Epoch {
+	if now, _ := node.CommandSession(); session.HasSidecar && now.Continued && now.Epoch > session.Epoch {
 		// This command is from an older session: the sidecar has opened a newer one, and has sent the
 		// same announcements there. One of these names may have been withdrawn since, so the leader
 		// must read the node's route list.
@@ -84,7 +84,7 @@ func (a *applier) announceAgain(record *NameRecord, at int, epoch uint64, replay
 	case epoch == changed.Epoch:
 		changed.Repeated = true
 	}
-	changed.SaidAt, changed.DoubtedAt = a.index(), 0
+	changed.SaidAt, changed.UnverifiedAt = a.index(), 0
 	a.clearLostService(record.Name, changed)
 	a.setAnnouncer(record, at, changed)
 }
@@ -115,10 +115,10 @@ func (a *applier) withdraw(name Name, node *Node, epoch uint64) {
 // the leader has checked the withdrawal against the node's route list.
 func (a *applier) markWithdrawalUnverified(record *NameRecord, at int) {
 	changed := record.Announcers[at]
-	changed.DoubtedAt = a.index()
+	changed.UnverifiedAt = a.index()
 	a.setAnnouncer(record, at, changed)
-	if n := len(a.changes.Doubts); n == 0 || a.changes.Doubts[n-1] != changed.NodeID {
-		a.changes.Doubts = append(a.changes.Doubts, changed.NodeID)
+	if n := len(a.changes.UnverifiedWithdrawals); n == 0 || a.changes.UnverifiedWithdrawals[n-1] != changed.NodeID {
+		a.changes.UnverifiedWithdrawals = append(a.changes.UnverifiedWithdrawals, changed.NodeID)
 	}
 }
 
@@ -155,9 +155,9 @@ func (a *applier) applyRouteListAudit(node *Node, audit *slimcppb.Audit) {
 		}
 	}
 	for _, message := range audit.GetKept() {
-		if record, at, ok := find(message); ok && record.Announcers[at].DoubtedAt > 0 && record.Announcers[at].DoubtedAt <= audit.GetAsked() {
+		if record, at, ok := find(message); ok && record.Announcers[at].UnverifiedAt > 0 && record.Announcers[at].UnverifiedAt <= audit.GetAsked() {
 			kept := record.Announcers[at]
-			kept.DoubtedAt = 0
+			kept.UnverifiedAt = 0
 			a.setAnnouncer(record, at, kept)
 		}
 	}

@@ -48,7 +48,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		PeerAddress:  command.GetPeerAddress(),
 		Resumed:      resumed,
 		RegisteredAt: a.now(),
-		Held:         command.GetHeld() && a.hasWitnessSchema(),
+		HasSidecar:   command.GetHeld() && a.hasWitnessSchema(),
 		Continued:    command.GetContinued() && a.hasWitnessSchema(),
 		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= linkKeySchema,
 	}
@@ -177,7 +177,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	node := *old
 	node.Sessions = slices.DeleteFunc(slices.Clone(old.Sessions), func(s Session) bool { return s.Name == name })
 	if newest, ok := node.CommandSession(); !ok {
-		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
+		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), HasSidecar: before.HasSidecar}
 		if a.meta.ActiveSchema >= lastCredentialSchema {
 			node.LastSession.Credential = before.Credential
 		}

@@ -139,6 +139,6 @@ func (a *applier) pathsDiffer(changed []pairKey, moved []addedOrRemovedGroup) bo
 	return slices.ContainsFunc(changed, func(pair pairKey) bool { return !came[pair.a] && !came[pair.b] })
 }
 
-// WayAround reports whether the link of two groups has a detour: in every segment that links them,
+// Detour reports whether the link of two groups has a detour: in every segment that links them,
 // another path without blocked pairs joins them.
-func (v *View) WayAround(a, b string) bool { return v.graph.WayAround(a, b) }
+func (v *View) Detour(a, b string) bool { return v.graph.Detour(a, b) }

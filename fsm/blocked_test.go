@@ -103,7 +103,7 @@ func TestALinkThatNobodyCanMakeIsAvoided(t *testing.T) {
 	equal(t, "trees changed", changes.Trees, true)
 	equal(t, "trees revision", h.view().meta.TreesRevision, h.view().Index())
 	equal(t, "blocked", h.view().Blocked("b", "a"), true)
-	equal(t, "way around", h.view().WayAround("a", "b"), true)
+	equal(t, "way around", h.view().Detour("a", "b"), true)
 	equal(t, "source revision", h.link(link.ID).SourceRevision, link.SourceRevision)
 	h.expectPath(x, "b", "c", "a")
 	h.expectForwards(x, map[string][]string{"b/n1": {"c"}, "c/n1": {"a"}})
@@ -197,12 +197,12 @@ func TestGroupsThatCannotDialEachOtherAreLedAround(t *testing.T) {
 	h.announce(a, x)
 	h.unlinked("a", "b")
 	equal(t, "blocked", h.view().Blocked("a", "b"), true)
-	equal(t, "way around", h.view().WayAround("a", "b"), false)
+	equal(t, "way around", h.view().Detour("a", "b"), false)
 	h.expectPath(x, "b", "a") // there is no other
 
 	h.register("c", "n1")
 	h.stand()
-	equal(t, "way around", h.view().WayAround("a", "b"), true)
+	equal(t, "way around", h.view().Detour("a", "b"), true)
 	h.expectForwards(x, map[string][]string{"b/n1": {"c"}, "c/n1": {"a"}})
 	h.check()
 

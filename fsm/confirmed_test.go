@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // A node knows of its own links only.
@@ -28,7 +28,7 @@ func TestAnOlderListSettlesNoUnverifiedWithdrawal(t *testing.T) {
 	h.withdraw(session, x)
 	doubted := func() bool {
 		record, _ := h.view().NameRecord(x)
-		return record.Announcers[0].DoubtedAt > 0
+		return record.Announcers[0].UnverifiedAt > 0
 	}
 	equal(t, "doubted", doubted(), true)
 	h.audit("a/n1", &slimcppb.Audit{Asked: asked, Kept: []*slimcppb.Name{x.Proto()}})

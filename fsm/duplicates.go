@@ -56,7 +56,7 @@ func (n *Node) SharesID() bool {
 // Excludes reports whether two sessions that both answer must belong to different processes. A sidecar
 // has only one stream at a time, whereas a node has one for each entry in controller.clients.
 func (s Session) Excludes(other Session) bool {
-	return s.Held && other.Held || !s.mayBeSameProcess(other)
+	return s.HasSidecar && other.HasSidecar || !s.mayBeSameProcess(other)
 }
 
 // mayBeSameProcess reports whether two sessions may be streams of one process. It ignores their source

@@ -27,9 +27,9 @@ type Changes struct {
 	Fleet bool
 	// Secrets is true if the secret of some group may have changed.
 	Secrets bool
-	// Doubts are the ids of nodes that have withdrawn a name which they may still serve. The leader
+	// UnverifiedWithdrawals has the ids of nodes that have withdrawn a name which they may still serve. The leader
 	// must check the withdrawal against their route list (protocol N7).
-	Doubts []string
+	UnverifiedWithdrawals []string
 	// Resync are the ids of nodes whose route and connection lists the leader should read, for example
 	// because they may have lost a link (protocol N7).
 	Resync []string
@@ -120,16 +120,16 @@ func (f *Feed) push(changes *Changes, view *View) {
 
 func (c *Changes) merge(more *Changes) {
 	if more == nil || c.size()+more.size() > maxFeedChanges {
-		// The requests to the leader, such as Resync and Doubts, survive the reset, since a reader
+		// The requests to the leader, such as Resync and UnverifiedWithdrawals, survive the reset, since a reader
 		// cannot recover them from the state.
-		*c = Changes{All: true, Fleet: true, Secrets: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
+		*c = Changes{All: true, Fleet: true, Secrets: true, Resync: c.Resync, UnverifiedWithdrawals: c.UnverifiedWithdrawals, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
 	}
 	if more == nil {
 		return
 	}
 	if c.size() < maxFeedChanges {
 		c.Resync = append(c.Resync, more.Resync...)
-		c.Doubts = append(c.Doubts, more.Doubts...)
+		c.UnverifiedWithdrawals = append(c.UnverifiedWithdrawals, more.UnverifiedWithdrawals...)
 		c.Forgotten = append(c.Forgotten, more.Forgotten...)
 		c.Disputes = append(c.Disputes, more.Disputes...)
 		c.KeptOut = append(c.KeptOut, more.KeptOut...)
@@ -148,5 +148,5 @@ func (c *Changes) merge(more *Changes) {
 
 func (c *Changes) size() int {
 	return len(c.Names) + len(c.Services) + len(c.Links) + len(c.Nodes) +
-		len(c.Resync) + len(c.Doubts) + len(c.Forgotten) + len(c.Disputes) + len(c.KeptOut)
+		len(c.Resync) + len(c.UnverifiedWithdrawals) + len(c.Forgotten) + len(c.Disputes) + len(c.KeptOut)
 }

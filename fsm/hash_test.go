@@ -161,7 +161,7 @@ var worded = map[string]bool{"links.StatusMessage": true, "requests.errorText": 
 // liveOnly are fields of live announcements that a tombstone does not keep.
 var liveOnly = map[string]bool{
 	"tombstones.Announcer.SaidAt": true, "tombstones.Announcer.Replayed": true,
-	"tombstones.Announcer.Repeated": true, "tombstones.Announcer.DoubtedAt": true,
+	"tombstones.Announcer.Repeated": true, "tombstones.Announcer.UnverifiedAt": true,
 }
 
 // derived reports whether a field is made from another one when the state is loaded.

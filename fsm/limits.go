@@ -90,9 +90,9 @@ func (a *applier) queueMissingLinks() {
 	}
 }
 
-// NameRoom returns how many more names a node may announce, up to wanted. If that is fewer than wanted,
+// NameCapacity returns how many more names a node may announce, up to wanted. If that is fewer than wanted,
 // it also returns the limit that rejects the rest.
-func (t *tables) NameRoom(node *Node, wanted int) (capacity int, limit Limit) {
+func (t *tables) NameCapacity(node *Node, wanted int) (capacity int, limit Limit) {
 	capacity = wanted
 	// within lowers capacity to the number of names that a limit still allows. The limit counts the
 	// announcements of the nodes with ids from prefix+first up to, but not including, prefix+end.
@@ -157,7 +157,7 @@ func (a *applier) setNameLimit(limit *slimcppb.NameLimit) Result {
 }
 
 func (t *tables) atNameLimit(node *Node) bool {
-	capacity, _ := t.NameRoom(node, 1)
+	capacity, _ := t.NameCapacity(node, 1)
 	return capacity == 0
 }
 

@@ -64,7 +64,7 @@ func (t *tables) hasRunSince(lost *Link, nodeID string, since time.Time) bool {
 		return false
 	}
 	session, connected := node.CommandSession()
-	between := !connected && node.LastSession.Held && lost.End(node.Group) == nodeID
+	between := !connected && node.LastSession.HasSidecar && lost.End(node.Group) == nodeID
 	if t.hasHoldDownSchema() && (session.Continued || between) {
 		return node.StartedAt.Before(since)
 	}

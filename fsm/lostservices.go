@@ -54,7 +54,7 @@ func (a *applier) servicesLostWith(node *Node) (lost LostServices) {
 // applications can no longer be checked.
 func (t *tables) isServing(name Name, announcer Announcer) bool {
 	refusal, _ := t.RefusalOf(name, announcer)
-	return announcer.Group != "" && announcer.DoubtedAt == 0 && !refusal.Enforced
+	return announcer.Group != "" && announcer.UnverifiedAt == 0 && !refusal.Enforced
 }
 
 // servedByOtherNode reports whether a node other than nodeID announces an instance of a service. It
@@ -66,7 +66,7 @@ func (t *tables) servedByOtherNode(nodeID string, service Name) bool {
 			// that it still serves the name, and nothing would then take the service off the list of
 			// lost services.
 			if other, ok := t.Node(announcer.NodeID); ok && other.Connected() {
-				announcer.DoubtedAt = 0
+				announcer.UnverifiedAt = 0
 			}
 			if announcer.NodeID != nodeID && t.isServing(record.Name, announcer) {
 				return true

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // replaying are changes read from the list that a node repeats after it
@@ -119,7 +119,7 @@ func TestAnOlderSessionWithdrawsNothing(t *testing.T) {
 	h.announce(newer, x)
 	changes := h.changesOf(func() { h.withdraw(older, x) })
 	expectAnnouncers(t, h, x, "a/n1")
-	equal(t, "doubts", len(changes.Doubts), 0)
+	equal(t, "doubts", len(changes.UnverifiedWithdrawals), 0)
 	// What only the older one said it may take back, and so may the newer one.
 	h.withdraw(older, y)
 	expectAnnouncers(t, h, y)
@@ -208,7 +208,7 @@ func TestEarlyAnnouncementsCountAndEarlyWithdrawalsDoNot(t *testing.T) {
 	changes := h.changesOf(func() { h.say(session, early...) })
 	expectAnnouncers(t, h, x, "a/n1")
 	expectAnnouncers(t, h, y, "a/n1")
-	if len(changes.Resync)+len(changes.Forgotten)+len(changes.Doubts) != 0 {
+	if len(changes.Resync)+len(changes.Forgotten)+len(changes.UnverifiedWithdrawals) != 0 {
 		t.Errorf("an early withdrawal says something: %+v", changes)
 	}
 }
@@ -260,8 +260,8 @@ func TestUnverifiedWithdrawalWaitsForAnAudit(t *testing.T) {
 			revision := func() uint64 { record, _ := h.view().NameRecord(x); return record.Revision }
 			before := revision()
 			changes := h.changesOf(func() { h.withdraw(session, x) })
-			if !slices.Equal(changes.Doubts, []string{"a/n1"}) || !slices.Contains(h.announcers(x), "a/n1") {
-				t.Fatalf("doubts %q, announcers %q", changes.Doubts, h.announcers(x))
+			if !slices.Equal(changes.UnverifiedWithdrawals, []string{"a/n1"}) || !slices.Contains(h.announcers(x), "a/n1") {
+				t.Fatalf("doubts %q, announcers %q", changes.UnverifiedWithdrawals, h.announcers(x))
 			}
 			equal(t, "revision", revision(), before)
 			return h, session, h.view().Index()
@@ -280,7 +280,7 @@ func TestUnverifiedWithdrawalWaitsForAnAudit(t *testing.T) {
 			h.audit("a/n1", &slimcppb.Audit{Kept: []*slimcppb.Name{x.Proto()}})
 			record, _ := h.view().NameRecord(x)
 			at := slices.IndexFunc(record.Announcers, func(a Announcer) bool { return a.NodeID == "a/n1" })
-			equal(t, "doubt", record.Announcers[at].DoubtedAt, 0)
+			equal(t, "doubt", record.Announcers[at].UnverifiedAt, 0)
 		})
 		t.Run(name+", and announced again since the list was asked for", func(t *testing.T) {
 			h, session, asked := doubted(t)
@@ -291,7 +291,7 @@ func TestUnverifiedWithdrawalWaitsForAnAudit(t *testing.T) {
 			}
 			record, _ := h.view().NameRecord(x)
 			at := slices.IndexFunc(record.Announcers, func(a Announcer) bool { return a.NodeID == "a/n1" })
-			equal(t, "doubt", record.Announcers[at].DoubtedAt, 0)
+			equal(t, "doubt", record.Announcers[at].UnverifiedAt, 0)
 		})
 	}
 }

@@ -76,9 +76,9 @@ type Session struct {
 	PeerAddress  string
 	Resumed      bool
 	RegisteredAt time.Time
-	// Held is true if the node has a sidecar. Continued is true if the node has kept the links and
+	// HasSidecar is true if the node has a sidecar. Continued is true if the node has kept the links and
 	// routes of an earlier session (protocol H2).
-	Held, Continued bool
+	HasSidecar, Continued bool
 	// LinkKey is true if the sidecar has the key with which its group secures links, and gives the node
 	// the files for links with mTLS (protocol H6).
 	LinkKey bool
@@ -102,9 +102,9 @@ type LostSession struct {
 	Index  uint64
 	// Away is true if the node has had no session for longer than departure_grace (protocol N11).
 	Away bool
-	// Held is true if the node had a sidecar, and the sidecar has not reported that the node has ended
+	// HasSidecar is true if the node had a sidecar, and the sidecar has not reported that the node has ended
 	// (protocol H3).
-	Held bool
+	HasSidecar bool
 	// Goodbye is true if the node has ended on purpose, and is not expected back (protocol D9).
 	Goodbye bool
 	// Credential is that of the session, as in Session. The links of a node that is cut off still rest
@@ -355,8 +355,8 @@ type Announcer struct {
 	// more than once. In both cases the node may withdraw the name although an application still serves
 	// it (protocol N7).
 	Replayed, Repeated bool
-	// DoubtedAt is the log index of a withdrawal that has yet to be checked against the node's route list, or 0.
-	DoubtedAt uint64
+	// UnverifiedAt is the log index of a withdrawal that has yet to be checked against the node's route list, or 0.
+	UnverifiedAt uint64
 }
 
 // Position identifies a command in the log: the entry's index, and the command's position within the entry.

@@ -86,13 +86,13 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 			Session: session.Name.Proto(), Epoch: session.Epoch, Sequence: session.Sequence,
 			Details: detailsToProto(session.Details), PeerAddress: session.PeerAddress,
 			Resumed: session.Resumed, RegisteredUnixNanos: timeToProto(session.RegisteredAt),
-			Held: session.Held, Continued: session.Continued, Credential: session.Credential, LinkKey: session.LinkKey,
+			Held: session.HasSidecar, Continued: session.Continued, Credential: session.Credential, LinkKey: session.LinkKey,
 			Duplicate: session.Duplicate, HalfOpen: session.HalfOpen, Demoted: session.Demoted,
 		})
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
-			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.Held,
+			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.HasSidecar,
 			Goodbye: last.Goodbye, Credential: last.Credential,
 		}
 	}
@@ -137,14 +137,14 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 			Name: sessionNameFromProto(session.GetSession()), Epoch: session.GetEpoch(), Sequence: session.GetSequence(),
 			Details: detailsFromProto(session.GetDetails()), PeerAddress: session.GetPeerAddress(),
 			Resumed: session.GetResumed(), RegisteredAt: timeFromProto(session.GetRegisteredUnixNanos()),
-			Held: session.GetHeld(), Continued: session.GetContinued(), Credential: session.GetCredential(),
+			HasSidecar: session.GetHeld(), Continued: session.GetContinued(), Credential: session.GetCredential(),
 			LinkKey: session.GetLinkKey(), Duplicate: session.GetDuplicate(), HalfOpen: session.GetHalfOpen(), Demoted: session.GetDemoted(),
 		})
 	}
 	if last := record.GetLastSession(); last != nil {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
-			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), Held: last.GetHeld(),
+			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), HasSidecar: last.GetHeld(),
 			Goodbye: last.GetGoodbye(), Credential: last.GetCredential(),
 		}
 	}
@@ -202,7 +202,7 @@ func (r *NameRecord) proto() *slimcppb.NameRecord {
 			NodeId: announcer.NodeID, Group: announcer.Group, Epoch: announcer.Epoch,
 			FirstIndex: announcer.First.Index, FirstPosition: announcer.First.Command,
 			SaidIndex: announcer.SaidAt, Replayed: announcer.Replayed, Repeated: announcer.Repeated,
-			DoubtedIndex: announcer.DoubtedAt,
+			DoubtedIndex: announcer.UnverifiedAt,
 		})
 	}
 	return record
@@ -220,7 +220,7 @@ func nameRecordFromProto(record *slimcppb.NameRecord) (*NameRecord, error) {
 			NodeID: announcer.GetNodeId(), Group: announcer.GetGroup(), Epoch: announcer.GetEpoch(),
 			First:  Position{Index: announcer.GetFirstIndex(), Command: announcer.GetFirstPosition()},
 			SaidAt: announcer.GetSaidIndex(), Replayed: announcer.GetReplayed(), Repeated: announcer.GetRepeated(),
-			DoubtedAt: announcer.GetDoubtedIndex(),
+			UnverifiedAt: announcer.GetDoubtedIndex(),
 		})
 	}
 	if len(restored.Announcers) == 0 {

@@ -120,13 +120,6 @@ func (f ForwardingLinks) linksTo(class Class) (links []*Link) {
 	return links
 }
 
-// ForwardingNodes yields each node that should forward a name of the given announcing groups, with the
-// link that it uses, in the order of the nodes' groups. Like Forest, it ignores rules and other
-// instances.
-func (v *View) ForwardingNodes(groups []string) iter.Seq2[string, *Link] {
-	return v.Forwarders(v.Forest(groups))
-}
-
 // Forwarders yields the id of each node that forwards names along the paths in f, with the link that it
 // uses, in the order of the nodes' groups.
 func (v *View) Forwarders(f *topology.Forest) iter.Seq2[string, *Link] {

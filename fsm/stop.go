@@ -46,9 +46,9 @@ func (v *View) workingNeighbours(group string) (neighbours []string) {
 	return neighbours
 }
 
-// HasWayAround reports whether there is a detour around a group: at least two of its neighbours reach
+// HasDetour reports whether there is a detour around a group: at least two of its neighbours reach
 // each other without it. It visits every link of the fleet.
-func (v *View) HasWayAround(group string) bool {
+func (v *View) HasDetour(group string) bool {
 	return v.reachabilityAroundHub(group, func(other string) bool { return other == group }).JoinsAnyTwo(v.workingNeighbours(group))
 }
 
@@ -66,7 +66,7 @@ func (v *View) StillJoins(group string) (pair [2]string, found bool) {
 	if pair, found = v.reachabilityAroundHub(group, noFitter).SeparatedBy(group, nil); found {
 		return pair, true
 	}
-	return v.graph.LongWayAround(group)
+	return v.graph.LongDetour(group)
 }
 
 // SoleService returns a service of a hub's node that some neighbour would lose if the node stopped:
@@ -116,7 +116,7 @@ func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
 		}
 		// Wait for a gateway without routes only from placementSchema on. Before that, the leader may
 		// run a version that never records that such a gateway has confirmed the paths.
-		owes := v.meta.ActiveSchema >= placementSchema && v.OwesConfirmation(peer)
+		owes := v.meta.ActiveSchema >= placementSchema && v.HasUnconfirmedPaths(peer)
 		if !v.FollowsPaths(peer) || owes || slices.Contains(peer.StaleLinks, link.ID) {
 			neighbours = append(neighbours, peer)
 			continue
@@ -152,11 +152,11 @@ func (v *View) otherGateways(node *Node) iter.Seq[*Node] {
 	}
 }
 
-// OwesConfirmation reports whether a node is one of several gateways of its group, and has yet to
+// HasUnconfirmedPaths reports whether a node is one of several gateways of its group, and has yet to
 // confirm its routes since the paths last changed. It must do so even if the new paths give it no
 // route: all its names may have moved to another gateway, and only its confirmation shows that it has
 // deleted their routes.
-func (v *View) OwesConfirmation(node *Node) bool {
+func (v *View) HasUnconfirmedPaths(node *Node) bool {
 	if node.Acked >= v.meta.TreesRevision {
 		return false
 	}

@@ -211,7 +211,7 @@ func (v *validator) validateNames() {
 func (v *validator) validateAnnouncer(announcer *Announcer, name Name) {
 	v.checkIndex(announcer.First.Index, "the first announcement of name %s by node %q", name, announcer.NodeID)
 	v.checkIndex(announcer.SaidAt, "the last announcement of name %s by node %q", name, announcer.NodeID)
-	v.checkIndex(announcer.DoubtedAt, "the unverified withdrawal of name %s by node %q", name, announcer.NodeID)
+	v.checkIndex(announcer.UnverifiedAt, "the unverified withdrawal of name %s by node %q", name, announcer.NodeID)
 	v.checkBound(announcer.Epoch, "the epoch of name %s at node %q", name, announcer.NodeID)
 }
 

@@ -53,7 +53,7 @@ func TestEachRoleMayMakeItsCallsOnly(t *testing.T) {
 	for role := caller.NoRole; role <= caller.Admin; role++ {
 		f := newFleet(t)
 		access := Access{Login: func(context.Context) (caller.Caller, error) {
-			return caller.Caller{Name: "alice", Names: []string{"alice"}, Proof: caller.Basic}, nil
+			return caller.Caller{Name: "alice", Names: []string{"alice"}, AuthMethod: caller.Basic}, nil
 		}, Grants: caller.Grants{{Role: role, Names: []string{"alice"}}}}
 		connection := connect(t, NewServer(NewService(f.options()), NewHealth(), NewLiveAccess(access)))
 		for method, streams := range methods() {
@@ -175,7 +175,7 @@ func TestLeaderThatTrustsNoReplicaSaysSo(t *testing.T) {
 }
 
 func TestCertificatesThatManyHaveMakeNoAdmin(t *testing.T) {
-	ofOperator := caller.Caller{Name: "ops", Names: []string{"ops"}, Proof: caller.Certificate}
+	ofOperator := caller.Caller{Name: "ops", Names: []string{"ops"}, AuthMethod: caller.Certificate}
 	if role := (Access{}).roleOf(ofOperator); role != caller.Admin {
 		t.Errorf("a certificate of the listener's own authority: %s", role)
 	}

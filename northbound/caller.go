@@ -10,7 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // RequestIDKey is the metadata key for the id of a change that its caller may send again. A change with
@@ -24,7 +24,7 @@ func isCallFromReplica(ctx context.Context) bool { return cluster.CallerReplica(
 // command of the Raft log stores.
 func callerForAuditLog(ctx context.Context, action string, subject []any) *slimcppb.Caller {
 	c, _ := caller.FromContext(ctx)
-	return &slimcppb.Caller{Identity: c.Name, Proof: c.Proof.String(), Address: c.Address, Action: action, Subject: formatKeyValues(subject)}
+	return &slimcppb.Caller{Identity: c.Name, Proof: c.AuthMethod.String(), Address: c.Address, Action: action, Subject: formatKeyValues(subject)}
 }
 
 // forwardingContext returns the context for forwarding a call to another replica. It carries the

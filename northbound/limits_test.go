@@ -16,7 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/auth/caller"
 	"github.com/slim-cp/slim-cp/internal/network/budget"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/rig/scrape"
 )
 
@@ -31,7 +31,7 @@ func TestLimitsOfCalls(t *testing.T) {
 				if lastHeaderValue(ctx, "authorization") == "wrong" {
 					return caller.Caller{}, status.Error(codes.Unauthenticated, "wrong")
 				}
-				return caller.Caller{Name: "alice", Proof: caller.Basic}, nil
+				return caller.Caller{Name: "alice", AuthMethod: caller.Basic}, nil
 			}}))
 			port, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {

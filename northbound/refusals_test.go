@@ -212,7 +212,7 @@ func TestTheDefaultListenerServesOnlyItsMachine(t *testing.T) {
 }
 
 func TestACertificatesOwnRoleCountsUntilTheListenerHasRoles(t *testing.T) {
-	bob := caller.Caller{Name: "bob", Names: []string{"bob"}, Proof: caller.Certificate, IssuedRole: caller.Reader}
+	bob := caller.Caller{Name: "bob", Names: []string{"bob"}, AuthMethod: caller.Certificate, IssuedRole: caller.Reader}
 	if got := (Access{}).roleOf(bob); got != caller.Reader {
 		t.Errorf("without roles, bob is %v", got)
 	}

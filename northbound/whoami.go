@@ -10,5 +10,5 @@ import (
 // WhoAmI returns the name and the role that the listener gives its caller.
 func (s *Service) WhoAmI(ctx context.Context, _ *slimcppb.WhoAmIRequest) (*slimcppb.WhoAmIResponse, error) {
 	c, _ := caller.FromContext(ctx)
-	return &slimcppb.WhoAmIResponse{Name: c.Name, Role: c.Role.String(), Proof: c.Proof.String()}, nil
+	return &slimcppb.WhoAmIResponse{Name: c.Name, Role: c.Role.String(), Proof: c.AuthMethod.String()}, nil
 }

@@ -34,7 +34,7 @@ func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *sl
 // a node with a sidecar it is also so for the ids of another cluster, since that node keeps what the
 // other cluster made it dial (protocol H2).
 func (d *driverState) managesLink(view *fsm.View, linkID string) bool {
-	return view.OwnLinkID(linkID) || d.session.Held && fsm.IsLinkID(linkID)
+	return view.OwnLinkID(linkID) || d.session.HasSidecar && fsm.IsLinkID(linkID)
 }
 
 // streamPredatesSession reports whether the node's own stream is older than this session, so that the

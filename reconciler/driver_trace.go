@@ -85,7 +85,7 @@ func lastChangeOfName(view *fsm.View, name fsm.Name) (revision, requestedAt uint
 		}
 	}
 	if last, ok := view.LastTombstone(name); ok {
-		return last.Revision, cmp.Or(last.Announcer.DoubtedAt, last.Revision), last.Announcer.NodeID
+		return last.Revision, cmp.Or(last.Announcer.UnverifiedAt, last.Revision), last.Announcer.NodeID
 	}
 	return 0, 0, ""
 }

@@ -69,7 +69,7 @@ func lag(t *testing.T, play func(l *lagging)) {
 		l := &lagging{lone: &lone{t: t, store: failingPair(t, "n1")}, nodes: &questioned{}}
 		l.leadership = newLeadership(Options{
 			Proposer: l, Nodes: l.nodes, Store: l.store, Logger: hclog.NewNullLogger(),
-			MaxRequeues: config.Default().Reconciler.MaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold, LongList: defaultLongList,
+			MaxRequeues: config.Default().Reconciler.MaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, ElectionGrace: DefaultElectionGrace, LongList: defaultLongList,
 		}, rerouteTerm)
 		l.restoreProgress = &restoreProgress{}
 		l.feed = l.store.Subscribe()

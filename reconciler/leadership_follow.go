@@ -129,7 +129,7 @@ func gatewaysWithUnconfirmedPaths(changes []fsm.LinkChange, view *fsm.View) (ids
 	}
 	for group := range groups {
 		for id := range view.ConnectedMembers(group) {
-			if node, _ := view.Node(id); view.OwesConfirmation(node) {
+			if node, _ := view.Node(id); view.HasUnconfirmedPaths(node) {
 				ids = append(ids, id)
 			}
 		}
@@ -216,7 +216,7 @@ func (l *leadership) notifyComponents(changes fsm.Changes, view *fsm.View) {
 	for _, id := range changes.Resync {
 		l.requestRead(id, resync.LostRoute)
 	}
-	for _, id := range changes.Doubts {
+	for _, id := range changes.UnverifiedWithdrawals {
 		if l.requestRead(id, resync.UnverifiedWithdrawal) {
 			l.timers.AddAfter(timerKey(timerUnverified, id), unverifiedCheckInterval)
 		}

@@ -27,7 +27,7 @@ func (l *leadership) reroute(view *fsm.View, link *fsm.Link) {
 	case found:
 		command.SourceNodeId, command.DialledNodeId = source, dialled
 		l.Logger.Info("trying another way to make a link", "link", link.ID, "source", source, "destination", dialled)
-	case !link.FullState && !gone && hasSession(view, link.EndpointNode) && !view.WayAround(link.SourceGroup, link.DestGroup):
+	case !link.FullState && !gone && hasSession(view, link.EndpointNode) && !view.Detour(link.SourceGroup, link.DestGroup):
 		command.FullState, command.Exhausted = true, true
 		l.Logger.Info("a link is dialled with the node's own settings", "link", link.ID, "source", link.SourceNode)
 	case !link.Exhausted || len(link.Tried) > 0:

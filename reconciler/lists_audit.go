@@ -49,7 +49,7 @@ func (d *listDriver) nameCorrections(view *fsm.View, routes []*controllerpb.Rout
 	}
 	capacity := 0
 	if node, ok := view.Node(d.id); ok {
-		capacity, _ = view.NameRoom(node, len(local))
+		capacity, _ = view.NameCapacity(node, len(local))
 	}
 	d.l.overLimit.setFromList(d.id, len(local)-capacity, view.Index())
 	for name := range local {
@@ -86,7 +86,7 @@ func (d *listDriver) hasUnverifiedWithdrawals(view *fsm.View) bool {
 
 func isWithdrawalUnverified(view *fsm.View, nodeID string, name fsm.Name) bool {
 	announcer, _ := desired.AnnouncerOf(view, nodeID, name)
-	return announcer.DoubtedAt > 0
+	return announcer.UnverifiedAt > 0
 }
 
 // unverifiedWithdrawal is the withdrawal of a name that takes effect only once the node's route list
@@ -141,12 +141,12 @@ func (d *listDriver) applyExpiredWithdrawals() {
 	open := map[fsm.Name]unverifiedWithdrawal{}
 	for name := range view.NamesOf(d.id) {
 		announcer, _ := desired.AnnouncerOf(view, d.id, name)
-		if announcer.DoubtedAt == 0 {
+		if announcer.UnverifiedAt == 0 {
 			continue
 		}
 		known, ok := d.unverifiedWithdrawals[name]
-		if !ok || known.index != announcer.DoubtedAt {
-			known = unverifiedWithdrawal{index: announcer.DoubtedAt, since: time.Now()}
+		if !ok || known.index != announcer.UnverifiedAt {
+			known = unverifiedWithdrawal{index: announcer.UnverifiedAt, since: time.Now()}
 		}
 		open[name] = known
 		if known.hasExpired() {

@@ -74,7 +74,7 @@ func (k *overLimitQueue) follow(changes fsm.Changes, view *fsm.View) {
 		return
 	}
 	for node := range view.Nodes() {
-		if capacity, limit := view.NameRoom(node, 1+view.NameCount()/100); capacity == 0 || limit == fsm.LimitMemory {
+		if capacity, limit := view.NameCapacity(node, 1+view.NameCount()/100); capacity == 0 || limit == fsm.LimitMemory {
 			k.add(node.ID, view.Index())
 		}
 	}
@@ -115,7 +115,7 @@ type nameReservations struct {
 // reservations are subtracted only if they fall under the node's tightest limit. At worst, the node's
 // route list is then read in vain.
 func (p *nameReservations) reserve(view *fsm.View, node *fsm.Node, names int) bool {
-	capacity, limit := view.NameRoom(node, p.total+names)
+	capacity, limit := view.NameCapacity(node, p.total+names)
 	shared := map[fsm.Limit]int{fsm.LimitMemory: p.total, fsm.LimitNamesPerGroup: p.byGroup[node.Group]}
 	if capacity = min(names, capacity-shared[limit]); capacity <= 0 {
 		return false

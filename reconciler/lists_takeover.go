@@ -132,7 +132,7 @@ func (d *listDriver) prepareGuessedMirror() {
 // node's connections, or nil if none is needed (protocol H10).
 func (d *listDriver) ledgerRequest() *slimcppb.RecallRequest {
 	switch {
-	case !d.session.Held:
+	case !d.session.HasSidecar:
 		return nil
 	case d.warmStart != nil:
 		return &slimcppb.RecallRequest{Names: d.guessedMirror.EncodedUncertainNames(), Refused: d.warmStart.mirror == nil, Pins: true}
@@ -151,7 +151,7 @@ func (d *listDriver) adoptGuessedMirror(view *fsm.View, answer *southbound.Answe
 	}
 	if answer.Recall.GetRoutes() != nil {
 		d.l.counters.ledgerQueries.WithLabelValues(resultDiffered).Inc()
-	} else if d.session.Held {
+	} else if d.session.HasSidecar {
 		d.l.counters.ledgerQueries.WithLabelValues(resultUnknown).Inc()
 	}
 	earlier := d.warmStart.view

@@ -64,7 +64,7 @@ func (d *routeDriver) keepsLingeringRoute(with *compareContext, name fsm.NameKey
 	switch {
 	case link == nil:
 		return false
-	case d.session.Held && link.DestNode == d.id:
+	case d.session.HasSidecar && link.DestNode == d.id:
 		if time.Now().Before(d.lingeringRoutes[name].retryDeletionAt) {
 			return true
 		}

@@ -232,7 +232,7 @@ func (r *routeRun) moveSidecar() {
 	warm := r.d.exportWarmStart()
 	r.ledgerHasRoute = r.hasRoute()
 	session, _ := r.record.CommandSession()
-	session.Held, session.Continued = true, true
+	session.HasSidecar, session.Continued = true, true
 	r.replaceDriver(session)
 	r.d.lists.useWarmStart(warm)
 	r.d.readSchedule.Request(resync.ConnectionsOnlyStart)

@@ -77,7 +77,7 @@ func (c *certWatcher) reloadAll(now time.Time) {
 		stranded := each.clients.reconnectWarning(each.security, now)
 		c.mu.Lock()
 		was := *each
-		each.closedReason, each.reloadProblem, each.certWarning, each.reconnectWarning = errorText(err), errorText(unused), errorText(each.security.Doubt()), stranded
+		each.closedReason, each.reloadProblem, each.certWarning, each.reconnectWarning = errorText(err), errorText(unused), errorText(each.security.CertificateWarning()), stranded
 		each.expiryWarnings = describeExpiring(each.security, now)
 		c.mu.Unlock()
 		switch {

@@ -85,7 +85,7 @@ func (d *dialledNames) record(ctx context.Context, nodeID string, session fsm.Se
 		return
 	}
 	for _, name := range possibleDialledHosts(ctx) {
-		if listener.security.Holds(name) || before.listenerKey == listener.key && before.hostName == name {
+		if listener.security.IsValidFor(name) || before.listenerKey == listener.key && before.hostName == name {
 			d.byNode[nodeID] = dialledName{listener.key, name, session}
 			return
 		}

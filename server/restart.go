@@ -129,7 +129,7 @@ func (s *Server) checkClusterTLS(section *config.Cluster, now time.Time) error {
 	if _, err := security.Refresh(now); err != nil {
 		return err
 	}
-	return security.Doubt()
+	return security.CertificateWarning()
 }
 
 // stateLossNotes returns why the replica would restart without its state, or unable to decrypt its secrets.
@@ -181,7 +181,7 @@ func (s *Server) missingHostNameNotes(file *config.Config, now time.Time) (notes
 			continue
 		}
 		for _, host := range s.dialledNames.hostsOfListener(running.Key) {
-			if !security.Holds(host.name) {
+			if !security.IsValidFor(host.name) {
 				notes = append(notes, fmt.Sprintf("listener %s: the certificate on the disk lacks the name %s, so %s could not connect again: "+
 					"issue one with that name", running.Key, host.name, host.describeNodes()))
 			}

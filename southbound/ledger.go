@@ -59,7 +59,7 @@ func (st *stream) checkKnownNames() {
 
 func checksumOfNames(view *fsm.View, nodeID string, seed uint64) *slimcppb.KnownNames {
 	known := &slimcppb.KnownNames{Seed: seed}
-	unverified := func(a fsm.Announcer) bool { return a.NodeID == nodeID && a.DoubtedAt > 0 }
+	unverified := func(a fsm.Announcer) bool { return a.NodeID == nodeID && a.UnverifiedAt > 0 }
 	for name := range view.NamesOf(nodeID) {
 		if record, ok := view.NameRecord(name); ok && !slices.ContainsFunc(record.Announcers, unverified) {
 			known.Sum += brief.HashName(seed, []byte(record.Key.Encoded()))

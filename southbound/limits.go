@@ -192,7 +192,7 @@ func (p *sessionProposer) nextBatch() *batch {
 			return next
 		}
 		p.flagRepeatedAnnouncements(view, next)
-		capacity, limit := view.NameRoom(node, len(next.changes))
+		capacity, limit := view.NameCapacity(node, len(next.changes))
 		if limit == "" {
 			return next
 		}
@@ -242,7 +242,7 @@ func (p *sessionProposer) recoverNamesOnCapacity() {
 	}
 	view := p.service.store.View()
 	if node, ok := view.Node(p.registration.nodeID); ok {
-		if capacity, _ := view.NameRoom(node, 1); capacity > 0 {
+		if capacity, _ := view.NameCapacity(node, 1); capacity > 0 {
 			p.namesOverLimit.Store(false)
 			p.burst.requireRouteListCheck() // A leader that connects later sees this in Session.Burst.
 			p.reportBurst()

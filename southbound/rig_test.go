@@ -483,7 +483,7 @@ func (r *rig) announced(nodeID string) string {
 	for name := range view.NamesOf(nodeID) {
 		record, _ := view.NameRecord(name)
 		for _, announcer := range record.Announcers {
-			if announcer.NodeID == nodeID && announcer.DoubtedAt == 0 {
+			if announcer.NodeID == nodeID && announcer.UnverifiedAt == 0 {
 				names = append(names, name.C2)
 			}
 		}

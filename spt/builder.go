@@ -54,9 +54,6 @@ func NewBuilderWith(vertices *Vertices) *Builder {
 	return b
 }
 
-// AddVertex adds a vertex. A vertex that exists is left as it is.
-func (b *Builder) AddVertex(name string) { b.vertexID(name) }
-
 // AddEdge adds an undirected edge and those of its ends that are missing. An
 // edge that exists is left as it is, and a vertex gets no edge to itself.
 func (b *Builder) AddEdge(from, to string) {

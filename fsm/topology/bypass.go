@@ -117,10 +117,10 @@ func (s Segment) hasRelayLinkedToAll(besides string) bool {
 	})
 }
 
-// LongWayAround takes a group that paths should avoid. It returns two groups whose path still passes
+// LongDetour takes a group that paths should avoid. It returns two groups whose path still passes
 // that group, in a segment where the detour may be too long. In such a segment it builds a tree for
 // each group.
-func (g *Graph) LongWayAround(group string) (pair [2]string, found bool) {
+func (g *Graph) LongDetour(group string) (pair [2]string, found bool) {
 	for _, segment := range g.segmentsOf(group) {
 		if segment.hasRelayLinkedToAll(group) {
 			continue

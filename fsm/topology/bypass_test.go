@@ -133,7 +133,7 @@ func TestLeafCanMakeTheDetourTooLong(t *testing.T) {
 	drained := topology.Bypassed{"a": {Degree: 1}}
 	for links, long := range map[string]bool{ring: false, ring + " g~x": true, twoHubs: false} {
 		graph := graphOfText(links, "").Bypassing(drained)
-		if pair, found := graph.LongWayAround("a"); found != long || graph.KeepsPaths("x") == long {
+		if pair, found := graph.LongDetour("a"); found != long || graph.KeepsPaths("x") == long {
 			t.Errorf("%s: paths pass a between %q, and x keeps the paths of others: %t", links, pair, graph.KeepsPaths("x"))
 		}
 	}

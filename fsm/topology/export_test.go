@@ -43,3 +43,12 @@ func FromEdges(name string, edges [][2]string, groups []string) Segment {
 	}
 	return Segment{Name: name, Graph: builder.Build()}
 }
+
+// EdgesWithout counts the edges of all segments that do not touch a group.
+func (g *Graph) EdgesWithout(group string) int {
+	count := 0
+	for _, segment := range g.Segments() {
+		count += segment.Graph.EdgeCount() - segment.Graph.Degree(group)
+	}
+	return count
+}

@@ -71,7 +71,7 @@ func TestTenantIsALeafOnTheBestHub(t *testing.T) {
 			t.Errorf("a name of %s goes %s, want %s", c.members, got, c.path)
 		}
 	}
-	if g := platform("hi").Trusting(hubs); g.WayAround("h", "i") || g.Relays("a") || !platform("hi").WayAround("h", "i") {
+	if g := platform("hi").Trusting(hubs); g.Detour("h", "i") || g.Relays("a") || !platform("hi").Detour("h", "i") {
 		t.Error("a tenant counts as a way between the hubs")
 	}
 }

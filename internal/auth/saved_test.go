@@ -87,7 +87,7 @@ func TestDamagedBlockIsNamedAndKeepsNoReplicaFromStarting(t *testing.T) {
 		if unused, err := security.Refresh(time.Now()); unused != nil || err != nil {
 			t.Error(name, unused, err)
 		}
-		if doubt := security.Doubt(); doubt == nil || !strings.Contains(doubt.Error(), path) || !strings.Contains(doubt.Error(), "line 1: ") {
+		if doubt := security.CertificateWarning(); doubt == nil || !strings.Contains(doubt.Error(), path) || !strings.Contains(doubt.Error(), "line 1: ") {
 			t.Error(name, doubt)
 		}
 	}

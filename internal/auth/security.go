@@ -111,9 +111,9 @@ func (s *Security) Refresh(now time.Time) (unused, err error) {
 	return nil, err
 }
 
-// Doubt returns a certificate warning: why the other side would reject the current certificate, or
+// CertificateWarning returns why the other side would reject the current certificate, or
 // which PEM block of its files was skipped. It returns nil if there is no warning.
-func (s *Security) Doubt() error {
+func (s *Security) CertificateWarning() error {
 	if current := s.current.Load(); current != nil {
 		return cmp.Or(current.rejection, current.skipped.firstErr)
 	}
@@ -174,8 +174,8 @@ func (s *Security) Expiring(now time.Time) (own, authority *x509.Certificate) {
 	return ifSoon(first, s.settings.Source.Type), ifSoon(current.lastExpiringCA, s.settings.ClientCA.Type)
 }
 
-// Holds reports whether the current certificate is valid for a host name or an IP address.
-func (s *Security) Holds(host string) bool {
+// IsValidFor reports whether the current certificate is valid for a host name or an IP address.
+func (s *Security) IsValidFor(host string) bool {
 	current := s.current.Load()
 	return current != nil && current.leaf.VerifyHostname(host) == nil
 }

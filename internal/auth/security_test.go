@@ -128,14 +128,14 @@ func TestRenewalsAreValidatedAsByAPeer(t *testing.T) {
 			}
 			return nil
 		})
-		if unused := install(security, renewed); unused != nil || !said(security.Doubt(), problem) {
-			t.Errorf("%s, at the start: %v, %v", problem, unused, security.Doubt())
+		if unused := install(security, renewed); unused != nil || !said(security.CertificateWarning(), problem) {
+			t.Errorf("%s, at the start: %v, %v", problem, unused, security.CertificateWarning())
 		}
-		if unused := install(security, behind(soon)); unused != nil || security.Doubt() != nil || !security.Expires().Equal(soon) {
-			t.Errorf("a good one: %v, %v, until %v", unused, security.Doubt(), security.Expires())
+		if unused := install(security, behind(soon)); unused != nil || security.CertificateWarning() != nil || !security.Expires().Equal(soon) {
+			t.Errorf("a good one: %v, %v, until %v", unused, security.CertificateWarning(), security.Expires())
 		}
-		if unused := install(security, renewed); !said(unused, problem) || security.Doubt() != nil {
-			t.Errorf("%s, as a renewal: %v, %v", problem, unused, security.Doubt())
+		if unused := install(security, renewed); !said(unused, problem) || security.CertificateWarning() != nil {
+			t.Errorf("%s, as a renewal: %v, %v", problem, unused, security.CertificateWarning())
 		}
 		client := security.Client().Clone()
 		client.ServerName = "127.0.0.1"

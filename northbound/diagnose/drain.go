@@ -44,7 +44,7 @@ func (c *checker) drainProgress(node *fsm.Node) *slimcppb.Drain {
 func fillHubDrainProgress(view *fsm.View, node *fsm.Node, links uint64, drain *slimcppb.Drain) {
 	if harm := describeLossIfStopped(view, node); harm != "" {
 		drain.Harm, drain.Staying = &harm, links
-		if view.Relays(node.Group) && !view.HasWayAround(node.Group) {
+		if view.Relays(node.Group) && !view.HasDetour(node.Group) {
 			return // no other path exists, so no route moves and there is nothing to wait for
 		}
 	}

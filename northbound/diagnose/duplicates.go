@@ -32,7 +32,7 @@ func (c *checker) checkDuplicateID(node *fsm.Node) *Finding {
 	switch {
 	case certain:
 		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
-	case older.Held || newer.Held: // at least one stream is a sidecar's, and a sidecar has only one stream at a time
+	case older.HasSidecar || newer.HasSidecar: // at least one stream is a sidecar's, and a sidecar has only one stream at a time
 		f.Cause = fmt.Sprintf("node %s has two sidecars connected, so probably two processes have its id", node.ID)
 		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
 	default:

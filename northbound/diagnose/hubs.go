@@ -190,7 +190,7 @@ func nameOfService(service string) fsm.Name {
 func (c *checker) reliablyAnnounces(nodeID string, name fsm.Name) bool {
 	record, announced := c.view.NameRecord(name)
 	return announced && slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
-		return a.NodeID == nodeID && a.DoubtedAt == 0 && !c.isAnnouncementRefused(name, a)
+		return a.NodeID == nodeID && a.UnverifiedAt == 0 && !c.isAnnouncementRefused(name, a)
 	})
 }
 

@@ -49,7 +49,7 @@ func isReserved(id fsm.InstanceID) bool { return bytes.HasPrefix(id[:], fsm.NoIn
 // connectedAnnouncers returns the announcers of a name that are connected, and have not withdrawn it.
 func (c *checker) connectedAnnouncers(record *fsm.NameRecord) (announcers []fsm.Announcer) {
 	for _, announcer := range record.Announcers {
-		if node, ok := c.cachedNode(announcer.NodeID); ok && node.Connected() && announcer.DoubtedAt == 0 {
+		if node, ok := c.cachedNode(announcer.NodeID); ok && node.Connected() && announcer.UnverifiedAt == 0 {
 			announcers = append(announcers, announcer)
 		}
 	}

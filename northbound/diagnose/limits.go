@@ -66,7 +66,7 @@ func (c *checker) limitsReached() map[fsm.Limit]Findings {
 		if len(node.Sessions) >= c.view.Max(fsm.LimitSessionsPerNode) {
 			add(fsm.LimitSessionsPerNode, nodeSubject(node.ID), "node "+node.ID, "further streams with its id wait").withGroups(node.Group).withImpact(None)
 		}
-		switch _, limit := c.view.NameRoom(node, 1); {
+		switch _, limit := c.view.NameCapacity(node, 1); {
 		case limit == fsm.LimitNamesPerNode:
 			c.addLargestAnnouncer(add(limit, nodeSubject(node.ID), "node "+node.ID, noRoutes), slices.Values([]string{node.ID}))
 		case limit == fsm.LimitNamesPerGroup && !fullGroups[node.Group]:

@@ -23,7 +23,7 @@ func (c *checker) linkFaults(link *fsm.Link) (faults Findings) {
 
 // hasDetour reports whether routes avoid the link of two groups because it does not work, and another
 // path joins the groups.
-func (c *checker) hasDetour(a, b string) bool { return c.view.Blocked(a, b) && c.view.WayAround(a, b) }
+func (c *checker) hasDetour(a, b string) bool { return c.view.Blocked(a, b) && c.view.Detour(a, b) }
 
 // checkLinkDown finds a wanted link that is not up, or whose accepting end two nodes claim.
 func (c *checker) checkLinkDown(link *fsm.Link) *Finding {

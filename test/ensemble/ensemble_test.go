@@ -227,7 +227,7 @@ func (e *ensemble) start(name string) *replica {
 	}
 	r.server = server.New(server.Options{
 		Config: file, Version: "test", Logger: logger, Log: log, Overrides: server.Overrides{
-			Dial: e.links.dialer(name), Corruption: r.corruption, DepartureHold: e.hold,
+			Dial: e.links.dialer(name), Corruption: r.corruption, ElectionGrace: e.hold,
 			LeaderTimeout: orphanTimeout, OrphanTimeout: e.orphanTimeout, OrphanSpread: orphanSpread,
 		},
 	})

@@ -290,7 +290,7 @@ func TestLoneSurvivor(t *testing.T) {
 // This guards against the fault in openziti/ziti#3021, hashicorp/nomad#8217.
 func TestRestoreKeepsStreams(t *testing.T) {
 	with := patient()
-	with.hold = reconciler.DefaultDepartureHold // of deletions, too, until all streams are back
+	with.hold = reconciler.DefaultElectionGrace // of deletions, too, until all streams are back
 	e := formWith(t, with)
 	for i, r := range e.running() {
 		e.join(fmt.Sprintf("g%d", i), "n1", r)

@@ -65,7 +65,7 @@ const (
 // release of the names, and the look at the group.
 func repairDeadline() time.Duration {
 	grace := time.Duration(world.DefaultGraces().GetDepartureMs()) * time.Millisecond
-	return 15*time.Second + reconciler.DefaultDepartureHold + grace + 10*time.Second + releaseTime + lookTime
+	return 15*time.Second + reconciler.DefaultElectionGrace + grace + 10*time.Second + releaseTime + lookTime
 }
 
 var rareSeedsWithoutSweeps = []uint64{

@@ -205,7 +205,7 @@ func TestALeaderChangeSettlesAnUnverifiedWithdrawalByTheNodesAnswer(t *testing.T
 		pass(time.Second) // the links end, the ends withdraw, and no list has come
 		record, _ := w.View().NameRecord(world.Key(x))
 		for _, announcer := range record.Announcers {
-			if announcer.DoubtedAt == 0 {
+			if announcer.UnverifiedAt == 0 {
 				t.Errorf("no withdrawal of %s is doubted", announcer.NodeID)
 			}
 		}

@@ -7,24 +7,24 @@ import (
 	"slices"
 )
 
-// Proof is the authentication method by which a caller proved its name.
-type Proof uint8
+// AuthMethod is the method by which a caller proved its name.
+type AuthMethod uint8
 
 // Authentication methods. The zero value is None.
 const (
-	None        Proof = iota // not authenticated
-	Unix                     // the caller may open the Unix socket of the listener
-	Certificate              // a client certificate verified by the listener's CAs
-	Basic                    // user and password
-	JWT                      // a token accepted by the listener's jwt settings
-	OIDC                     // a token of an OpenID provider
-	SPIRE                    // a JWT-SVID
+	None        AuthMethod = iota // not authenticated
+	Unix                          // the caller may open the Unix socket of the listener
+	Certificate                   // a client certificate verified by the listener's CAs
+	Basic                         // user and password
+	JWT                           // a token accepted by the listener's jwt settings
+	OIDC                          // a token of an OpenID provider
+	SPIRE                         // a JWT-SVID
 )
 
-var proofNames = []string{"none", "unix", "certificate", "basic", "jwt", "oidc", "spire"}
+var authMethodNames = []string{"none", "unix", "certificate", "basic", "jwt", "oidc", "spire"}
 
 // String implements fmt.Stringer.
-func (p Proof) String() string { return enumName(proofNames, int(p)) }
+func (m AuthMethod) String() string { return enumName(authMethodNames, int(m)) }
 
 // Role determines what a caller may do. A higher role may do everything that a lower role may.
 type Role uint8
@@ -61,9 +61,9 @@ func enumName(names []string, at int) string {
 // Caller identifies who makes a call.
 type Caller struct {
 	// Name is the authenticated name, of at most MaxNameBytes: a user, a token's subject, a SPIFFE id,
-	// or a name from a certificate. It is empty if Proof is None.
-	Name  string
-	Proof Proof
+	// or a name from a certificate. It is empty if AuthMethod is None.
+	Name       string
+	AuthMethod AuthMethod
 	// Address is where the call came from, of at most MaxAddressBytes.
 	Address string
 	// Role is what the caller may do. It is NoRole until the listener has looked the caller up in its grants.

@@ -31,7 +31,7 @@ func TestContextCarriesACaller(t *testing.T) {
 	if c, ok := caller.FromContext(context.Background()); ok {
 		t.Errorf("a context without a caller carries %+v", c)
 	}
-	want := caller.Caller{Name: "alice", Proof: caller.Basic, Address: "192.0.2.1:5", Role: caller.Operator}
+	want := caller.Caller{Name: "alice", AuthMethod: caller.Basic, Address: "192.0.2.1:5", Role: caller.Operator}
 	if c, ok := caller.FromContext(caller.NewContext(context.Background(), want)); !ok || !reflect.DeepEqual(c, want) {
 		t.Errorf("%+v, %v", c, ok)
 	}
@@ -42,11 +42,11 @@ func TestHeaderCarriesACaller(t *testing.T) {
 	for _, c := range []caller.Caller{
 		{},
 		{Address: "@", Local: true, Role: caller.Admin},
-		{Name: "uid 0", Proof: caller.Unix, Address: "/run/slim-cp.sock", Local: true, Role: caller.Admin},
-		{Name: "spiffe://example.org/ops", Proof: caller.SPIRE, Address: "[2001:db8::1%eth0]:5", Role: caller.Reader},
-		{Name: "a b\n+%20\x00\xff", Proof: caller.OIDC, Address: "192.0.2.1:5", Role: caller.NoRole},
-		{Name: long, Proof: caller.JWT, Address: strings.Repeat("\x01", caller.MaxAddressBytes)},
-		{Name: "ops", Proof: caller.Certificate}, {Name: "ops", Proof: caller.Basic},
+		{Name: "uid 0", AuthMethod: caller.Unix, Address: "/run/slim-cp.sock", Local: true, Role: caller.Admin},
+		{Name: "spiffe://example.org/ops", AuthMethod: caller.SPIRE, Address: "[2001:db8::1%eth0]:5", Role: caller.Reader},
+		{Name: "a b\n+%20\x00\xff", AuthMethod: caller.OIDC, Address: "192.0.2.1:5", Role: caller.NoRole},
+		{Name: long, AuthMethod: caller.JWT, Address: strings.Repeat("\x01", caller.MaxAddressBytes)},
+		{Name: "ops", AuthMethod: caller.Certificate}, {Name: "ops", AuthMethod: caller.Basic},
 	} {
 		header, err := c.Header()
 		if err != nil {
@@ -65,10 +65,10 @@ func TestHeaderCarriesACaller(t *testing.T) {
 func TestNoHeaderForWhatIsNoCaller(t *testing.T) {
 	for _, c := range []caller.Caller{
 		{Role: caller.Admin + 1},
-		{Name: "a", Proof: caller.SPIRE + 1},
+		{Name: "a", AuthMethod: caller.SPIRE + 1},
 		{Name: "a"},
-		{Proof: caller.Basic},
-		{Name: strings.Repeat("a", caller.MaxNameBytes+1), Proof: caller.Basic},
+		{AuthMethod: caller.Basic},
+		{Name: strings.Repeat("a", caller.MaxNameBytes+1), AuthMethod: caller.Basic},
 		{Address: strings.Repeat("a", caller.MaxAddressBytes+1)},
 	} {
 		if header, err := c.Header(); !errors.Is(err, caller.ErrHeader) {
@@ -113,7 +113,7 @@ func FuzzHeader(f *testing.F) {
 		if back, err := c.Header(); err != nil || back != header {
 			t.Fatalf("%q became %q, %v", header, back, err)
 		}
-		if len(c.Name) > caller.MaxNameBytes || len(c.Address) > caller.MaxAddressBytes || c.Role > caller.Admin || c.Proof > caller.SPIRE {
+		if len(c.Name) > caller.MaxNameBytes || len(c.Address) > caller.MaxAddressBytes || c.Role > caller.Admin || c.AuthMethod > caller.SPIRE {
 			t.Fatalf("%q is %+v", header, c)
 		}
 	})

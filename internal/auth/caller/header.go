@@ -28,7 +28,7 @@ const headerVersion = "1"
 const (
 	fieldVersion = iota
 	fieldRole
-	fieldProof
+	fieldAuthMethod
 	fieldLocality
 	fieldName
 	fieldAddress
@@ -56,7 +56,7 @@ func (c Caller) encode() string {
 	if c.Local {
 		locality = local
 	}
-	parts := [fieldCount]string{headerVersion, c.Role.String(), c.Proof.String(), locality, url.QueryEscape(c.Name), url.QueryEscape(c.Address)}
+	parts := [fieldCount]string{headerVersion, c.Role.String(), c.AuthMethod.String(), locality, url.QueryEscape(c.Name), url.QueryEscape(c.Address)}
 	return strings.Join(parts[:], " ")
 }
 
@@ -66,14 +66,14 @@ func (c Caller) validate() error {
 	switch {
 	case int(c.Role) >= len(roleNames):
 		return fmt.Errorf("%w: role %s", ErrHeader, c.Role)
-	case int(c.Proof) >= len(proofNames):
-		return fmt.Errorf("%w: proof %s", ErrHeader, c.Proof)
+	case int(c.AuthMethod) >= len(authMethodNames):
+		return fmt.Errorf("%w: proof %s", ErrHeader, c.AuthMethod)
 	case len(c.Name) > MaxNameBytes:
 		return fmt.Errorf("%w: a name of %d bytes, accepted are %d", ErrHeader, len(c.Name), MaxNameBytes)
 	case len(c.Address) > MaxAddressBytes:
 		return fmt.Errorf("%w: an address of %d bytes, accepted are %d", ErrHeader, len(c.Address), MaxAddressBytes)
-	case (c.Proof == None) != (c.Name == ""):
-		return fmt.Errorf("%w: name %.64q with proof %s", ErrHeader, c.Name, c.Proof)
+	case (c.AuthMethod == None) != (c.Name == ""):
+		return fmt.Errorf("%w: name %.64q with proof %s", ErrHeader, c.Name, c.AuthMethod)
 	}
 	return nil
 }
@@ -91,11 +91,11 @@ func ParseHeader(header string) (Caller, error) {
 	if err != nil {
 		return Caller{}, fmt.Errorf("%w: %w", ErrHeader, err)
 	}
-	proof := slices.Index(proofNames, parts[fieldProof])
+	proof := slices.Index(authMethodNames, parts[fieldAuthMethod])
 	if proof < 0 {
-		return Caller{}, fmt.Errorf("%w: proof %.64q", ErrHeader, parts[fieldProof])
+		return Caller{}, fmt.Errorf("%w: proof %.64q", ErrHeader, parts[fieldAuthMethod])
 	}
-	c := Caller{Role: role, Proof: Proof(proof), Local: parts[fieldLocality] == local}
+	c := Caller{Role: role, AuthMethod: AuthMethod(proof), Local: parts[fieldLocality] == local}
 	if c.Name, err = url.QueryUnescape(parts[fieldName]); err == nil {
 		c.Address, err = url.QueryUnescape(parts[fieldAddress])
 	}

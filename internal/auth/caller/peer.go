@@ -25,7 +25,7 @@ func FromPeer(ctx context.Context) Caller {
 		return Caller{}
 	}
 	if from.Addr.Network() == "unix" {
-		c := Caller{Name: localUser, Proof: Unix, Names: []string{localUser}}
+		c := Caller{Name: localUser, AuthMethod: Unix, Names: []string{localUser}}
 		if from.LocalAddr != nil { // use the listener's path, since the client's socket has no name
 			c.Address = from.LocalAddr.String()
 		}
@@ -34,7 +34,7 @@ func FromPeer(ctx context.Context) Caller {
 	c := Caller{Address: from.Addr.String()}
 	if secured, ok := from.AuthInfo.(credentials.TLSInfo); ok && len(secured.State.VerifiedChains) > 0 {
 		c.Names = certificateNames(secured.State.VerifiedChains[0][0])
-		c.Name, c.Proof, c.IssuedRole = c.Names[0], Certificate, issuedRole(secured.State.VerifiedChains[0][0])
+		c.Name, c.AuthMethod, c.IssuedRole = c.Names[0], Certificate, issuedRole(secured.State.VerifiedChains[0][0])
 	}
 	return c
 }

@@ -38,7 +38,7 @@ func TestWhoIsAtTheOtherEnd(t *testing.T) {
 		"plaintext": {peer.Peer{Addr: tcp}, caller.Caller{Address: "192.0.2.1:5"}},
 		"a Unix socket": {
 			peer.Peer{Addr: &net.UnixAddr{Net: "unix"}, LocalAddr: &net.UnixAddr{Net: "unix", Name: "/run/slim-cp.sock"}},
-			caller.Caller{Name: "local user", Proof: caller.Unix, Address: "/run/slim-cp.sock", Names: []string{"local user"}},
+			caller.Caller{Name: "local user", AuthMethod: caller.Unix, Address: "/run/slim-cp.sock", Names: []string{"local user"}},
 		},
 		"TLS without a certificate": {peer.Peer{Addr: tcp, AuthInfo: credentials.TLSInfo{}}, caller.Caller{Address: "192.0.2.1:5"}},
 		"a certificate that nobody verified": {
@@ -47,7 +47,7 @@ func TestWhoIsAtTheOtherEnd(t *testing.T) {
 		"a certificate": {
 			peer.Peer{Addr: tcp, AuthInfo: secured(ops, true)},
 			caller.Caller{
-				Name: "spiffe://example.org/ops", Proof: caller.Certificate, Address: "192.0.2.1:5",
+				Name: "spiffe://example.org/ops", AuthMethod: caller.Certificate, Address: "192.0.2.1:5",
 				Names: []string{"spiffe://example.org/ops", "ops.example.org", "ops@example.org", "ops"},
 			},
 		},
@@ -55,7 +55,7 @@ func TestWhoIsAtTheOtherEnd(t *testing.T) {
 			peer.Peer{Addr: tcp, AuthInfo: secured(&x509.Certificate{
 				SerialNumber: big.NewInt(0xabc), DNSNames: []string{strings.Repeat("a", caller.MaxNameBytes+1)},
 			}, true)},
-			caller.Caller{Name: "certificate abc", Proof: caller.Certificate, Address: "192.0.2.1:5", Names: []string{"certificate abc"}},
+			caller.Caller{Name: "certificate abc", AuthMethod: caller.Certificate, Address: "192.0.2.1:5", Names: []string{"certificate abc"}},
 		},
 	} {
 		got := caller.FromPeer(peer.NewContext(t.Context(), &c.from))

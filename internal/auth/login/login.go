@@ -99,9 +99,6 @@ func (l *Login) Anybody(ctx context.Context) (caller.Caller, error) {
 	return c, err
 }
 
-// IsPassing reports whether an error is temporary, so that the same credentials may be accepted later.
-func IsPassing(err error) bool { return errors.Is(err, ErrLater) }
-
 // Status converts an error from Login.Caller into a gRPC status.
 func Status(err error) error {
 	switch {

@@ -101,7 +101,7 @@ func TestUsers(t *testing.T) {
 		got, err := l.Caller(with(t.Context(), "192.0.2.1", c.headers...))
 		want := caller.Caller{}
 		if c.user != "" {
-			want = caller.Caller{Name: c.user, Names: []string{c.user}, Proof: caller.Basic}
+			want = caller.Caller{Name: c.user, Names: []string{c.user}, AuthMethod: caller.Basic}
 		}
 		if !reflect.DeepEqual(got, want) || (err == nil) != (c.user != "") {
 			t.Errorf("%q: %+v, %v", c.headers, got, err)
@@ -126,7 +126,7 @@ func TestPasswordsAreVerifiedOnce(t *testing.T) {
 	}
 	hurried, cancel := context.WithCancel(ctx)
 	cancel()
-	if _, err := u.verify(hurried, strings.TrimPrefix(basic("nobody", "a"), "Basic ")); !IsPassing(err) {
+	if _, err := u.verify(hurried, strings.TrimPrefix(basic("nobody", "a"), "Basic ")); !errors.Is(err, ErrLater) {
 		t.Errorf("an unknown user costs no time: %v", err)
 	}
 	u.mu.Lock()
@@ -179,7 +179,7 @@ func TestWhoGuessesPasswordsHasToWait(t *testing.T) {
 	if refused != maxGuesses {
 		t.Errorf("%d wrong passwords are answered", refused)
 	}
-	if err := guesser(basic("alice", "a")); !IsPassing(err) || status.Code(Status(err)) != codes.Unavailable {
+	if err := guesser(basic("alice", "a")); !errors.Is(err, ErrLater) || status.Code(Status(err)) != codes.Unavailable {
 		t.Errorf("the next one: %v", err)
 	}
 	if err := guesser(basic("bob", "b")); err != nil {
@@ -257,7 +257,7 @@ func TestTokens(t *testing.T) {
 		if (err == nil) != c.good || (err != nil && !errors.Is(err, ErrRefused)) {
 			t.Errorf("%s: %v", name, err)
 		}
-		if c.good && (got.Name != "alice" || got.Proof != caller.JWT || !reflect.DeepEqual(got.Claims["groups"], []string{"platform"})) {
+		if c.good && (got.Name != "alice" || got.AuthMethod != caller.JWT || !reflect.DeepEqual(got.Claims["groups"], []string{"platform"})) {
 			t.Errorf("%s: %+v", name, got)
 		}
 	}
@@ -353,7 +353,7 @@ func TestKeysOfAnIssuer(t *testing.T) {
 		return err
 	}
 	p.set(true, first)
-	if err := call(key, "1"); !IsPassing(err) {
+	if err := call(key, "1"); !errors.Is(err, ErrLater) {
 		t.Errorf("while the issuer does not answer: %v", err)
 	}
 	p.set(false, first)
@@ -371,7 +371,7 @@ func TestKeysOfAnIssuer(t *testing.T) {
 	if err := call(key, "1"); err != nil {
 		t.Errorf("a known key while it does not answer: %v", err)
 	}
-	if err := call(newKey(t), "3"); !IsPassing(err) {
+	if err := call(newKey(t), "3"); !errors.Is(err, ErrLater) {
 		t.Errorf("another key while it does not answer: %v", err)
 	}
 	p.mu.Lock()
@@ -427,7 +427,7 @@ func TestIssuersAreNotFlooded(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := i.freshKeys(ctx); !IsPassing(err) {
+	if _, err := i.freshKeys(ctx); !errors.Is(err, ErrLater) {
 		t.Errorf("%v, and not a wait", err)
 	}
 	p.mu.Lock()
@@ -469,7 +469,7 @@ func TestPasswordOfAnotherHostDoesNotPassTheLimit(t *testing.T) {
 		for i := range maxGuesses {
 			_, _ = try("192.0.2.1", fmt.Sprint(i)), try("192.0.2.2", fmt.Sprint(i))
 		}
-		if own, other := try("192.0.2.1", "a"), try("192.0.2.2", "a"); own != nil || !IsPassing(other) {
+		if own, other := try("192.0.2.1", "a"), try("192.0.2.2", "a"); own != nil || !errors.Is(other, ErrLater) {
 			t.Errorf("the host that has proved it: %v; the other: %v", own, other)
 		}
 	})

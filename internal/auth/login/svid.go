@@ -31,5 +31,5 @@ func (s svidVerifier) verify(_ context.Context, token string) (caller.Caller, er
 	case err != nil:
 		return caller.Caller{}, fmt.Errorf("%w: %w", ErrRefused, err)
 	}
-	return caller.Caller{Name: id, Names: []string{id}, Proof: caller.SPIRE}, nil
+	return caller.Caller{Name: id, Names: []string{id}, AuthMethod: caller.SPIRE}, nil
 }

@@ -47,7 +47,7 @@ type jwtVerifier struct {
 	keys                keySource
 	expected            jwt.Expected
 	binding             config.SubjectBinding
-	authMethod          caller.Proof
+	authMethod          caller.AuthMethod
 	logger              hclog.Logger // rate-limited, since callers can trigger its lines
 }
 
@@ -104,7 +104,7 @@ func (t *jwtVerifier) verify(ctx context.Context, text string) (caller.Caller, e
 	if err := t.checkSigners(signers, claims.Subject); err != nil {
 		return caller.Caller{}, err
 	}
-	c := caller.Caller{Proof: t.authMethod, Claims: flattenClaims(all)}
+	c := caller.Caller{AuthMethod: t.authMethod, Claims: flattenClaims(all)}
 	if claims.Subject != "" && len(claims.Subject) <= caller.MaxNameBytes {
 		c.Name, c.Names = claims.Subject, []string{claims.Subject}
 	}

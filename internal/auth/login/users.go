@@ -87,7 +87,7 @@ func (u *passwordVerifier) verify(ctx context.Context, credentials string) (call
 	case <-ctx.Done():
 		return caller.Caller{}, fmt.Errorf("%w: other passwords are verified: %w", ErrLater, ctx.Err())
 	}
-	return caller.Caller{Name: user, Names: []string{user}, Proof: caller.Basic}, nil
+	return caller.Caller{Name: user, Names: []string{user}, AuthMethod: caller.Basic}, nil
 }
 
 // checkPassword returns nil if a password is correct. A host that has guessed too often gets ErrLater
@@ -176,8 +176,8 @@ func (u *passwordVerifier) adjustGuesses(host netip.Addr, change int) bool {
 		clear(u.guessesByHost)
 	}
 	now, ok := time.Now(), true
-	g, credentialsHash := u.guessesByHost[host]
-	if !credentialsHash {
+	g, isKnown := u.guessesByHost[host]
+	if !isKnown {
 		g = guessBucket{remaining: maxGuesses, refilledAt: now}
 	}
 	if more := int(now.Sub(g.refilledAt) / guessRefillInterval); more > 0 {

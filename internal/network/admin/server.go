@@ -152,7 +152,7 @@ func connOf(r *http.Request) *dualProtocolConn {
 // favour of a new one, so a client that does not read cannot keep others out.
 func (s *Server) bufferResponses(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		defer connOf(r).Hold()()
+		defer connOf(r).MarkInUse()()
 		if strings.HasPrefix(r.URL.Path, "/debug/pprof/") {
 			next.ServeHTTP(w, r)
 			return

@@ -28,7 +28,7 @@ type Conn struct {
 	// The fields below are guarded by tracker.mu.
 	lastActiveAt     time.Time // when it was opened, or a stream last began or ended
 	everHadStream    bool      // true once it has had a stream
-	activeStreams    int       // calls of Hold that are not yet released
+	activeStreams    int       // calls of MarkInUse that are not yet released
 	registered       bool
 	bytesRead        int // counted only until a node registers
 	chargedBytes     int // the part of bytesRead that counts towards tracker.maxUnregisteredBytes
@@ -142,9 +142,9 @@ func (c *Conn) addActiveStreams(streams int) {
 	c.lastActiveAt = time.Now()
 }
 
-// Hold marks the connection as in use, so that it is not closed as idle until release is called.
-// Servers that do not use gRPC call this method; gRPC handlers call the function Hold.
-func (c *Conn) Hold() (release func()) {
+// MarkInUse marks the connection as in use, so that it is not closed as idle until release is called.
+// Servers that do not use gRPC call this method; gRPC handlers call the function MarkInUse.
+func (c *Conn) MarkInUse() (release func()) {
 	c.tracker.mu.Lock()
 	c.everHadStream = true
 	c.tracker.mu.Unlock()
@@ -170,8 +170,8 @@ func connOf(ctx context.Context) *Conn {
 	return addr.conn
 }
 
-// Hold marks the connection of a gRPC call as in use, so that it is not closed as idle until release is called.
-func Hold(ctx context.Context) (release func()) {
+// MarkInUse marks the connection of a gRPC call as in use, so that it is not closed as idle until release is called.
+func MarkInUse(ctx context.Context) (release func()) {
 	conn := connOf(ctx)
 	if conn == nil {
 		return func() {}
@@ -182,7 +182,7 @@ func Hold(ctx context.Context) (release func()) {
 
 // HoldStream is a stream interceptor that marks the connection as in use for as long as the stream lasts.
 func HoldStream(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
-	defer Hold(stream.Context())()
+	defer MarkInUse(stream.Context())()
 	return handle(server, stream)
 }
 

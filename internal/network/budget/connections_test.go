@@ -73,7 +73,7 @@ func TestIdleConnectionsGo(t *testing.T) {
 		inner, conns := newPipes(), budget.NewConnections(16, 0)
 		listener := conns.Listen(inner)
 		client, server := inner.connect(t, listener)
-		release := budget.Hold(call(server))
+		release := budget.MarkInUse(call(server))
 		var idle []net.Conn
 		for len(idle) < 11 {
 			if conns.Full() {
@@ -251,13 +251,13 @@ func TestConnectionsInUseStay(t *testing.T) {
 		listener := newPipes()
 		conns := budget.NewConnections(8, 0)
 		client, server := listener.connect(t, conns.Listen(listener))
-		release := server.(*budget.Conn).Hold()
+		release := server.(*budget.Conn).MarkInUse()
 		<-time.After(time.Minute)
 		if isClosed(client) {
 			t.Error("it was closed while it was held")
 		}
 		release()
-		release = server.(*budget.Conn).Hold()
+		release = server.(*budget.Conn).MarkInUse()
 		release()
 		<-time.After(time.Minute)
 		if isClosed(client) {

@@ -38,7 +38,7 @@ func (r *Registry) recordOneNodeChannels(withdrawals []fsm.NodeName, view *fsm.V
 // log together look like one replay.
 func withdrawsAfterReannouncing(nodeID string, record *fsm.NameRecord) bool {
 	return slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
-		return a.NodeID == nodeID && (a.Repeated || a.Replayed) && a.DoubtedAt > 0
+		return a.NodeID == nodeID && (a.Repeated || a.Replayed) && a.UnverifiedAt > 0
 	})
 }
 

@@ -16,7 +16,7 @@ func TestDecide(t *testing.T) {
 		ended       = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_ENDED})
 		draining    = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_DRAINING})
 		unreachable = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE})
-		held        = absent(fsm.LostSession{Held: true})
+		held        = absent(fsm.LostSession{HasSidecar: true})
 
 		xy       = []*fsm.Link{{ID: "x"}, {ID: "y"}}
 		working  = linkReport{count: 2, someLinkWorks: true, movable: xy}
@@ -93,7 +93,7 @@ func TestWhichFailuresOfANodeWithASidecarAreCorroborated(t *testing.T) {
 		{"its replica is lost, and a sibling has lost it", unreachable, evidence{links: down, siblingReport: lost}, true},
 		{"it has no links", ended, evidence{siblingReport: lost}, false},
 	} {
-		node := &fsm.Node{State: fsm.NodePresent, LastSession: fsm.LostSession{Held: true, Reason: c.reason}}
+		node := &fsm.Node{State: fsm.NodePresent, LastSession: fsm.LostSession{HasSidecar: true, Reason: c.reason}}
 		if got := decide(node, gracePeriods{}, c.evidence).failureCorroborated; got != c.want {
 			t.Errorf("%s: witnessed is %t", c.name, got)
 		}

@@ -94,7 +94,7 @@ func (q *query) isAnnounced(view *fsm.View) bool {
 	}
 	channel, ok := view.NameRecord(q.names[1])
 	return ok && slices.ContainsFunc(channel.Announcers, func(member fsm.Announcer) bool {
-		return member.DoubtedAt == 0 && slices.ContainsFunc(application.Announcers, func(a fsm.Announcer) bool { return a.NodeID == member.NodeID })
+		return member.UnverifiedAt == 0 && slices.ContainsFunc(application.Announcers, func(a fsm.Announcer) bool { return a.NodeID == member.NodeID })
 	})
 }
 
